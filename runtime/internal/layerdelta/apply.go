@@ -50,8 +50,8 @@ func (d *Delta) Apply(ctx context.Context, w io.Writer, base io.Reader) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	expanded, stop := produce(func(w io.Writer) error { return d.Codec.expand(w, base) })
-	defer stop()
+	expanded := d.Codec.expanded(ctx, base)
+	defer expanded.Close()
 	decoder, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecodeAllCapLimit(true))
 	if err != nil {
 		return err

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"compress/gzip"
+	"context"
 	"errors"
 	"io"
 	"slices"
@@ -57,6 +58,10 @@ func (c Codec) expand(w io.Writer, blob io.Reader) error {
 	return err
 }
 
+func (c Codec) expanded(ctx context.Context, blob io.Reader) io.ReadCloser {
+	return produce(ctx, func(_ context.Context, w io.Writer) error { return c.expand(w, blob) })
+}
+
 // pack is the reverse of expand.
 func (c Codec) pack(w io.Writer, expanded io.Reader) error {
 	if c == Tokens {
@@ -67,7 +72,7 @@ func (c Codec) pack(w io.Writer, expanded io.Reader) error {
 }
 
 // codecOf returns the codec that gives the bytes of a layer back, or ErrCodec.
-func codecOf(layer Blob) (Codec, error) {
+func codecOf(ctx context.Context, layer Blob) (Codec, error) {
 	magic := make([]byte, len(zstdMagic))
 	if _, err := io.ReadFull(layer.reader(), magic); err != nil {
 		return "", err
@@ -80,8 +85,8 @@ func codecOf(layer Blob) (Codec, error) {
 	}
 	// The token form leaves out two liberties that no known compressor takes: padding that is not zero, and a second
 	// spelling of the longest match.
-	tokens, stop := produce(func(w io.Writer) error { return Tokens.expand(w, layer.reader()) })
-	defer stop()
+	tokens := Tokens.expanded(ctx, layer.reader())
+	defer tokens.Close()
 	original := &comparer{with: layer.reader()}
 	if Tokens.pack(original, tokens) != nil || original.n != layer.Size {
 		return "", ErrCodec

@@ -77,7 +77,7 @@ type Result struct {
 // ErrCodec for a layer that can have no delta, and ErrNoSaving unless the delta saves a quarter of the layer.
 func (e *Encoder) Encode(ctx context.Context, layer Blob, bases []Blob) (_ Result, err error) {
 	if e.codecs[layer.Digest] == "" {
-		if e.codecs[layer.Digest], err = codecOf(layer); err != nil {
+		if e.codecs[layer.Digest], err = codecOf(ctx, layer); err != nil {
 			return Result{}, err
 		}
 	}

@@ -15,6 +15,7 @@
 package layerdelta
 
 import (
+	"context"
 	_ "crypto/sha256" // for package digest
 	"errors"
 	"fmt"
@@ -60,16 +61,28 @@ type Blob struct {
 
 func (b Blob) reader() io.Reader { return io.NewSectionReader(b.Data, 0, b.Size) }
 
-// produce returns a reader of what write writes. stop ends write, and waits for it.
-func produce(write func(io.Writer) error) (_ io.Reader, stop func()) {
+// producer reads what a function writes. Close ends that function, and waits for it.
+type producer struct {
+	*io.PipeReader
+	cancel context.CancelFunc
+	done   chan struct{}
+}
+
+func produce(ctx context.Context, write func(context.Context, io.Writer) error) io.ReadCloser {
+	ctx, cancel := context.WithCancel(ctx)
 	r, w := io.Pipe()
-	done := make(chan struct{})
+	p := producer{r, cancel, make(chan struct{})}
 	go func() {
-		defer close(done)
-		w.CloseWithError(write(w))
+		defer close(p.done)
+		w.CloseWithError(write(ctx, w))
 	}()
-	return r, func() {
-		_ = r.Close()
-		<-done
-	}
+	return p
+}
+
+// Close implements io.Closer.
+func (p producer) Close() error {
+	p.cancel()
+	err := p.PipeReader.Close()
+	<-p.done
+	return err
 }
