@@ -8,8 +8,8 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// PullPolicy says when the registry is asked to resolve a tag. Without a policy, the tag is resolved for each new template. An image that was
-// pushed to the cluster or imported takes precedence under every policy.
+// PullPolicy says when the registry is asked to resolve a tag. Without a policy, each edit and restart of a service
+// resolves it. An image that was pushed to the cluster or imported takes precedence under every policy.
 type PullPolicy string
 
 // The values of PullPolicy.
@@ -32,6 +32,9 @@ const (
 	// AnnotationLastImages on a Task has what its tags meant last in the cluster, for the case that no registry answers: the tag on its
 	// node may be older. It has a PinnedImages.
 	AnnotationLastImages = "images.warren.io/last"
+	// AnnotationHealthcheck on a Service without readiness, and on its tasks, asks for the image's HEALTHCHECK if it has one. It has a
+	// Readiness in JSON, or "none". A service gets it with its next template.
+	AnnotationHealthcheck = "images.warren.io/healthcheck"
 )
 
 // PullPolicyKey returns the annotation with the policy of a container, or of the main one for "".
@@ -42,9 +45,13 @@ func PullPolicyKey(container string) string {
 	return AnnotationPullPolicy + "." + container
 }
 
-// PullPolicyOf returns the policy of a container of a service or task, or of the main one for "".
+// PullPolicyOf returns the policy of a container of a service or task, or of the main one for "". Compose has a default of its own.
 func PullPolicyOf(m *meta.Metadata, container string) PullPolicy {
-	return PullPolicy(m.Annotations[PullPolicyKey(container)])
+	policy := PullPolicy(m.Annotations[PullPolicyKey(container)])
+	if policy == "" && m.Annotations[AnnotationCompose] != "" {
+		return PullIfNotPresent
+	}
+	return policy
 }
 
 // CheckMetadata implements meta.MetadataChecker.
@@ -130,6 +137,9 @@ func TaskDigest(t *Task, tag Tag) string {
 
 // ReasonImageFallback is the reason of the event that a service runs an image from the cache, since no registry has resolved its tag.
 const ReasonImageFallback = "ImageFromCache"
+
+// ReasonImageChanged is the reason of the event that a service gets other content under the same tag.
+const ReasonImageChanged = "ImageChanged"
 
 // FullImageName returns the name of an image as nodes store it, like docker.io/library/hello:latest.
 func FullImageName(ref string) string {

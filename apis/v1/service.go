@@ -197,6 +197,14 @@ type ServiceImage struct {
 	Containers PinnedImages `json:"containers,omitempty"`
 	// Fallback says why a tag was resolved from the cache of the cluster, and not by its registry. Since 0.2.1.
 	Fallback string `json:"fallback,omitempty"`
+	// Before has what the tags meant for the service before this template, unless they are known to mean the same now.
+	// Since 0.2.5.
+	Before PinnedImages `json:"before,omitempty"`
+	// SupersededPulls are the revisions of ImageCopies whose tag the service has pinned to other content since. It does
+	// not go back to them when the pin is removed. Since 0.2.5.
+	SupersededPulls []int64 `json:"supersededPulls,omitempty"`
+	// Healthcheck is the annotation images.warren.io/healthcheck as it was when the template was first used. Since 0.2.5.
+	Healthcheck string `json:"healthcheck,omitempty"`
 }
 
 // Conditions of a Service.

@@ -29,6 +29,10 @@ const AnnotationRestoredSources = "rollout.warren.io/restored"
 // images that it ran, even if their tags have moved since.
 const AnnotationUndone = "warren.io/undone"
 
+// AnnotationUndoneTo goes with AnnotationUndone, and is the hash of the restored revision. The service gets another one
+// if its Secrets or Configs have changed since.
+const AnnotationUndoneTo = "warren.io/undone-to"
+
 // FormatRestored returns the part of AnnotationRestoredSources for an earlier version of a Secret or Config.
 func FormatRestored(earlier Source, now meta.Object) string {
 	return fmt.Sprintf("%s=%d/%d", earlier.Key(), earlier.Version, ContentVersion(now))

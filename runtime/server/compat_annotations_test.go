@@ -52,6 +52,8 @@ func TestNoFurtherAnnotationStandsInForAField(t *testing.T) {
 		v1.AnnotationJobResume, v1.AnnotationRestoredSources, "images.warren.io/pinned",
 		// It is read from the stored manifests of bundles, never from the service.
 		"images.warren.io/imported",
+		// Without it the next update of a service is not checked, as the older client expects. No task is replaced.
+		v1.AnnotationHealthcheck,
 		// Users write this label themselves.
 		"images.warren.io/site",
 		// It is read from the files that are being applied, never from the store.
