@@ -127,6 +127,190 @@ func (x *UploadBlobResponse) GetOffset() int64 {
 	return 0
 }
 
+type FindBlobsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Digests       []string               `protobuf:"bytes,1,rep,name=digests,proto3" json:"digests,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindBlobsRequest) Reset() {
+	*x = FindBlobsRequest{}
+	mi := &file_blobs_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindBlobsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindBlobsRequest) ProtoMessage() {}
+
+func (x *FindBlobsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_blobs_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindBlobsRequest.ProtoReflect.Descriptor instead.
+func (*FindBlobsRequest) Descriptor() ([]byte, []int) {
+	return file_blobs_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *FindBlobsRequest) GetDigests() []string {
+	if x != nil {
+		return x.Digests
+	}
+	return nil
+}
+
+type FindBlobsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Digests       []string               `protobuf:"bytes,1,rep,name=digests,proto3" json:"digests,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindBlobsResponse) Reset() {
+	*x = FindBlobsResponse{}
+	mi := &file_blobs_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindBlobsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindBlobsResponse) ProtoMessage() {}
+
+func (x *FindBlobsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_blobs_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindBlobsResponse.ProtoReflect.Descriptor instead.
+func (*FindBlobsResponse) Descriptor() ([]byte, []int) {
+	return file_blobs_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *FindBlobsResponse) GetDigests() []string {
+	if x != nil {
+		return x.Digests
+	}
+	return nil
+}
+
+type ApplyDeltaRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Delta         string                 `protobuf:"bytes,1,opt,name=delta,proto3" json:"delta,omitempty"`   // the digest of what Blobs.Upload has stored
+	Digest        string                 `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"` // of the layer
+	Size          int64                  `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"`    // of the layer
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ApplyDeltaRequest) Reset() {
+	*x = ApplyDeltaRequest{}
+	mi := &file_blobs_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ApplyDeltaRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ApplyDeltaRequest) ProtoMessage() {}
+
+func (x *ApplyDeltaRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_blobs_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ApplyDeltaRequest.ProtoReflect.Descriptor instead.
+func (*ApplyDeltaRequest) Descriptor() ([]byte, []int) {
+	return file_blobs_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ApplyDeltaRequest) GetDelta() string {
+	if x != nil {
+		return x.Delta
+	}
+	return ""
+}
+
+func (x *ApplyDeltaRequest) GetDigest() string {
+	if x != nil {
+		return x.Digest
+	}
+	return ""
+}
+
+func (x *ApplyDeltaRequest) GetSize() int64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+type ApplyDeltaResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ApplyDeltaResponse) Reset() {
+	*x = ApplyDeltaResponse{}
+	mi := &file_blobs_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ApplyDeltaResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ApplyDeltaResponse) ProtoMessage() {}
+
+func (x *ApplyDeltaResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_blobs_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ApplyDeltaResponse.ProtoReflect.Descriptor instead.
+func (*ApplyDeltaResponse) Descriptor() ([]byte, []int) {
+	return file_blobs_proto_rawDescGZIP(), []int{5}
+}
+
 var File_blobs_proto protoreflect.FileDescriptor
 
 const file_blobs_proto_rawDesc = "" +
@@ -137,9 +321,22 @@ const file_blobs_proto_rawDesc = "" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x12\n" +
 	"\x04data\x18\x03 \x01(\fR\x04data\",\n" +
 	"\x12UploadBlobResponse\x12\x16\n" +
-	"\x06offset\x18\x01 \x01(\x03R\x06offset2R\n" +
+	"\x06offset\x18\x01 \x01(\x03R\x06offset\",\n" +
+	"\x10FindBlobsRequest\x12\x18\n" +
+	"\adigests\x18\x01 \x03(\tR\adigests\"-\n" +
+	"\x11FindBlobsResponse\x12\x18\n" +
+	"\adigests\x18\x01 \x03(\tR\adigests\"U\n" +
+	"\x11ApplyDeltaRequest\x12\x14\n" +
+	"\x05delta\x18\x01 \x01(\tR\x05delta\x12\x16\n" +
+	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x12\n" +
+	"\x04size\x18\x03 \x01(\x03R\x04size\"\x14\n" +
+	"\x12ApplyDeltaResponse2R\n" +
 	"\x05Blobs\x12I\n" +
-	"\x06Upload\x12\x1c.warren.v1.UploadBlobRequest\x1a\x1d.warren.v1.UploadBlobResponse(\x010\x01B\x1fZ\x1dwarren.io/warren/apis/rpc;rpcb\x06proto3"
+	"\x06Upload\x12\x1c.warren.v1.UploadBlobRequest\x1a\x1d.warren.v1.UploadBlobResponse(\x010\x012\x9b\x01\n" +
+	"\x06Deltas\x12F\n" +
+	"\tFindBlobs\x12\x1b.warren.v1.FindBlobsRequest\x1a\x1c.warren.v1.FindBlobsResponse\x12I\n" +
+	"\n" +
+	"ApplyDelta\x12\x1c.warren.v1.ApplyDeltaRequest\x1a\x1d.warren.v1.ApplyDeltaResponseB\x1fZ\x1dwarren.io/warren/apis/rpc;rpcb\x06proto3"
 
 var (
 	file_blobs_proto_rawDescOnce sync.Once
@@ -153,16 +350,24 @@ func file_blobs_proto_rawDescGZIP() []byte {
 	return file_blobs_proto_rawDescData
 }
 
-var file_blobs_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+var file_blobs_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_blobs_proto_goTypes = []any{
 	(*UploadBlobRequest)(nil),  // 0: warren.v1.UploadBlobRequest
 	(*UploadBlobResponse)(nil), // 1: warren.v1.UploadBlobResponse
+	(*FindBlobsRequest)(nil),   // 2: warren.v1.FindBlobsRequest
+	(*FindBlobsResponse)(nil),  // 3: warren.v1.FindBlobsResponse
+	(*ApplyDeltaRequest)(nil),  // 4: warren.v1.ApplyDeltaRequest
+	(*ApplyDeltaResponse)(nil), // 5: warren.v1.ApplyDeltaResponse
 }
 var file_blobs_proto_depIdxs = []int32{
 	0, // 0: warren.v1.Blobs.Upload:input_type -> warren.v1.UploadBlobRequest
-	1, // 1: warren.v1.Blobs.Upload:output_type -> warren.v1.UploadBlobResponse
-	1, // [1:2] is the sub-list for method output_type
-	0, // [0:1] is the sub-list for method input_type
+	2, // 1: warren.v1.Deltas.FindBlobs:input_type -> warren.v1.FindBlobsRequest
+	4, // 2: warren.v1.Deltas.ApplyDelta:input_type -> warren.v1.ApplyDeltaRequest
+	1, // 3: warren.v1.Blobs.Upload:output_type -> warren.v1.UploadBlobResponse
+	3, // 4: warren.v1.Deltas.FindBlobs:output_type -> warren.v1.FindBlobsResponse
+	5, // 5: warren.v1.Deltas.ApplyDelta:output_type -> warren.v1.ApplyDeltaResponse
+	3, // [3:6] is the sub-list for method output_type
+	0, // [0:3] is the sub-list for method input_type
 	0, // [0:0] is the sub-list for extension type_name
 	0, // [0:0] is the sub-list for extension extendee
 	0, // [0:0] is the sub-list for field type_name
@@ -179,9 +384,9 @@ func file_blobs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_blobs_proto_rawDesc), len(file_blobs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   2,
+			NumMessages:   6,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_blobs_proto_goTypes,
 		DependencyIndexes: file_blobs_proto_depIdxs,

@@ -123,3 +123,151 @@ var Blobs_ServiceDesc = grpc.ServiceDesc{
 	},
 	Metadata: "blobs.proto",
 }
+
+const (
+	Deltas_FindBlobs_FullMethodName  = "/warren.v1.Deltas/FindBlobs"
+	Deltas_ApplyDelta_FullMethodName = "/warren.v1.Deltas/ApplyDelta"
+)
+
+// DeltasClient is the client API for Deltas service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// Deltas makes a layer from one that the node has, so that the layer need not be uploaded. Since 0.2.5.
+type DeltasClient interface {
+	// FindBlobs says which of some blobs the node has.
+	FindBlobs(ctx context.Context, in *FindBlobsRequest, opts ...grpc.CallOption) (*FindBlobsResponse, error)
+	// ApplyDelta stores the layer that an uploaded delta gives, as Blobs.Upload would have stored it.
+	ApplyDelta(ctx context.Context, in *ApplyDeltaRequest, opts ...grpc.CallOption) (*ApplyDeltaResponse, error)
+}
+
+type deltasClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewDeltasClient(cc grpc.ClientConnInterface) DeltasClient {
+	return &deltasClient{cc}
+}
+
+func (c *deltasClient) FindBlobs(ctx context.Context, in *FindBlobsRequest, opts ...grpc.CallOption) (*FindBlobsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FindBlobsResponse)
+	err := c.cc.Invoke(ctx, Deltas_FindBlobs_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *deltasClient) ApplyDelta(ctx context.Context, in *ApplyDeltaRequest, opts ...grpc.CallOption) (*ApplyDeltaResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ApplyDeltaResponse)
+	err := c.cc.Invoke(ctx, Deltas_ApplyDelta_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// DeltasServer is the server API for Deltas service.
+// All implementations must embed UnimplementedDeltasServer
+// for forward compatibility.
+//
+// Deltas makes a layer from one that the node has, so that the layer need not be uploaded. Since 0.2.5.
+type DeltasServer interface {
+	// FindBlobs says which of some blobs the node has.
+	FindBlobs(context.Context, *FindBlobsRequest) (*FindBlobsResponse, error)
+	// ApplyDelta stores the layer that an uploaded delta gives, as Blobs.Upload would have stored it.
+	ApplyDelta(context.Context, *ApplyDeltaRequest) (*ApplyDeltaResponse, error)
+	mustEmbedUnimplementedDeltasServer()
+}
+
+// UnimplementedDeltasServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedDeltasServer struct{}
+
+func (UnimplementedDeltasServer) FindBlobs(context.Context, *FindBlobsRequest) (*FindBlobsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FindBlobs not implemented")
+}
+func (UnimplementedDeltasServer) ApplyDelta(context.Context, *ApplyDeltaRequest) (*ApplyDeltaResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ApplyDelta not implemented")
+}
+func (UnimplementedDeltasServer) mustEmbedUnimplementedDeltasServer() {}
+func (UnimplementedDeltasServer) testEmbeddedByValue()                {}
+
+// UnsafeDeltasServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to DeltasServer will
+// result in compilation errors.
+type UnsafeDeltasServer interface {
+	mustEmbedUnimplementedDeltasServer()
+}
+
+func RegisterDeltasServer(s grpc.ServiceRegistrar, srv DeltasServer) {
+	// If the following call panics, it indicates UnimplementedDeltasServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&Deltas_ServiceDesc, srv)
+}
+
+func _Deltas_FindBlobs_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FindBlobsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(DeltasServer).FindBlobs(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Deltas_FindBlobs_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(DeltasServer).FindBlobs(ctx, req.(*FindBlobsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Deltas_ApplyDelta_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ApplyDeltaRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(DeltasServer).ApplyDelta(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Deltas_ApplyDelta_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(DeltasServer).ApplyDelta(ctx, req.(*ApplyDeltaRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// Deltas_ServiceDesc is the grpc.ServiceDesc for Deltas service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var Deltas_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "warren.v1.Deltas",
+	HandlerType: (*DeltasServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "FindBlobs",
+			Handler:    _Deltas_FindBlobs_Handler,
+		},
+		{
+			MethodName: "ApplyDelta",
+			Handler:    _Deltas_ApplyDelta_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "blobs.proto",
+}

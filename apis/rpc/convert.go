@@ -162,7 +162,8 @@ func ToPulls(list []host.Pull) *WatchPullsResponse {
 
 // ToPull returns how far a pull is.
 func ToPull(p host.Pull) *Pull {
-	m := &Pull{Name: utf8(p.Name), Phase: string(p.Phase), Done: p.Done, Total: p.Total, Rate: p.Rate, StartedNanos: nanos(p.Started)}
+	m := &Pull{Name: utf8(p.Name), Phase: string(p.Phase), Done: p.Done, Total: p.Total, Rate: p.Rate, StartedNanos: nanos(p.Started),
+		Downloaded: p.Downloaded, Saved: p.Saved}
 	for _, r := range p.Refs {
 		m.Refs = append(m.Refs, utf8(r))
 	}
@@ -172,7 +173,7 @@ func ToPull(p host.Pull) *Pull {
 // Host is the inverse of ToPull.
 func (m *Pull) Host() host.Pull {
 	return host.Pull{Name: m.GetName(), Refs: m.GetRefs(), Phase: host.PullPhase(m.GetPhase()), Done: m.GetDone(), Total: m.GetTotal(),
-		Rate: m.GetRate(), Started: timeOf(m.GetStartedNanos())}
+		Rate: m.GetRate(), Started: timeOf(m.GetStartedNanos()), Downloaded: m.GetDownloaded(), Saved: m.GetSaved()}
 }
 
 // ToPullRequest returns a request for an image.

@@ -3888,6 +3888,8 @@ type Pull struct {
 	Total         int64                  `protobuf:"varint,5,opt,name=total,proto3" json:"total,omitempty"`                                   // as far as known
 	Rate          int64                  `protobuf:"varint,6,opt,name=rate,proto3" json:"rate,omitempty"`                                     // bytes per second
 	StartedNanos  int64                  `protobuf:"varint,7,opt,name=started_nanos,json=startedNanos,proto3" json:"started_nanos,omitempty"` // Unix time
+	Downloaded    int64                  `protobuf:"varint,8,opt,name=downloaded,proto3" json:"downloaded,omitempty"`                         // bytes that have come over the network in this attempt. Since 0.2.5.
+	Saved         int64                  `protobuf:"varint,9,opt,name=saved,proto3" json:"saved,omitempty"`                                   // bytes that deltas and the parts of other layers have spared. Since 0.2.5.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3967,6 +3969,20 @@ func (x *Pull) GetRate() int64 {
 func (x *Pull) GetStartedNanos() int64 {
 	if x != nil {
 		return x.StartedNanos
+	}
+	return 0
+}
+
+func (x *Pull) GetDownloaded() int64 {
+	if x != nil {
+		return x.Downloaded
+	}
+	return 0
+}
+
+func (x *Pull) GetSaved() int64 {
+	if x != nil {
+		return x.Saved
 	}
 	return 0
 }
@@ -4301,7 +4317,7 @@ const file_warren_proto_rawDesc = "" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x13\n" +
 	"\x11WatchPullsRequest\";\n" +
 	"\x12WatchPullsResponse\x12%\n" +
-	"\x05pulls\x18\x01 \x03(\v2\x0f.warren.v1.PullR\x05pulls\"\xa7\x01\n" +
+	"\x05pulls\x18\x01 \x03(\v2\x0f.warren.v1.PullR\x05pulls\"\xdd\x01\n" +
 	"\x04Pull\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04refs\x18\x02 \x03(\tR\x04refs\x12\x14\n" +
@@ -4309,7 +4325,11 @@ const file_warren_proto_rawDesc = "" +
 	"\x04done\x18\x04 \x01(\x03R\x04done\x12\x14\n" +
 	"\x05total\x18\x05 \x01(\x03R\x05total\x12\x12\n" +
 	"\x04rate\x18\x06 \x01(\x03R\x04rate\x12#\n" +
-	"\rstarted_nanos\x18\a \x01(\x03R\fstartedNanos\"\x0f\n" +
+	"\rstarted_nanos\x18\a \x01(\x03R\fstartedNanos\x12\x1e\n" +
+	"\n" +
+	"downloaded\x18\b \x01(\x03R\n" +
+	"downloaded\x12\x14\n" +
+	"\x05saved\x18\t \x01(\x03R\x05saved\"\x0f\n" +
 	"\rBackupRequest\"$\n" +
 	"\x0eBackupResponse\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data*&\n" +

@@ -66,6 +66,7 @@ var featureSince = map[Feature]string{
 	FeatureEvictionSetting:  "0.2.5",
 	FeaturePlatforms:        "0.2.5",
 	FeatureRegistryLogins:   "0.2.5",
+	FeatureBundleDeltas:     "0.2.5",
 	FeatureImageChanges:     "0.2.5",
 }
 

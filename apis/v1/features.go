@@ -69,6 +69,7 @@ const (
 	FeatureEvictionSetting  Feature = "EvictionSetting"  // eviction is among the settings from the cluster
 	FeaturePlatforms        Feature = "Platforms"        // status.platforms of a node, and the platform of a template
 	FeatureRegistryLogins   Feature = "RegistryLogins"   // registry-login is among the settings from the cluster
+	FeatureBundleDeltas     Feature = "BundleDeltas"     // it applies bundles that have deltas
 	FeatureImageChanges     Feature = "ImageChanges"     // before, supersededPulls and healthcheck in status.image of a service
 )
 
