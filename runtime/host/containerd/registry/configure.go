@@ -15,9 +15,11 @@ type clients struct {
 	direct   *http.Client // for registries
 	mirrored *http.Client // does not wait long, since there is another server to try
 	slots    chan struct{}
+	logins   []Login
+	replaced chan struct{} // closed by the next Configure
 }
 
-// Configure replaces Mirrors, Authorities and Parallel. Layers that have been requested keep the former ones.
+// Configure replaces Logins, Mirrors, Authorities and Parallel. Layers that have been requested keep the former ones.
 func (s *Source) Configure(c Config) {
 	if c.Parallel <= 0 {
 		c.Parallel = DefaultParallel
@@ -27,7 +29,7 @@ func (s *Source) Configure(c Config) {
 		return &http.Client{Transport: newPolite(ranged{s.config.Link.transport(s.transport(trusted, timeout))}, whileBusy)}
 	}
 	next := &clients{
-		mirrors: c.Mirrors, slots: make(chan struct{}, c.Parallel),
+		mirrors: c.Mirrors, slots: make(chan struct{}, c.Parallel), logins: c.Logins, replaced: make(chan struct{}),
 		direct: client(30*time.Second, busyPatience), mirrored: client(mirrorPatience, 0),
 	}
 	if old := s.clients.Load(); old != nil {
@@ -36,7 +38,9 @@ func (s *Source) Configure(c Config) {
 			next.slots = old.slots
 		}
 	}
-	s.clients.Store(next)
+	if old := s.clients.Swap(next); old != nil {
+		close(old.replaced)
+	}
 }
 
 func (s *Source) trustedWith(authorities []string) *x509.CertPool {

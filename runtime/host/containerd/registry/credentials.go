@@ -1,20 +1,25 @@
 package registry
 
 import (
+	"bytes"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net/url"
 	"os"
+	"path"
+	"slices"
 	"strings"
 
 	"warren.io/warren/runtime/textfile"
 )
 
-// login returns user and secret for a registry's host name. A secret without a user is an identity token.
-func (s *Source) login(hostname string) (user, secret string, err error) {
+// login returns the user and secret in the node's file for a name, which is HOST or HOST/REPOSITORY. A secret without
+// a user is an identity token.
+func (s *Source) login(name string) (user, secret string, err error) {
 	if s.config.Credentials == "" {
 		return "", "", nil
 	}
@@ -26,7 +31,7 @@ func (s *Source) login(hostname string) (user, secret string, err error) {
 		return "", "", fmt.Errorf("read registry credentials: %w", err)
 	}
 	data, _ = textfile.Decode(data) // whether it is JSON is checked next
-	return readLogin(data, hostname)
+	return readLogin(data, name)
 }
 
 // logins is the part of docker's config.json that is used.
@@ -43,32 +48,73 @@ type auth struct {
 	IdentityToken string `json:"identitytoken,omitempty"`
 }
 
-// readLogin looks for a registry in docker's config.json in the same order as docker: its own helper, the helper for all registries, the file itself.
-func readLogin(data []byte, hostname string) (user, secret string, err error) {
+// readLogin looks for a name in docker's config.json in the same order as docker: the registry's own helper, the helper
+// for all registries, the file itself.
+func readLogin(data []byte, name string) (user, secret string, err error) {
 	var file logins
+	if len(bytes.TrimSpace(data)) == 0 { // docker takes this for a file without logins
+		return "", "", nil
+	}
 	if err := json.Unmarshal(data, &file); err != nil {
 		// The error is not wrapped: it might quote the file, which has secrets.
 		return "", "", errors.New("read registry credentials: the file is not valid JSON")
 	}
-	registry := registryOf(hostname)
-	for key, helper := range file.CredHelpers {
-		if registryOf(key) == registry {
-			user, secret, _, err = ask(helper, registry)
+	registry := registryOf(name)
+	helper, hasOwnHelper := bestEntry(file.CredHelpers, registry)
+	if !hasOwnHelper {
+		helper = file.CredsStore
+	}
+	if helper != "" { // an empty one exempts a registry from credsStore
+		user, secret, known, err := ask(helper, registry)
+		if err != nil || known || hasOwnHelper {
 			return user, secret, err
 		}
 	}
-	if file.CredsStore != "" {
-		user, secret, known, err := ask(file.CredsStore, registry)
-		if err != nil || known {
-			return user, secret, err
+	maps.DeleteFunc(file.Auths, func(_ string, a auth) bool { return a == auth{} }) // docker's notes of what a helper has
+	a, _ := bestEntry(file.Auths, name)
+	return a.open()
+}
+
+// bestEntry returns the entry of config.json for a name, which is HOST or HOST/REPOSITORY.
+func bestEntry[T any](entries map[string]T, name string) (entry T, ok bool) {
+	registry := registryOf(name)
+	keys := slices.Sorted(maps.Keys(entries))
+	keys = slices.DeleteFunc(keys, func(key string) bool { return registryOf(key) != registry })
+	for _, matches := range keyRules(name) {
+		if i := slices.IndexFunc(keys, matches); i >= 0 {
+			return entries[keys[i]], true
 		}
 	}
-	for key, a := range file.Auths {
-		if registryOf(key) == registry {
-			return a.open()
-		}
+	return entry, false
+}
+
+// keyRules returns the tests for the keys of a name's registry, the best first. Where docker and podman choose among
+// several keys at random, the first in sort order wins.
+func keyRules(name string) (rules []func(key string) bool) {
+	registry := registryOf(name)
+	// As in containers-auth.json: the repository, and then each namespace above it.
+	for namespace := pathOf(name); namespace != "" && namespace != "."; namespace = path.Dir(namespace) {
+		rules = append(rules, func(key string) bool { return !isURL(key) && pathOf(key) == namespace })
 	}
-	return "", "", nil
+	return append(rules,
+		func(key string) bool { return key == serverURL(registry) },
+		func(key string) bool { return key == "docker.io" }, // podman's name for Docker Hub
+		func(key string) bool { return slices.Contains([]string{"", "v1", "v2"}, pathOf(key)) },
+		// docker ignores the path of a key, but not for Docker Hub, below which it keeps the tokens of its web login.
+		func(key string) bool { return isURL(key) && !strings.HasSuffix(key, "-token") },
+		func(string) bool { return registry != dockerHub },
+	)
+}
+
+func isURL(key string) bool { return strings.Contains(key, "://") }
+
+// pathOf returns what follows the host in a key or a name.
+func pathOf(key string) string {
+	if _, rest, ok := strings.Cut(key, "://"); ok {
+		key = rest
+	}
+	_, below, _ := strings.Cut(key, "/")
+	return strings.Trim(below, "/")
 }
 
 func (a auth) open() (user, secret string, err error) {

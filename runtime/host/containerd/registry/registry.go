@@ -32,6 +32,8 @@ const DefaultParallel = 3
 type Config struct {
 	// Credentials is the path of a file like docker's config.json. It is read for each pull and may be missing.
 	Credentials string
+	// Logins are those that the cluster gives the node. They count for the registries that Credentials lacks.
+	Logins []Login
 	// Mirrors are tried before the registry that they mirror, in this order.
 	Mirrors []Mirror
 	// CA is the path of a PEM file with certificate authorities to trust in addition to those of the system.
@@ -135,11 +137,9 @@ func (s *Source) Resolver() remotes.Resolver { return s.ResolverWith(TaskCredent
 func (s *Source) ResolverWith(logins TaskCredentials) remotes.Resolver { return s.resolverWith(logins) }
 
 func (s *Source) resolverWith(logins TaskCredentials) *resolver {
-	creds := docker.WithAuthCreds(s.loginFrom(logins))
 	c := s.clients.Load()
-	own := docker.NewDockerAuthorizer(docker.WithAuthClient(c.direct), creds)
-	others := docker.NewDockerAuthorizer(docker.WithAuthClient(c.mirrored), creds)
-	return &resolver{source: s, outside: func(name string) ([]docker.RegistryHost, error) { return c.hosts(name, own, others) }}
+	own, others := s.newAuthorizer(c.direct, logins), s.newAuthorizer(c.mirrored, logins)
+	return &resolver{source: s, authorizer: own, outside: func(name string) ([]docker.RegistryHost, error) { return c.hosts(name, own, others) }}
 }
 
 // Resolve returns what a tag, by its full name, means in its registry now.

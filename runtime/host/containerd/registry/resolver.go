@@ -19,11 +19,12 @@ import (
 // resolver resolves the name of one image and fetches its content: from other nodes if they have it, and otherwise from its registry. Each registry
 // has a timeout, so that people learn what their task waits for.
 type resolver struct {
-	source  *Source
-	outside docker.RegistryHosts
-	peers   []docker.RegistryHost // that have the image
-	image   string                // by which other nodes know it
-	ranks   []host.PeerRank       // of the nodes that were asked last
+	source     *Source
+	outside    docker.RegistryHosts
+	authorizer *authorizer           // for the registry itself
+	peers      []docker.RegistryHost // that have the image
+	image      string                // by which other nodes know it
+	ranks      []host.PeerRank       // of the nodes that were asked last
 
 	mu          sync.Mutex
 	unreachable map[string]bool // nodes that were named and took no connection, as people know them
@@ -64,6 +65,9 @@ func (r *resolver) resolveOutside(ctx context.Context, ref string) (string, ocis
 		err = heard.explain(err)
 	case limited.Err() != nil:
 		err = fmt.Errorf("%w within %s: %v", ErrNoAnswer, patience, err)
+	}
+	if err != nil && ctx.Err() == nil {
+		err = r.authorizer.explain(err)
 	}
 	return name, target, err
 }

@@ -49,25 +49,23 @@ func ReadTaskCredentials(values map[string][]byte) (TaskCredentials, error) {
 	return TaskCredentials{string(data)}, nil
 }
 
-// Has reports whether there is a login for the registry with a host name.
-func (l TaskCredentials) Has(hostname string) bool {
-	user, secret, err := l.login(hostname)
+// Has reports whether there is a login for a name, which is HOST or HOST/REPOSITORY.
+func (l TaskCredentials) Has(name string) bool {
+	user, secret, err := l.login(name)
 	return err != nil || user != "" || secret != ""
 }
 
-func (l TaskCredentials) login(hostname string) (user, secret string, err error) {
-	if l.file == "" {
-		return "", "", nil
-	}
-	return readLogin([]byte(l.file), hostname)
+func (l TaskCredentials) login(name string) (user, secret string, err error) {
+	return readLogin([]byte(l.file), name)
 }
 
-// loginFrom prefers the login of a task to that of the node.
-func (s *Source) loginFrom(own TaskCredentials) func(hostname string) (user, secret string, err error) {
-	return func(hostname string) (string, string, error) {
-		if user, secret, err := own.login(hostname); err != nil || user != "" || secret != "" {
-			return user, secret, err
-		}
-		return s.login(hostname)
+// loginFrom prefers the login of a task to that of the machine, and that to the cluster's.
+func (s *Source) loginFrom(own TaskCredentials, name string) (user, secret string, err error) {
+	if user, secret, err := own.login(name); err != nil || user != "" || secret != "" {
+		return user, secret, err
 	}
+	if user, secret, err := s.login(name); err != nil || user != "" || secret != "" {
+		return user, secret, err
+	}
+	return s.clusterLogin(name)
 }

@@ -21,7 +21,7 @@ func TestLoginsOfATask(t *testing.T) {
 	if err := os.WriteFile(node, []byte(`{"auths": {"a.example": {"auth": "bm9kZTpu"}, "b.example": {"auth": "bm9kZTpu"}}}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s := &Source{config: Config{Credentials: node}}
+	s := newSource(t, Config{Credentials: node})
 	for _, secret := range []map[string][]byte{
 		values(keyFile, `{"auths": {"https://a.example/v1/": {"auth": "YW5uOnMzY3JldA=="}}}`),
 		values(keyFile, `{"auths": {"a.example": {"username": "ann", "password": "s3cret", "email": "x"}}, "credsStore": "no-such-helper"}`),
@@ -32,7 +32,7 @@ func TestLoginsOfATask(t *testing.T) {
 			t.Fatal(err)
 		}
 		for at, want := range map[string]string{"a.example": "ann:s3cret", "b.example": "node:n", "c.example": ":"} {
-			user, password, err := s.loginFrom(own)(at)
+			user, password, err := s.loginFrom(own, at)
 			if err != nil || user+":"+password != want {
 				t.Errorf("%s: %s:%s %v, want %s", at, user, password, err, want)
 			}

@@ -56,7 +56,7 @@ func (p Puller) Pull(ctx context.Context, want host.Task, peersOnly bool, added 
 	if err == nil || ctx.Err() != nil || key.Name == "" {
 		return img, err
 	}
-	if ref, invalid := reference.ParseDockerRef(want.Template.Image); invalid == nil && !creds.Has(reference.Domain(ref)) {
+	if ref, invalid := reference.ParseDockerRef(want.Template.Image); invalid == nil && !creds.Has(ref.Name()) {
 		err = fmt.Errorf("%w; %s has no login for %s", err, key, reference.Domain(ref))
 	}
 	return nil, err
