@@ -126,7 +126,8 @@ func TestItems(t *testing.T) {
 		{task("a", "n1", "", db), task("a", "n1", "Running", db), "[]"},
 		{task("a", "n1", "Running", db), task("a", "n1", "Complete", db), "[n1]"},
 		{task("a", "n1", "Running", db), nil, "[n1]"},
-		{nil, task("a", "n1", ""), "[]"},
+		{nil, task("a", "n1", ""), "[n1]"}, // it may need a login for its registry
+		{nil, task("a", "", ""), "[]"},
 	} {
 		if got := fmt.Sprint(taskChanged(x.old, x.new)); got != x.want {
 			t.Errorf("%+v to %+v concerns %s, want %s", x.old, x.new, got, x.want)

@@ -8,7 +8,7 @@ import (
 	"warren.io/warren/runtime/control"
 )
 
-// bindingChanged triggers a run if a node needs other Secrets or Configs for a CronJob.
+// bindingChanged triggers a run if a node needs other Secrets, Configs or logins for a CronJob.
 func bindingChanged(old, new *v1.CronJob) (nodes []string) {
 	var was, is v1.CronBinding
 	if old != nil {
@@ -17,7 +17,8 @@ func bindingChanged(old, new *v1.CronJob) (nodes []string) {
 	if new != nil {
 		is = new.Status.Binding
 	}
-	if was.Node == is.Node && slices.Equal(was.Sources, is.Sources) {
+	sameImages := old != nil && new != nil && slices.Equal(imagesOf(v1.TemplateOf(old)), imagesOf(v1.TemplateOf(new)))
+	if was.Node == is.Node && slices.Equal(was.Sources, is.Sources) && sameImages {
 		return nil
 	}
 	return slices.DeleteFunc([]string{was.Node, is.Node}, func(node string) bool { return node == "" })

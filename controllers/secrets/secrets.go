@@ -41,7 +41,7 @@ func (Controller) Contract() control.Contract {
 			{Kind: "Config", Dependents: nodesOf},
 			{Kind: "Certificate", Dependents: ingressNodes},
 			control.On(ingressChanged),
-			control.On(proxyRulesChanged),
+			control.On(rulesChanged),
 			{Kind: "ContentRevision", Items: control.NoItems},
 		},
 		Writes: []string{"Delivery"},
@@ -74,10 +74,11 @@ func sameNode(a, b *v1.Node) bool {
 	return a.Status.SealKey == b.Status.SealKey && v1.SameFeatures(a, b) && v1.SamePlacementAttributes(a, b)
 }
 
-// taskChanged triggers a run when a task gets a node, and when it has ended.
+// taskChanged triggers a run when a task gets a node, and when it has ended. Even a task without sources may need the
+// login for its registry.
 func taskChanged(old, new *v1.Task) []string {
 	t := cmp.Or(new, old)
-	if len(t.Spec.AllSources()) == 0 || t.Spec.Node == "" {
+	if t.Spec.Node == "" {
 		return nil
 	}
 	isUpdate := old != nil && new != nil
@@ -124,9 +125,9 @@ func passphrase(v *v1.Volume) v1.Source {
 	return v1.Source{}
 }
 
-// nodesOf returns the nodes with a task, a volume, an ingress or a proxy that uses a Secret or Config.
+// nodesOf returns the nodes with a task, a volume, an ingress or a setting that uses a Secret or Config.
 func nodesOf(s *control.Snapshot, key meta.Key) (nodes []string) {
-	if isProxyLogin(s, key) {
+	if isInSettings(s, key) {
 		return control.All
 	}
 	nodes = boundNodes(s, key)
@@ -174,10 +175,10 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 				}
 			}
 		}
-		if err := p.deliverAll(append(ingressSources(tx, n), proxySources(tx, n)...), false); err != nil {
+		if err := p.deliverAll(append(ingressSources(tx, n), settingSources(tx, n)...), false); err != nil {
 			return control.Result{}, err
 		}
-		if err := p.deliverAll(registryLogins(n), false); err != nil {
+		if err := p.deliverAll(orderLogins(n), false); err != nil {
 			return control.Result{}, err
 		}
 		if err := p.deliverForRuns(); err != nil {

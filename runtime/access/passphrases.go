@@ -2,8 +2,10 @@ package access
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -11,7 +13,7 @@ import (
 )
 
 // checkPassphrases keeps operators from the passphrases of BackupTargets. Whoever could replace one, or read it through
-// a task, would get the keys of the cluster from the next backup.
+// a task, would get the keys of the cluster from the next backup. It guards the cluster's logins for registries, too.
 func (p person) checkPassphrases(ctx context.Context, ops ...store.Op) error {
 	var secrets []meta.Key
 	for _, op := range ops {
@@ -21,6 +23,9 @@ func (p person) checkPassphrases(ctx context.Context, ops ...store.Op) error {
 	}
 	if len(secrets) == 0 {
 		return nil
+	}
+	if err := p.checkRegistryLogins(ctx, secrets); err != nil {
+		return err
 	}
 	targets, _, err := store.ListRaw(ctx, p.Store, v1.BackupTargetKind.Name)
 	for _, raw := range targets {
@@ -35,6 +40,26 @@ func (p person) checkPassphrases(ctx context.Context, ops ...store.Op) error {
 		}
 	}
 	return err
+}
+
+// checkRegistryLogins denies the Secrets that the settings of nodes name as logins for registries.
+func (p person) checkRegistryLogins(ctx context.Context, secrets []meta.Key) error {
+	o, err := p.Store.Get(ctx, meta.Key{Kind: v1.ClusterKind.Name, Name: v1.ClusterName})
+	if errors.Is(err, store.ErrNotFound) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	for _, rule := range o.(*v1.Cluster).Spec.NodeSettings {
+		for _, login := range rule.Set.RegistryLogins {
+			registry, name, _ := strings.Cut(login, "=")
+			if slices.Contains(secrets, meta.Key{Kind: v1.SecretKind.Name, Name: name}) {
+				return p.denied(fmt.Sprintf("to change or use secret/%s with the cluster's login for %s", name, registry), v1.RoleAdmin)
+			}
+		}
+	}
+	return nil
 }
 
 // secretsTouchedBy returns the Secrets that an object is or uses. The object may be nil.

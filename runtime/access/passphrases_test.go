@@ -10,14 +10,16 @@ import (
 	"warren.io/warren/runtime/store/memstore"
 )
 
-func TestOperatorsCannotReachBackupPassphrases(t *testing.T) {
+func TestOperatorsCannotReachPassphrasesAndLogins(t *testing.T) {
 	cluster, target := memstore.New(), meta.New[v1.BackupTarget]("offsite")
 	target.Spec.Passphrase.Secret = "vault"
-	if _, err := cluster.Commit(t.Context(), store.CreateOp(target)); err != nil {
+	settings := meta.New[v1.Cluster](v1.ClusterName)
+	settings.Spec.NodeSettings = []v1.NodeSettingsRule{{Set: v1.NodeSettings{RegistryLogins: []string{"docker.io=hub"}}}}
+	if _, err := cluster.Commit(t.Context(), store.CreateOp(target), store.CreateOp(settings)); err != nil {
 		t.Fatal(err)
 	}
 	operator := person{cluster, Caller{Name: "anna", Role: v1.RoleOperator}, func(Caller, error) {}}
-	for secret, want := range map[string]error{"vault": store.ErrForbidden, "other": nil} {
+	for secret, want := range map[string]error{"vault": store.ErrForbidden, "hub": store.ErrForbidden, "other": nil} {
 		service, job := meta.New[v1.Service]("web"), meta.New[v1.Job]("once")
 		service.Spec.Mounts, job.Spec.ImageCredentials = []v1.Mount{{Path: "/s", Secret: secret}}, secret
 		share, trial := meta.New[v1.Volume]("share"), meta.New[v1.Trial]("web")

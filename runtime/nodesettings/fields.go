@@ -19,6 +19,7 @@ const (
 	Device           v1.SettingName = "device"
 	RegistryMirror   v1.SettingName = "registry-mirror"
 	RegistryCA       v1.SettingName = "registry-ca"
+	RegistryLogin    v1.SettingName = "registry-login"
 	HTTPProxy        v1.SettingName = "http-proxy"
 	HTTPSProxy       v1.SettingName = "https-proxy"
 	NoProxy          v1.SettingName = "no-proxy"
@@ -50,6 +51,7 @@ func fieldsOf(s *v1.NodeSettings) []field {
 		list(Device, &s.Devices, cleanDevice),
 		list(RegistryMirror, &s.RegistryMirrors, strings.TrimSpace),
 		list(RegistryCA, &s.RegistryCAs, func(pem string) string { return strings.TrimSpace(pem) + "\n" }),
+		logins(&s.RegistryLogins),
 		single(HTTPProxy, "none", &s.HTTPProxy, parseText),
 		single(HTTPSProxy, "none", &s.HTTPSProxy, parseText),
 		single(NoProxy, "none", &s.NoProxy, parseText),
@@ -74,6 +76,21 @@ func list(name v1.SettingName, at *[]string, clean func(string) string) field {
 	}}
 	for _, text := range *at {
 		f.values = append(f.values, clean(text))
+	}
+	return f
+}
+
+// logins is a list with one entry for each registry.
+func logins(at *[]string) field {
+	f := list(RegistryLogin, at, strings.TrimSpace)
+	add := f.set
+	f.set = func(text string) error {
+		registry, _, _ := strings.Cut(strings.TrimSpace(text), "=")
+		if i := slices.IndexFunc(*at, func(old string) bool { return strings.HasPrefix(old, registry+"=") }); i >= 0 {
+			(*at)[i] = strings.TrimSpace(text)
+			return nil
+		}
+		return add(text)
 	}
 	return f
 }

@@ -40,8 +40,11 @@ func HostPathHint(node, path string) string {
 
 // FeatureOf returns the feature that a node needs to take a setting from the cluster, and to report it.
 func FeatureOf(name v1.SettingName) v1.Feature {
-	if name == Eviction {
+	switch name {
+	case Eviction:
 		return v1.FeatureEvictionSetting
+	case RegistryLogin:
+		return v1.FeatureRegistryLogins
 	}
 	return v1.FeatureNodeSettings
 }

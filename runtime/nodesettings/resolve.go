@@ -64,7 +64,7 @@ func subjectOf(v v1.NodeSetting) string {
 	switch v.Name {
 	case HostPath, RegistryCA:
 		return v.Value
-	case Device, RegistryMirror:
+	case Device, RegistryMirror, RegistryLogin:
 		subject, _, _ := strings.Cut(v.Value, "=")
 		return subject
 	}

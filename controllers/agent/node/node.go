@@ -65,6 +65,8 @@ type Controller struct {
 	// ApplySettings is called with what the cluster declares for the node, and the Secret for its proxy. It returns what is
 	// in force, and paths that replace HostPaths. It may be nil. Changes trigger another run.
 	ApplySettings func(declared []v1.NodeSetting, login host.Source) (_ v1.NodeSettingsStatus, hostPaths []string)
+	// SetRegistryLogins is called with the Secrets of the setting registry-login that have arrived. It may be nil.
+	SetRegistryLogins func(delivered []host.Source)
 	// SetHeartbeat is called with the interval of the heartbeats.
 	SetHeartbeat func(heartbeat time.Duration)
 }

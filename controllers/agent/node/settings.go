@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"strings"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
@@ -9,7 +10,7 @@ import (
 	"warren.io/warren/runtime/nodesettings"
 )
 
-// secretDelivered triggers a run for the Secrets of this node, one of which may be for its proxy.
+// secretDelivered triggers a run for the Secrets of this node, one of which may be for its proxy or a registry.
 func (c Controller) secretDelivered(old, new *v1.Delivery) []string {
 	d := cmp.Or(new, old).Spec
 	if d.Node != c.Node || d.Source.Kind != v1.SecretKind.Name {
@@ -24,12 +25,27 @@ func (c Controller) applySettings(tx *control.Tx, cluster *v1.Cluster, n *v1.Nod
 		return v1.NodeSettingsStatus{}, c.HostPaths
 	}
 	declared := nodesettings.Declared(cluster.Spec.NodeSettings, n)
-	var login host.Source
-	secret := v1.Source{Kind: v1.SecretKind.Name, Name: nodesettings.From(declared).ProxyCredentials}
-	if d := v1.DeliveryFor(secret, control.Where[v1.Delivery](tx, v1.ByNode, c.Node)); d != nil {
-		login = host.Source{Source: d.Spec.Source, Sealed: d.Spec.Sealed}
+	settings := nodesettings.From(declared)
+	if c.SetRegistryLogins != nil {
+		var logins []host.Source
+		for _, text := range settings.RegistryLogins {
+			_, secret, _ := strings.Cut(text, "=")
+			if login := c.delivered(tx, secret); login.Sealed != "" {
+				logins = append(logins, login)
+			}
+		}
+		c.SetRegistryLogins(logins)
 	}
-	return c.ApplySettings(declared, login)
+	return c.ApplySettings(declared, c.delivered(tx, settings.ProxyCredentials))
+}
+
+// delivered returns the latest version of a Secret that this node has, or the zero value.
+func (c Controller) delivered(tx *control.Tx, secret string) host.Source {
+	d := v1.DeliveryFor(v1.Source{Kind: v1.SecretKind.Name, Name: secret}, control.Where[v1.Delivery](tx, v1.ByNode, c.Node))
+	if d == nil {
+		return host.Source{}
+	}
+	return host.Source{Source: d.Spec.Source, Sealed: d.Spec.Sealed}
 }
 
 // describeSettings follows describeFitness. As a problem, a change that is not in force reaches why and notifications.

@@ -137,6 +137,7 @@ type Agent struct {
 	mesh      atomic.Pointer[wireguard.Mesh]
 	host      *containerd.Host
 	secretKey *encryption.NodeKey
+	logins    atomic.Pointer[[]host.Source] // the delivered Secrets of the setting registry-login
 	fitness   *fitness
 	work      sync.WaitGroup // in the background
 

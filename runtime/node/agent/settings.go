@@ -5,6 +5,7 @@ import (
 	"context"
 	"math"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 
@@ -60,6 +61,7 @@ func (a *Agent) isEvictionOff() bool {
 func (a *Agent) registryWith(s v1.NodeSettings) imageregistry.Config {
 	c := a.Registry
 	c.Authorities = s.RegistryCAs // the name of the machine's own file is among them, and is skipped as no PEM
+	c.Logins = a.registryLogins(s.RegistryLogins)
 	c.Parallel = cmp.Or(s.PullParallel, c.Parallel)
 	if s.PullRate != nil {
 		c.Rate = int64(*s.PullRate)
@@ -79,6 +81,22 @@ func (a *Agent) registryWith(s v1.NodeSettings) imageregistry.Config {
 	return c
 }
 
+// registryLogins joins the values of the setting with the Secrets that have arrived, which stay sealed until they are used.
+func (a *Agent) registryLogins(values []string) (all []imageregistry.Login) {
+	delivered := a.deliveredLogins()
+	for _, text := range values {
+		var login imageregistry.Login
+		login.Registry, login.Secret, _ = strings.Cut(text, "=")
+		if i := slices.IndexFunc(delivered, func(s host.Source) bool { return s.Name == login.Secret }); i >= 0 {
+			login.Open = func() (map[string][]byte, error) { return a.decrypt(delivered[i]) }
+		}
+		all = append(all, login)
+	}
+	return all
+}
+
+func (a *Agent) deliveredLogins() []host.Source { return *cmp.Or(a.logins.Load(), new([]host.Source)) }
+
 // followSettings lets the controller of the Node change the settings.
 func (a *Agent) followSettings(ctx context.Context) {
 	if a.Settings == nil {
@@ -86,6 +104,12 @@ func (a *Agent) followSettings(ctx context.Context) {
 	}
 	applied, wasKnown := a.Settings.Settings()
 	a.work.Go(func() { a.Settings.Run(ctx, a.Enqueue) })
+	a.Controllers.Node.SetRegistryLogins = func(delivered []host.Source) {
+		if !slices.Equal(delivered, a.deliveredLogins()) {
+			a.logins.Store(&delivered)
+			a.host.ConfigureRegistry(a.currentOptions().Registry)
+		}
+	}
 	a.Controllers.Node.ApplySettings = func(declared []v1.NodeSetting, login host.Source) (v1.NodeSettingsStatus, []string) {
 		a.Settings.Declare(declared, login)
 		if now, _ := a.Settings.Settings(); !wasKnown || !reflect.DeepEqual(now, applied) {

@@ -126,19 +126,27 @@ func (a assignment) checkReferences(ctx context.Context, s *client.Store) error 
 			return ctl.ObjectError(key, err)
 		}
 	}
+	name := ""
+	switch a.Name {
+	case nodesettings.ProxyCredentials:
+		name = a.Value
+	case nodesettings.RegistryLogin:
+		_, name, _ = strings.Cut(a.Value, "=")
+	}
 	// Validation refuses other text without printing it, since it may be the password itself.
-	if a.Name != nodesettings.ProxyCredentials || meta.CheckName(a.Value) != "" {
+	if meta.CheckName(name) != "" {
 		return nil
 	}
-	key := meta.Key{Kind: v1.SecretKind.Name, Name: a.Value}
+	key := meta.Key{Kind: v1.SecretKind.Name, Name: name}
 	secret, err := s.Get(ctx, key)
 	if err != nil {
 		return ctl.ObjectError(key, err)
 	}
-	if !v1.HasKey(secret, "username") || !v1.HasKey(secret, "password") {
-		return ctl.Usagef("%s: secret/%s needs the keys username and password", a.Name, a.Value)
+	takesFile := a.Name == nodesettings.RegistryLogin
+	if v1.HasKey(secret, "username") && v1.HasKey(secret, "password") || takesFile && v1.HasKey(secret, ".dockerconfigjson") {
+		return nil
 	}
-	return nil
+	return ctl.Usagef("%s: secret/%s needs the keys username and password%s", a.Name, name, ctl.When(takesFile, ", or .dockerconfigjson"))
 }
 
 // permissions returns those in the value, or all if there is none.
