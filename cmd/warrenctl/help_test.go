@@ -114,7 +114,7 @@ var movesData = regexp.MustCompile(`^backup (list|verify|extract|rm) \S+://| --f
 	`^debug .* --image |^release |^cp office-cups:|^backup (run|prune) |^why (backup|log)target/|` +
 	`^cluster upgrade .|^(why|wait|delete) upgrade/|` +
 	`^site |^label site[ /]|^(delete|why) relay|` +
-	`^volume (import|export|adopt|reset|promote|rm --kept) | backups[/ ]| --pull|^image pull |^notification test |^why (notification|gitsource)/|` +
+	`^volume (import|export|adopt|reset|promote|rm --kept) | backups[/ ]| --pull|^image (pull|delta) |^notification test |^why (notification|gitsource)/|` +
 	`^gitops (suspend|resume) --object |^patch gitsource/|^set image service/web web=registry|` +
 	`^cluster takeover|^node promote .*--role|^(gitops sync|bundle apply) .*--wait|^wait gitsource/|^certificate |^(why|describe) certificate/|^delete issuer/|(^|--context \S+ )ui( |$)`)
 

@@ -16,6 +16,8 @@ const (
 	ReasonDiskFull         = "DiskFull"      // and no image can be removed
 	ReasonImageDamaged     = "ImageDamaged"
 	ReasonImageRepaired    = "ImageRepaired"
+	ReasonImagePatched     = "ImagePatched"     // a pull has downloaded only what had changed
+	ReasonDeltaInvalid     = "DeltaInvalid"     // so the whole layer is downloaded
 	ReasonDatabaseRepaired = "DatabaseRepaired" // containerd's database was damaged and was recreated
 	ReasonNotEnforced      = "NotEnforced"      // a limit that the kernel does not support
 	ReasonUnmounted        = "Unmounted"        // the image declares a volume at which the task has no mount

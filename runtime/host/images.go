@@ -57,6 +57,8 @@ type ImagePeer struct {
 	Node    string
 	Address string // in the mesh; empty for the route through a manager's port
 	Rank    PeerRank
+	// Remote says that the node is beyond the link of the asker's site, so that a delta from the registry costs less.
+	Remote bool
 }
 
 // PeerRank says when a node is asked for an image.
@@ -209,6 +211,18 @@ func (p Pull) Progress() string {
 	text := fmt.Sprintf("%d%% %s/%s", 100*p.Done/p.Total, v1.Size(meta.Bytes(p.Done)), v1.Size(meta.Bytes(p.Total)))
 	if p.Rate > 0 {
 		text += " " + v1.Size(meta.Bytes(p.Rate)) + "/s"
+	}
+	if p.Saved > 0 {
+		text += ", saving " + v1.Size(meta.Bytes(p.Saved))
+	}
+	return text
+}
+
+// Cost says what a pull has cost, like: downloaded 104Ki, saved 2.4Mi.
+func (p Pull) Cost() string {
+	text := "downloaded " + v1.Size(meta.Bytes(p.Downloaded))
+	if p.Saved > 0 {
+		text += ", saved " + v1.Size(meta.Bytes(p.Saved))
 	}
 	return text
 }

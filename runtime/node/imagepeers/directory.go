@@ -134,7 +134,19 @@ func (q *query) plan(ctx context.Context) error {
 		}
 	}
 	q.route(best(near), best(open), best(remote))
-	return nil
+	return q.markRemote(ctx)
+}
+
+// markRemote marks the routes that cross the link of the asker's site, if a registry has the image, too.
+func (q *query) markRemote(ctx context.Context) error {
+	if q.sites[q.asker.Metadata.Name] == "" || len(q.routes) == 0 {
+		return nil
+	}
+	imported, err := q.isImported(ctx)
+	for i, r := range q.routes {
+		q.routes[i].Remote = !imported && !q.isNear(q.ready[r.Node])
+	}
+	return err
 }
 
 // holders returns the nodes that have the image, the most useful first: those that can serve the asker at its site, those at other sites, and

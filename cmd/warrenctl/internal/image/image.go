@@ -25,7 +25,7 @@ func Command(p *ctl.Program) *cli.Command {
 			})}
 	}
 	return &cli.Command{
-		Name: "image", Usage: "import, pull, list, pin and delete images on a node", ArgsUsage: "import|pull|list|pin|unpin|rm ...",
+		Name: "image", Usage: "import, pull, list, pin and delete images on a node", ArgsUsage: "import|pull|delta|list|pin|unpin|rm ...",
 		Subcommands: []*cli.Command{
 			{Name: "import", Usage: "import images from OCI or docker archives", ArgsUsage: "FILE|DIR|-...", Action: p.Connected(importImages),
 				Description: "Archives can be compressed (gzip, zstd, xz, bzip2). An OCI layout can also be a directory.",
@@ -34,6 +34,7 @@ func Command(p *ctl.Program) *cli.Command {
 					&cli.StringFlag{Name: "name", Usage: "`NAME` of the image, if the archive has only one, instead of the name in the archive"},
 					ctl.NodeFlag()}},
 			imagePullCommand(p),
+			imageDeltaCommand(p),
 			{Name: "list", Aliases: []string{"ls"}, Usage: "list the images on the node", Flags: node,
 				Action: p.Connected(listImages)},
 			pin("pin", "never delete images when the disk fills up", true), pin("unpin", "allow pinned images to be deleted again", false),

@@ -138,13 +138,18 @@ func (r *RegistryClient) pullOn(ctx context.Context, node, image, have string) (
 		return digest, nil
 	}
 	lines := printer.LiveLines{Program: r.p}
+	var last host.Pull
 	_, err = r.s.Host.PullImage(ctx, host.PullRequest{Image: image, Digest: digest, Registry: true}, func(u host.Pull) error {
 		lines.Set(node, node+": "+image+" "+PullStatus(u))
+		last = u
 		return nil
 	})
 	lines.Clear()
 	if err == nil {
 		r.p.Printf("image %s pulled on node %s: %s\n", image, node, digest)
+	}
+	if err == nil && last.Downloaded+last.Saved > 0 { // nodes before 0.2.5 do not count
+		r.p.Note("%s", last.Cost())
 	}
 	return digest, err
 }

@@ -30,6 +30,8 @@ type Image struct {
 	Config      ocispec.ImageConfig
 	ChainID     string // the snapshot of its topmost layer
 	Healthcheck *Healthcheck
+
+	pull host.Pull // the last state of the pull that has returned it
 }
 
 // Healthcheck is what an image has in HEALTHCHECK, which Docker has added to the image configuration. Shell runs commands of the form CMD-SHELL.
@@ -180,7 +182,8 @@ func (c *catalog) prepare(ctx context.Context, img images.Image) (*Image, error)
 			health.Shell = []string{"/bin/sh", "-c"}
 		}
 	}
-	return &Image{img.Name, img.Target.Digest.String(), c.platformsOf(ctx, img.Target), config.Config.ImageConfig, chain, health}, nil
+	return &Image{Name: img.Name, Digest: img.Target.Digest.String(), Platforms: c.platformsOf(ctx, img.Target),
+		Config: config.Config.ImageConfig, ChainID: chain, Healthcheck: health}, nil
 }
 
 // explain tells an incomplete image from one that was not made for this machine.

@@ -5,12 +5,49 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/containerd/containerd/v2/core/content"
+	"github.com/containerd/containerd/v2/core/leases"
+	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/containerd/registry"
 	"warren.io/warren/runtime/internal/layerdelta"
 )
+
+// enableDeltas lets pulls use the deltas in registries, and report what they have saved.
+func (s *Store) enableDeltas() {
+	s.cfg.Registry.Local.Deltas = &registry.Deltas{
+		Content: s.client.ContentStore(), Release: s.releaseContent,
+		OnInvalid: func(image string, err error) {
+			message := fmt.Sprintf("image %s: a layer is downloaded whole, since its delta has failed: %v", image, err)
+			s.cfg.OnEvent(host.Event{Warning: true, Reason: host.ReasonDeltaInvalid, Message: message})
+		},
+	}
+	s.pulls.onPulled = func(img *Image, pull host.Pull) *Image {
+		if pull.Saved > 0 {
+			s.cfg.OnEvent(host.Event{Reason: host.ReasonImagePatched, Message: fmt.Sprintf("image %s: %s", pull.Name, pull.Cost())})
+		}
+		pulled := *img
+		pulled.pull = pull
+		return &pulled
+	}
+}
+
+// releaseContent takes content out of the lease of ctx, and collects. What it cannot release ends with that lease.
+func (c *catalog) releaseContent(ctx context.Context, sum digest.Digest) {
+	all := c.client.LeasesService()
+	id, _ := leases.FromContext(ctx)
+	if all.DeleteResource(ctx, leases.Lease{ID: id}, leases.Resource{ID: sum.String(), Type: "content"}) != nil {
+		return
+	}
+	// A client can ask for a collection only by deleting a lease.
+	if empty, err := all.Create(ctx, leases.WithRandomID(), leases.WithExpiration(time.Hour)); err == nil {
+		_ = all.Delete(ctx, empty, leases.SynchronousDelete)
+	}
+}
 
 // applyDelta stores the layer that a delta gives, under the lease of ctx. An error is a layerdelta.ErrInvalid if the
 // delta is wrong, or if its base is not here. wrote, which may be nil, hears of the progress.

@@ -93,6 +93,7 @@ func New(ctx context.Context, cfg Config) *Store {
 	s.gc = &collector{store: s, wake: make(chan struct{}, 1)}
 	s.pushes = &pushes{Store: s, current: map[string]*push{}, uploads: map[string]*upload{}}
 	s.onUse, s.pulls.onFailed = s.gc.trigger, s.gc.trigger
+	s.enableDeltas()
 	if err := s.pulls.partials.adopt(ctx); err != nil {
 		cfg.Log.Error(err, "cannot inspect the leftovers of unfinished pulls")
 	}

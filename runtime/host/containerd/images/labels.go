@@ -90,7 +90,7 @@ func (c *catalog) labelPulled(ctx context.Context, img images.Image, progress *r
 	}
 	source := host.FromRegistry
 	_ = c.walk(ctx, img.Target, func(d ocispec.Descriptor, _ content.Info) {
-		if _, pulled := progress.Part(d.Digest); pulled && progress.Shared(d) {
+		if _, pulled := progress.Part(d.Digest); pulled && progress.FromPeers(d) {
 			source = host.FromNode
 		}
 	})

@@ -38,6 +38,7 @@ type puller struct {
 	registry *registry.Source
 	measure  func(host.Measurement)
 	onFailed func() // what has been fetched may have filled the disk
+	onPulled func(*Image, host.Pull) *Image
 	partials *partials
 	locks    registry.Locks // of content and snapshots that several pulls need
 	work     sync.WaitGroup
@@ -131,6 +132,9 @@ func (p *puller) join(ctx context.Context, name string, from source) *flight {
 		p.work.Go(func() {
 			since := time.Now()
 			f.img, f.err = p.fetch(work, name, f)
+			if f.err == nil {
+				f.img = p.onPulled(f.img, f.progress.State())
+			}
 			f.progress.End()
 			p.measure(pullMeasurement(f.err, since))
 			if f.err != nil {

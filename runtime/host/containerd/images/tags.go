@@ -176,6 +176,9 @@ func (s *Store) PullTag(ctx context.Context, r host.PullRequest, creds registry.
 			img, err = s.pulls.pull(ctx, name, r.Digest, source{creds: creds}, func(*Image) {})
 			return err
 		})
+		if err == nil {
+			err = progress(img.pull) // samples miss the totals
+		}
 	}
 	if err == nil {
 		err = s.MoveTag(ctx, name, img)

@@ -28,7 +28,7 @@ var helperName = regexp.MustCompile(`^[A-Za-z0-9._-]+$`)
 
 // ask runs docker-credential-NAME get. known is false if the helper has no login for this registry. The output of a helper is secret and gets into no
 // error.
-func ask(name, registry string) (user, secret string, known bool, err error) {
+func ask(name, registry string, env func() []string) (user, secret string, known bool, err error) {
 	program := "docker-credential-" + name
 	if !helperName.MatchString(name) {
 		return "", "", false, fmt.Errorf("read registry credentials: %q is not the name of a credential helper", name)
@@ -37,7 +37,7 @@ func ask(name, registry string) (user, secret string, known bool, err error) {
 	if err != nil {
 		return "", "", false, fmt.Errorf("read registry credentials: the helper %s for %s is not installed in PATH (%s)", program, registry, os.Getenv("PATH"))
 	}
-	out, err := runHelper(path, serverURL(registry))
+	out, err := runHelper(path, serverURL(registry), env())
 	if strings.Contains(string(out), "credentials not found") {
 		return "", "", false, nil
 	}
@@ -62,12 +62,12 @@ func serverURL(registry string) string {
 	return registry
 }
 
-func runHelper(path, registry string) ([]byte, error) {
+func runHelper(path, registry string, env []string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), helperPatience)
 	defer cancel()
 	var out bytes.Buffer
 	cmd := exec.CommandContext(ctx, path, "get")
-	cmd.Env = helperEnv()
+	cmd.Env = env
 	cmd.Stdin, cmd.Stdout = strings.NewReader(registry), &bounded{&out, helperOutput}
 	cmd.WaitDelay = time.Second // a child process of the helper may hold the output open
 	err := cmd.Run()

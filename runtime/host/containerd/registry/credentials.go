@@ -31,7 +31,10 @@ func (s *Source) login(name string) (user, secret string, err error) {
 		return "", "", fmt.Errorf("read registry credentials: %w", err)
 	}
 	data, _ = textfile.Decode(data) // whether it is JSON is checked next
-	return readLogin(data, name)
+	if s.config.InheritEnv {
+		return readLogin(data, name, os.Environ)
+	}
+	return readLogin(data, name, helperEnv)
 }
 
 // logins is the part of docker's config.json that is used.
@@ -49,8 +52,8 @@ type auth struct {
 }
 
 // readLogin looks for a name in docker's config.json in the same order as docker: the registry's own helper, the helper
-// for all registries, the file itself.
-func readLogin(data []byte, name string) (user, secret string, err error) {
+// for all registries, the file itself. env returns the environment of a helper.
+func readLogin(data []byte, name string, env func() []string) (user, secret string, err error) {
 	var file logins
 	if len(bytes.TrimSpace(data)) == 0 { // docker takes this for a file without logins
 		return "", "", nil
@@ -65,7 +68,7 @@ func readLogin(data []byte, name string) (user, secret string, err error) {
 		helper = file.CredsStore
 	}
 	if helper != "" { // an empty one exempts a registry from credsStore
-		user, secret, known, err := ask(helper, registry)
+		user, secret, known, err := ask(helper, registry, env)
 		if err != nil || known || hasOwnHelper {
 			return user, secret, err
 		}

@@ -15,15 +15,15 @@ func TestLogins(t *testing.T) {
 		"registry-1.docker.io": {"u", "p"}, "r.example.org": {"a", "b:c"}, "localhost:5000": {"x", "y:"},
 		"t.example.org": {"", "tok"}, "other.example.org": {"", ""},
 	} {
-		user, secret, err := readLogin(file, at)
+		user, secret, err := readLogin(file, at, helperEnv)
 		if err != nil || user != want[0] || secret != want[1] {
 			t.Errorf("%s: %q %q %v", at, user, secret, err)
 		}
 	}
-	if _, _, err := readLogin(file, "bad.example.org"); err == nil {
+	if _, _, err := readLogin(file, "bad.example.org", helperEnv); err == nil {
 		t.Error("bad auth was accepted")
 	}
-	if _, _, err := readLogin([]byte(`{"auths": "hunter2"`), "x"); err == nil || strings.Contains(err.Error(), "hunter2") {
+	if _, _, err := readLogin([]byte(`{"auths": "hunter2"`), "x", helperEnv); err == nil || strings.Contains(err.Error(), "hunter2") {
 		t.Errorf("%v", err)
 	}
 }

@@ -22,6 +22,7 @@ type fetcher struct {
 	ref    string          // of the image
 	// otherPeers finds nodes that have the image by now.
 	otherPeers func(context.Context) (remotes.Fetcher, error)
+	deltas     *deltaFinder // nil: none are looked for
 }
 
 type withoutPeers struct{}
@@ -45,6 +46,18 @@ func (f fetcher) Fetch(ctx context.Context, d ocispec.Descriptor) (io.ReadCloser
 		return nil, err
 	}
 	s := &stream{source: f.source, ctx: ctx, cancel: cancel, release: release, blob: f.source.board.blob(d)}
+	s.watchdog = time.AfterFunc(f.source.stall, func() { cancel(errStalled) })
+	s.watchdog.Stop()
+	patched, err := f.patch(ctx, d, s.blob)
+	if err != nil {
+		s.from = from
+		return nil, errors.Join(err, s.Close())
+	}
+	if patched != nil {
+		_ = from.Close() // nothing has been requested yet
+		s.from = patched
+		return s, nil
+	}
 	from = f.reuse(ctx, d, from, s.blob)
 	s.from = from
 	if f.peers != nil && ctx.Value(withoutPeers{}) == nil {
@@ -60,8 +73,6 @@ func (f fetcher) Fetch(ctx context.Context, d ocispec.Descriptor) (io.ReadCloser
 			s.blob.setShared()
 		}
 	}
-	s.watchdog = time.AfterFunc(f.source.stall, func() { cancel(errStalled) })
-	s.watchdog.Stop()
 	return s, nil
 }
 
@@ -97,6 +108,12 @@ type stream struct {
 
 // Read implements io.Reader.
 func (s *stream) Read(p []byte) (int, error) {
+	if _, isLocal := s.from.(*patching); isLocal {
+		n, err := s.from.Read(p)
+		s.blob.add(n, 0)
+		s.source.board.received.Store(time.Now().UnixNano()) // nodes that wait for the layer must not give up
+		return n, err
+	}
 	if s.registry == nil { // another node may have to wait for content itself, and Peer.Client notices when it is gone
 		s.watchdog.Reset(s.source.stall)
 	}
@@ -105,6 +122,7 @@ func (s *stream) Read(p []byte) (int, error) {
 	came := n
 	if part, ok := s.from.(*reusing); ok {
 		came = part.Received()
+		s.blob.addSaved(n - came)
 	}
 	s.blob.add(n, came)
 	s.at += int64(n)

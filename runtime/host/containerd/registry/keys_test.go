@@ -79,7 +79,7 @@ func TestKeysAreMatchedAsByDocker(t *testing.T) {
 			t.Fatal(err)
 		}
 		for range tries {
-			if user, _, err := readLogin(data, requested); err != nil || user != userOf(c.want) {
+			if user, _, err := readLogin(data, requested, helperEnv); err != nil || user != userOf(c.want) {
 				t.Fatalf("%s among %s: user = %q, %v, want that of %q", c.image, c.keys, user, err, c.want)
 			}
 			if theirs, err := docker.GetAuthConfig(registry); c.docker && (err != nil || theirs.Username != userOf(c.want)) {
@@ -116,7 +116,7 @@ func TestEntriesWithoutALogin(t *testing.T) {
 		`{"auths": {"r.example": {"auth": "dTpw"}}, "credsStore": "all"}`:                                   "helper",
 		`{"auths": {"r.example": {"auth": "dTpw"}}, "credsStore": "all", "credHelpers": {"r.example": ""}}`: "u",
 	} {
-		if user, _, err := readLogin([]byte(file), "r.example/app"); err != nil || user != want {
+		if user, _, err := readLogin([]byte(file), "r.example/app", helperEnv); err != nil || user != want {
 			t.Errorf("%s: user = %q, %v, want %q", file, user, err, want)
 		}
 	}

@@ -59,15 +59,16 @@ const (
 func (r *resolver) resolveByPeers(ctx context.Context, ref, image string, ranks []host.PeerRank) (name string, target ocispec.Descriptor, err error) {
 	r.image, r.ranks = image, ranks
 	found, err := r.findPeers(ctx, ref, ranks)
-	r.peers = found.hosts
+	r.peers, r.peersAreRemote = found.hosts, found.isRemote
 	return found.name, found.target, err
 }
 
 // found are nodes that have an image, and what they say that its name refers to.
 type found struct {
-	hosts  []docker.RegistryHost
-	name   string
-	target ocispec.Descriptor
+	hosts    []docker.RegistryHost
+	name     string
+	target   ocispec.Descriptor
+	isRemote bool
 }
 
 // findPeers finds nodes that have the image, in the first of some ranks in which one answers.
@@ -128,6 +129,7 @@ func (r *resolver) askPeers(ctx context.Context, ref string, rank host.PeerRank,
 					f.hosts = append(f.hosts, next.host())
 				}
 			}
+			f.isRemote = p.Remote
 			return f, nil
 		}
 		if first = cmp.Or(first, err); errors.As(err, new(*url.Error)) {

@@ -34,16 +34,26 @@ type blob struct {
 	users int   // guarded by the board
 	speed meter
 	grown chans.Signal // when more is here, or no pull fetches it any longer
-	// shared says that other nodes were asked for it, or that parts of it were here.
-	shared bool
+	// shared says that other nodes were asked for it, and assembled that parts of it were here.
+	shared, assembled bool
+	saved             int64 // by those parts
 }
 
-func (b *blob) setShared() {
+func (b *blob) update(change func()) {
 	if b != nil {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		b.shared = true
+		change()
 	}
+}
+
+func (b *blob) setShared()               { b.update(func() { b.shared = true }) }
+func (b *blob) setAssembled(saved int64) { b.update(func() { b.assembled, b.saved = true, saved }) }
+func (b *blob) addSaved(n int)           { b.update(func() { b.saved += int64(n) }) }
+
+func (b *blob) present() (n int64) {
+	b.update(func() { n = b.have })
+	return n
 }
 
 // add counts bytes that are here now, and those that have come over the network.
@@ -216,7 +226,21 @@ func (p *Pull) Shared(d ocispec.Descriptor) bool {
 	b := p.board.blob(d)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.shared
+	return b.shared || b.assembled
+}
+
+// FromPeers reports whether other nodes were asked for a piece of content.
+func (p *Pull) FromPeers(d ocispec.Descriptor) (shared bool) {
+	b := p.board.blob(d)
+	b.update(func() { shared = b.shared })
+	return shared
+}
+
+// State returns how far the pull is.
+func (p *Pull) State() host.Pull {
+	p.board.mu.Lock()
+	defer p.board.mu.Unlock()
+	return p.read(time.Now())
 }
 
 // Have notes that a piece of content is complete, and that Need was called for all that it names.
@@ -272,6 +296,7 @@ func (p *Pull) read(now time.Time) host.Pull {
 	for _, b := range p.blobs {
 		have, size, speed := b.read(now)
 		out.Done, out.Total, out.Rate = out.Done+have, out.Total+size, out.Rate+speed
+		b.update(func() { out.Downloaded, out.Saved = out.Downloaded+b.came, out.Saved+max(b.saved, 0) })
 	}
 	switch {
 	case out.Total == 0:

@@ -18,7 +18,6 @@ import (
 	"github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/containerd/v2/core/remotes"
 	"github.com/containerd/containerd/v2/core/remotes/docker"
-	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/internal/network/proxy"
 	"warren.io/warren/runtime/internal/trust"
@@ -32,6 +31,8 @@ const DefaultParallel = 3
 type Config struct {
 	// Credentials is the path of a file like docker's config.json. It is read for each pull and may be missing.
 	Credentials string
+	// InheritEnv gives credential helpers the whole environment, as docker does. It is for a user's own command.
+	InheritEnv bool
 	// Logins are those that the cluster gives the node. They count for the registries that Credentials lacks.
 	Logins []Login
 	// Mirrors are tried before the registry that they mirror, in this order.
@@ -124,7 +125,7 @@ func (s *Source) setBuffer(_, _ string, c syscall.RawConn) error {
 		return nil
 	}
 	size := int(min(max(rate/8, 16<<10), 1<<20))
-	return c.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUF, size) })
+	return c.Control(func(fd uintptr) { setReceiveBuffer(fd, size) })
 }
 
 // Close closes idle connections.

@@ -88,7 +88,7 @@ func TestHelpers(t *testing.T) {
 	for at, want := range map[string]string{
 		"r.example:5000": "ann|at r.example:5000 ", "registry-1.docker.io": "|tok", "plain.example": "u|p", "unknown.example": "|",
 	} {
-		user, secret, err := readLogin(file, at)
+		user, secret, err := readLogin(file, at, helperEnv)
 		if got := user + "|" + secret; err != nil || got != want {
 			t.Errorf("%s: %q %v", at, got, err)
 		}
@@ -97,7 +97,7 @@ func TestHelpers(t *testing.T) {
 		"bad.example": "docker-credential-bad get for bad.example: exit status 3", "odd.example": "the output is not a login",
 		"none.example": "the helper docker-credential-missing for none.example is not installed in PATH", "evil.example": "not the name of a credential helper",
 	} {
-		_, _, err := readLogin(file, at)
+		_, _, err := readLogin(file, at, helperEnv)
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%s: %v, want %q", at, err, want)
 		}
@@ -114,7 +114,7 @@ func TestHelpersHaveAHome(t *testing.T) {
 	}
 	for set, want := range map[string]string{"": own.HomeDir, "/srv/warren": "/srv/warren"} {
 		t.Setenv("HOME", set)
-		if _, secret, err := readLogin(file, "r.example"); err != nil || secret != want {
+		if _, secret, err := readLogin(file, "r.example", helperEnv); err != nil || secret != want {
 			t.Errorf("HOME=%s: the helper has HOME=%s, want %s: %v", set, secret, want, err)
 		}
 	}
@@ -130,7 +130,7 @@ func TestHelperEnvironment(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv(name, "set")
-			if _, secret, _, err := ask("env", name); err != nil || (secret == "is set") != passed {
+			if _, secret, _, err := ask("env", name, helperEnv); err != nil || (secret == "is set") != passed {
 				t.Errorf("the variable %s; %v", secret, err)
 			}
 		})

@@ -26,12 +26,24 @@ type resolver struct {
 	image      string                // by which other nodes know it
 	ranks      []host.PeerRank       // of the nodes that were asked last
 
+	// peersAreRemote says that the peers are beyond the link of this node's site, like the registry.
+	peersAreRemote bool
+	deltas         *deltaFinder // for the image that was resolved
+
 	mu          sync.Mutex
 	unreachable map[string]bool // nodes that were named and took no connection, as people know them
 }
 
 // Resolve implements remotes.Resolver. A digest says which image is meant, whoever has it; what a tag means now, the registry knows best.
 func (r *resolver) Resolve(ctx context.Context, ref string) (string, ocispec.Descriptor, error) {
+	name, target, err := r.resolve(ctx, ref)
+	if err == nil {
+		r.deltas = &deltaFinder{resolver: r, image: target.Digest}
+	}
+	return name, target, err
+}
+
+func (r *resolver) resolve(ctx context.Context, ref string) (string, ocispec.Descriptor, error) {
 	digest, later := ociarchive.PinnedDigest(ref, ""), allRanks
 	if digest != "" {
 		name, target, err := r.resolveByPeers(ctx, ref, digest, beforeRegistry)
@@ -80,6 +92,9 @@ func fixed(hosts []docker.RegistryHost) docker.RegistryHosts {
 // people need that of the registry.
 func (r *resolver) Fetcher(ctx context.Context, ref string) (remotes.Fetcher, error) {
 	f := fetcher{source: r.source, ref: ref}
+	if len(r.peers) == 0 || r.peersAreRemote {
+		f.deltas = r.deltas
+	}
 	var err error
 	if len(r.peers) > 0 {
 		if f.peers, err = peerFetcher(ctx, ref, r.peers); err != nil {

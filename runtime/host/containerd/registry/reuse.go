@@ -23,6 +23,8 @@ import (
 type Local struct {
 	Images  images.Store
 	Content content.Provider
+	// Deltas, if set, lets layers come from the deltas that are published beside their image.
+	Deltas *Deltas
 
 	mu    sync.Mutex
 	whole map[digest.Digest]bool // layers that were wrong in parts
@@ -88,7 +90,7 @@ func (f fetcher) reuse(ctx context.Context, d ocispec.Descriptor, from io.ReadCl
 	if len(others) == 0 {
 		return from
 	}
-	return &reusing{local: local, size: d.Size, Reader: &chunked.Reader{Layer: d, Whole: whole, OnReuse: b.setShared, Tail: local.takeTail(d.Digest),
+	return &reusing{local: local, size: d.Size, Reader: &chunked.Reader{Layer: d, Whole: whole, OnReuse: func() { b.update(func() { b.assembled = true }) }, Tail: local.takeTail(d.Digest),
 		Others: slices.Values(others), Part: func(start, end int64) (io.ReadCloser, error) { return f.part(ctx, d, start, end) }}}
 }
 

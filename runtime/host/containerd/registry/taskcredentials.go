@@ -56,7 +56,7 @@ func (l TaskCredentials) Has(name string) bool {
 }
 
 func (l TaskCredentials) login(name string) (user, secret string, err error) {
-	return readLogin([]byte(l.file), name)
+	return readLogin([]byte(l.file), name, helperEnv)
 }
 
 // loginFrom prefers the login of a task to that of the machine, and that to the cluster's.

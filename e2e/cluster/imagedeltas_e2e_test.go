@@ -1,0 +1,180 @@
+//go:build e2e
+
+package cluster
+
+import (
+	"archive/tar"
+	"bytes"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-containerregistry/pkg/name"
+	ggcr "github.com/google/go-containerregistry/pkg/v1"
+	"github.com/google/go-containerregistry/pkg/v1/mutate"
+	"github.com/google/go-containerregistry/pkg/v1/remote"
+	"github.com/google/go-containerregistry/pkg/v1/tarball"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/runtime/host/containerd/registry/registrytest"
+)
+
+// An application's layer has appSize bytes, of which appChange are new in each version.
+const appSize, appChange = 12 << 20, 3 << 19
+
+// pushVersion pushes a version of the demo's image with a gzip layer, and returns the digests of both.
+func pushVersion(t *testing.T, to http.Handler, number byte) (image, layer string) {
+	t.Helper()
+	data := make([]byte, appSize)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(data)
+	_, _ = rand.NewChaCha8([32]byte{number}).Read(data[appSize/2:][:appChange])
+	var archive bytes.Buffer
+	w := tar.NewWriter(&archive)
+	_ = w.WriteHeader(&tar.Header{Name: "app", Mode: 0o644, Size: appSize})
+	_, _ = w.Write(data)
+	_ = w.Close()
+	server := httptest.NewServer(to)
+	defer server.Close()
+	var img ggcr.Image
+	var ref name.Reference
+	added, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(archive.Bytes())), nil })
+	if err == nil {
+		img, err = mutate.AppendLayers(artifacts.HelloImage(t), added)
+	}
+	if err == nil {
+		ref, err = name.ParseReference(strings.TrimPrefix(server.URL, "http://") + "/app:" + string('0'+number))
+	}
+	if err == nil {
+		err = remote.Write(ref, img)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	imageDigest, _ := img.Digest()
+	layerDigest, _ := added.Digest()
+	return imageDigest.String(), layerDigest.String()
+}
+
+func (m *machine) awaitImage(digest string, count int) {
+	m.T.Helper()
+	m.Await("the tasks run "+digest, func() bool {
+		tasks := m.readyTasks()
+		return len(tasks) == count && !slices.ContainsFunc(tasks, func(t v1.Task) bool { return t.Status.ImageDigest != digest })
+	})
+}
+
+// TestDeltas updates two nodes with the deltas that a pipeline has published, through a power cut.
+func TestDeltas(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	count, at := c.registry()
+	mirror := []string{"--registry-mirror", "site.example=http://" + at}
+	m, a := c.machine("m"), c.machine("a")
+	m.StartManager(mirror...)
+	m.AwaitNodes(v1.NodeReady, "m")
+	a.Flags = mirror
+	a.Join(m)
+	m.AwaitNodes(v1.NodeReady, "a")
+	first, _ := pushVersion(t, count, 1)
+	service := strings.Replace(strings.Replace(web, "replicas: 3", "mode: Global", 1), "warren.io/hello:1", "site.example/app:1", 1)
+	m.Apply(service)
+	m.awaitImage(first, 2)
+
+	second, _ := pushVersion(t, count, 2)
+	if out := m.Ctl("image", "delta", "--plain-http", at+"/app:2"); !strings.Contains(out, "1.5Mi instead of 12.0Mi") {
+		t.Errorf("image delta prints %q", out)
+	}
+	before := count.Sent("")
+	m.Apply(strings.Replace(service, "app:1", "app:2", 1))
+	m.awaitImage(second, 2)
+	if sent := count.Sent("") - before; sent > appChange*11/10 {
+		t.Errorf("the registry sent %d bytes to two nodes, for a change of %d", sent, appChange)
+	}
+	m.Await("an event says what was saved", func() bool { return strings.Contains(m.Ctl("events"), "downloaded 1.5Mi, saved 10.5Mi") })
+	before = count.Sent("")
+	m.Ctl("rollout", "undo", "service/web")
+	m.awaitImage(first, 2)
+	if sent := count.Sent("") - before; sent > 0 {
+		t.Errorf("the undo has downloaded %d bytes", sent)
+	}
+
+	third, layer := pushVersion(t, count, 3)
+	m.Ctl("image", "delta", "--plain-http", "--from", "2", at+"/app:3")
+	before = count.Sent(layer)
+	delta := publishedDelta(t, count, third)
+	const held = 5 << 18 // containerd writes whole MiBs
+	count.Set(registrytest.Rules{Hold: map[string]int64{delta: held}})
+	pulled := make(chan error)
+	go func() {
+		_, _, err := m.Try("image", "pull", "--node", "a", "site.example/app:3")
+		pulled <- err
+	}()
+	m.Await("the node has stored a part of the delta", func() bool {
+		out, _, _ := a.Run("", "find", a.DataDir, "-path", "*/ingest/*/data", "-size", "+1000k")
+		return out != ""
+	})
+	if err := a.Reboot(); err != nil {
+		t.Fatal(err)
+	}
+	<-pulled
+	count.Set(registrytest.Rules{})
+	a.Start(mirror...)
+	var notes string
+	m.Await("the node pulls again", func() bool {
+		var err error
+		_, notes, err = m.Try("image", "pull", "--node", "a", "site.example/app:3")
+		return err == nil
+	})
+	if sent := count.Sent(delta); count.Sent(layer) != before || sent > appChange+held/2 || !strings.Contains(notes, "saved 10.5Mi") {
+		t.Errorf("the registry sent %d bytes of the delta and %d of the layer; image pull says %q", sent, count.Sent(layer)-before, notes)
+	}
+	if out, _, _ := a.Run("", "find", a.DataDir, "-name", strings.TrimPrefix(delta, "sha256:")); out != "" {
+		t.Errorf("the delta still takes up space: %s", out)
+	}
+	// The export has the very layer that the registry has.
+	var archive bytes.Buffer
+	if err := a.dial().Host.ExportImages(t.Context(), &archive, []string{"site.example/app:3"}, nil); err != nil {
+		t.Fatal(err)
+	}
+	if archive.Len() < appSize || !bytes.Contains(archive.Bytes(), []byte("blobs/"+strings.Replace(layer, ":", "/", 1))) {
+		t.Errorf("the export has %d bytes, and must have the layer %s", archive.Len(), layer)
+	}
+}
+
+// publishedDelta returns the digest of the first delta to an image.
+func publishedDelta(t *testing.T, registry http.Handler, image string) string {
+	t.Helper()
+	answer := httptest.NewRecorder()
+	path := "/v2/app/manifests/" + strings.Replace(image, ":", "-", 1) + ".delta"
+	registry.ServeHTTP(answer, httptest.NewRequestWithContext(t.Context(), http.MethodGet, path, http.NoBody))
+	index, err := ggcr.ParseManifest(answer.Body)
+	if err != nil || len(index.Layers) == 0 {
+		t.Fatalf("no deltas at %s: %v", path, err)
+	}
+	return index.Layers[0].Digest.String()
+}
+
+// TestDeltaBeatsAManagerElsewhere counts the bytes at the router of a site whose manager has the whole image.
+func TestDeltaBeatsAManagerElsewhere(t *testing.T) {
+	t.Parallel()
+	s := newFarSite(t, "", "a", "b")
+	m := s.manager
+	first, _ := pushVersion(t, s.registry, 1)
+	s.run("app", "site.example/app:1", "replicas: 2", 2)
+	m.awaitImage(first, 2)
+	second, _ := pushVersion(t, s.registry, 2)
+	_, at, _ := strings.Cut(s.workers[0].Flags[1], "http://")
+	m.Ctl("image", "delta", "--plain-http", at+"/app:2")
+	m.Ctl("image", "pull", "--node", "m", "site.example/app:2")
+	before, _ := s.linkBytes()
+	s.run("app", "site.example/app:2", "replicas: 2", 2)
+	m.awaitImage(second, 2)
+	if after, _ := s.linkBytes(); after-before > appChange*3/2 {
+		t.Errorf("%d bytes came in over the link, for a change of %d", after-before, appChange)
+	}
+}

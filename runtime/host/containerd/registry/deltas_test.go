@@ -1,0 +1,298 @@
+package registry
+
+import (
+	"bytes"
+	"compress/gzip"
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/containerd/containerd/v2/core/content"
+	"github.com/containerd/containerd/v2/core/images"
+	"github.com/containerd/containerd/v2/core/remotes"
+	"github.com/containerd/containerd/v2/plugins/content/local"
+	"github.com/containerd/errdefs"
+	server "github.com/google/go-containerregistry/pkg/registry"
+	"github.com/opencontainers/go-digest"
+	"github.com/opencontainers/image-spec/specs-go"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/containerd/registry/registrytest"
+	"warren.io/warren/runtime/internal/layerdelta"
+)
+
+// deltaSite is a repository that needs a login, a pipeline that pushes to it, and a node.
+type deltaSite struct {
+	*testing.T
+	count    *registrytest.Registry
+	pipeline *Source
+	pusher   *publisher
+	node     *Source
+	content  content.Store
+	invalid  []error
+}
+
+func newDeltaSite(t *testing.T) *deltaSite {
+	t.Helper()
+	s := &deltaSite{T: t, count: registrytest.New(server.New(server.Logger(log.New(io.Discard, "", 0))))}
+	guarded := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if user, password, _ := r.BasicAuth(); user != "ci" || password != "made-up" {
+			w.Header().Set("WWW-Authenticate", `Basic realm="test"`)
+			w.WriteHeader(http.StatusUnauthorized)
+			return
+		}
+		s.count.ServeHTTP(w, r)
+	}))
+	t.Cleanup(guarded.Close)
+	address := strings.TrimPrefix(guarded.URL, "http://")
+	login := Config{Credentials: filepath.Join(t.TempDir(), "config.json")}
+	auth := base64.StdEncoding.EncodeToString([]byte("ci:made-up"))
+	s.check(os.WriteFile(login.Credentials, fmt.Appendf(nil, `{"auths": {%q: {"auth": %q}}}`, address, auth), 0o600))
+	s.pipeline, s.node = newSource(t, login), newSource(t, login)
+	s.pusher = &publisher{repository: address + "/shop/app", hosts: s.pipeline.publishingHosts(false)}
+	var err error
+	s.pusher.fetcher, err = s.pusher.resolver().Fetcher(t.Context(), s.pusher.repository+":any")
+	s.check(err)
+	s.content, err = local.NewStore(t.TempDir())
+	s.check(err)
+	s.node.Local = &Local{Content: s.content, Images: named{image: images.Image{Name: s.pusher.repository + ":1"}},
+		Deltas: &Deltas{Content: s.content, Release: func(context.Context, digest.Digest) {},
+			OnInvalid: func(_ string, err error) { s.invalid = append(s.invalid, err) }}}
+	return s
+}
+
+func (s *deltaSite) check(err error) {
+	s.Helper()
+	if err != nil {
+		s.Fatal(err)
+	}
+}
+
+// layerOf returns a version of a layer. A fiftieth of it is new in each.
+func layerOf(number byte) []byte {
+	data := make([]byte, 400<<10)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(data)
+	_, _ = rand.NewChaCha8([32]byte{number}).Read(data[100<<10:][:8<<10])
+	var b bytes.Buffer
+	w := gzip.NewWriter(&b)
+	_, _ = w.Write(data)
+	_ = w.Close()
+	return b.Bytes()
+}
+
+func (s *deltaSite) push(tag, mediaType string, data []byte) ocispec.Descriptor {
+	s.Helper()
+	d := describe(mediaType, data)
+	s.check(s.pusher.push(s.Context(), tag, d, bytes.NewReader(data)))
+	return d
+}
+
+func toJSON[T any](document T) []byte {
+	data, _ := json.Marshal(document)
+	return data
+}
+
+// pushImage pushes a version as docker buildx does: an index with the image and an attestation.
+func (s *deltaSite) pushImage(tag string, number byte) digest.Digest {
+	s.Helper()
+	index := ocispec.Index{Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: ocispec.MediaTypeImageIndex}
+	for _, platform := range []ocispec.Platform{{OS: "linux", Architecture: "amd64"}, {OS: "unknown", Architecture: "unknown"}} {
+		created := time.Unix(int64(number), 0)
+		d := s.push(tag, ocispec.MediaTypeImageManifest, toJSON(ocispec.Manifest{Versioned: index.Versioned,
+			Config: s.push(tag, ocispec.MediaTypeImageConfig, toJSON(ocispec.Image{Platform: platform, Created: &created})),
+			Layers: []ocispec.Descriptor{s.push(tag, ocispec.MediaTypeImageLayerGzip, layerOf(number))}}))
+		d.Platform = &platform
+		index.Manifests = append(index.Manifests, d)
+	}
+	return s.push(tag, index.MediaType, toJSON(index)).Digest
+}
+
+// publish returns the names of the versions that have got deltas.
+func (s *deltaSite) publish(tag string, from ...string) (names []string, _ error) {
+	err := s.pipeline.PublishDeltas(s.Context(), Publication{Image: s.pusher.repository + ":" + tag, From: from, Versions: 2,
+		OnSkipped: func(err error) { s.Error(err) },
+		OnUpdate: func(cost DeltaCost) {
+			if names = append(names, cost.From); cost.With == 0 || cost.With > cost.Without/20 {
+				s.Errorf("the cost is %+v", cost)
+			}
+		}})
+	return names, err
+}
+
+// publishSecond gives the node version 1, and returns the index of the deltas to version 2.
+func (s *deltaSite) publishSecond() (index ocispec.Manifest, tag string) {
+	s.Helper()
+	s.pushImage("1", 1)
+	_, err := s.pull(s.Context(), 1)
+	s.check(err)
+	tag = deltaTag(s.pushImage("2", 2))
+	_, err = s.publish("2")
+	s.check(err)
+	index, err = s.pusher.readIndex(s.Context(), tag)
+	s.check(err)
+	return index, tag
+}
+
+// pull fetches the layer of a version as containerd does.
+func (s *deltaSite) pull(ctx context.Context, number byte) (host.Pull, error) {
+	s.Helper()
+	layer, ref := describe(ocispec.MediaTypeImageLayerGzip, layerOf(number)), fmt.Sprint(s.pusher.repository, ":", number)
+	pull := s.node.Begin(ref)
+	defer pull.End()
+	pull.Need(layer, func() int64 {
+		status, _ := s.content.Status(ctx, remotes.MakeRefKey(ctx, layer))
+		return status.Offset
+	})
+	resolver := s.node.Resolver()
+	_, _, err := resolver.Resolve(ctx, ref)
+	s.check(err)
+	from, err := resolver.Fetcher(ctx, ref)
+	s.check(err)
+	err = remotes.Fetch(ctx, s.content, from, layer)
+	if errdefs.IsFailedPrecondition(err) && pull.Shared(layer) { // as package images does
+		s.check(s.content.Abort(ctx, remotes.MakeRefKey(ctx, layer)))
+		err = remotes.Fetch(WithoutPeers(ctx), s.content, from, layer)
+	}
+	return pull.State(), err
+}
+
+// pullSecond returns the state of a pull of version 2, and how much of its layer the registry has sent for it.
+func (s *deltaSite) pullSecond() (_ host.Pull, sent int64) {
+	s.Helper()
+	layer := digest.FromBytes(layerOf(2)).String()
+	before := s.count.Sent(layer)
+	state, err := s.pull(s.Context(), 2)
+	s.check(err)
+	return state, s.count.Sent(layer) - before
+}
+
+func TestLayerComesFromItsDelta(t *testing.T) {
+	s := newDeltaSite(t)
+	index, _ := s.publishSecond()
+	state, sent := s.pullSecond()
+	size, delta := int64(len(layerOf(2))), index.Layers[0].Size
+	if sent != 0 || state.Saved != size-delta || state.Downloaded < delta || state.Downloaded > delta+2000 || state.Done != size {
+		t.Errorf("the registry sent %d bytes of the layer, whose delta has %d of %d; the pull reports %+v", sent, delta, size, state)
+	}
+}
+
+func TestDeltaResumes(t *testing.T) {
+	s := newDeltaSite(t)
+	index, _ := s.publishSecond()
+	delta := index.Layers[0]
+	s.count.Set(registrytest.Rules{Hold: map[string]int64{delta.Digest.String(): 5000}})
+	s.node.stall = 500 * time.Millisecond
+	if _, err := s.pull(t.Context(), 2); !errors.Is(err, errStalled) {
+		t.Fatalf("a broken link gives %v, and must not begin the whole download", err)
+	}
+	s.count.Set(registrytest.Rules{})
+	s.node.stall = stallAfter
+	// A power cut has also left the beginning of the layer.
+	layer := describe(ocispec.MediaTypeImageLayerGzip, layerOf(2))
+	w, err := s.content.Writer(t.Context(), content.WithRef(remotes.MakeRefKey(t.Context(), layer)), content.WithDescriptor(layer))
+	s.check(err)
+	_, err = w.Write(layerOf(2)[:200<<10])
+	s.check(errors.Join(err, w.Close()))
+	if _, sent := s.pullSecond(); sent != 0 || s.count.Sent(delta.Digest.String()) != delta.Size {
+		t.Errorf("the registry sent %d bytes of the layer, and %+v for a delta of %d", sent, s.count.Gets(delta.Digest.String()), delta.Size)
+	}
+}
+
+func TestBadDeltaCausesTheOrdinaryDownload(t *testing.T) {
+	replace := func(change func([]byte) []byte) func(*deltaSite, *ocispec.Descriptor) {
+		return func(s *deltaSite, d *ocispec.Descriptor) {
+			r, err := s.pusher.fetcher.Fetch(s.Context(), *d)
+			s.check(err)
+			defer r.Close()
+			data, err := io.ReadAll(r)
+			s.check(err)
+			other := s.push("any", layerdelta.MediaType, change(data))
+			d.Digest, d.Size = other.Digest, other.Size
+		}
+	}
+	for name, c := range map[string]struct {
+		change     func(*deltaSite, *ocispec.Descriptor)
+		isReported bool
+	}{
+		"wrong content":    {replace(func(b []byte) []byte { b[len(b)/2]++; return b }), true},
+		"truncated":        {replace(func(b []byte) []byte { return b[:len(b)/2] }), true},
+		"no delta":         {replace(func([]byte) []byte { return []byte("hello") }), true},
+		"larger than said": {func(_ *deltaSite, d *ocispec.Descriptor) { d.Size /= 2 }, true},
+		"oversized":        {func(_ *deltaSite, d *ocispec.Descriptor) { d.Size = 1 << 40 }, false},
+		"deleted":          {func(_ *deltaSite, d *ocispec.Descriptor) { d.Digest = digest.FromString("gone") }, false},
+		"another base": {func(_ *deltaSite, d *ocispec.Descriptor) {
+			d.Annotations[annotationBase] = digest.FromString("other").String()
+		}, false},
+		"a later format": {func(_ *deltaSite, d *ocispec.Descriptor) { d.MediaType += "0" }, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newDeltaSite(t)
+			index, tag := s.publishSecond()
+			c.change(s, &index.Layers[0])
+			s.push(tag, index.MediaType, toJSON(index))
+			state, sent := s.pullSecond()
+			if sent != int64(len(layerOf(2))) || state.Saved != 0 || (len(s.invalid) == 1) != c.isReported {
+				t.Errorf("the registry sent %d bytes of the layer; the pull reports %+v and %v", sent, state, s.invalid)
+			}
+		})
+	}
+}
+
+func TestEarlierVersions(t *testing.T) {
+	s := newDeltaSite(t)
+	check := func(got []string, err error, want ...string) {
+		t.Helper()
+		if err != nil || !slices.Equal(got, want) {
+			t.Fatalf("deltas from %v, %v; want from %v", got, err, want)
+		}
+	}
+	s.pushImage("1.8", 1)
+	s.pushImage("1.9", 2)
+	nine := s.pushImage("latest", 2)
+	ten := s.pushImage("1.10", 3)
+	moved := s.pushImage("stable", 4)
+	got, err := s.publish("stable")
+	check(got, err, "1.10", "latest")
+	got, err = s.publish("stable")
+	check(got, err, ten.String(), nine.String())
+
+	tag := deltaTag(s.pushImage("stable", 5))
+	got, err = s.publish("stable")
+	check(got, err, moved.String(), ten.String())
+	got, err = s.publish("stable", "1.8")
+	check(got, err, "1.8")
+	if index, err := s.pusher.readIndex(t.Context(), tag); err != nil || len(index.Layers) != 3 {
+		t.Errorf("a second publication does not add to the first: %+v, %v", index.Layers, err)
+	}
+	for _, from := range []string{"typo", "other.example/app:1"} {
+		if _, err := s.publish("stable", from); err == nil || !strings.Contains(err.Error(), "earlier version "+from) {
+			t.Errorf("from %s: %v", from, err)
+		}
+	}
+}
+
+func TestFirstVersionIsRemembered(t *testing.T) {
+	s := newDeltaSite(t)
+	first := s.pushImage("stable", 1)
+	if got, err := s.publish("stable"); err != nil || len(got) > 0 {
+		t.Fatal(got, err)
+	}
+	s.pushImage("stable", 2)
+	if got, err := s.publish("stable"); err != nil || !slices.Equal(got, []string{first.String()}) {
+		t.Error(got, err)
+	}
+}

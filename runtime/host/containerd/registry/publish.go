@@ -1,0 +1,328 @@
+package registry
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/containerd/containerd/v2/core/content"
+	"github.com/containerd/containerd/v2/core/images"
+	"github.com/containerd/containerd/v2/core/remotes"
+	"github.com/containerd/containerd/v2/core/remotes/docker"
+	"github.com/containerd/containerd/v2/plugins/content/local"
+	"github.com/containerd/errdefs"
+	"github.com/containerd/log"
+	"github.com/containerd/platforms"
+	"github.com/distribution/reference"
+	"github.com/opencontainers/go-digest"
+	"github.com/opencontainers/image-spec/specs-go"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"warren.io/warren/runtime/internal/layerdelta"
+)
+
+// Publication is a request to publish deltas.
+type Publication struct {
+	Image string
+	// From are the earlier versions, as tags, digests or names in the image's repository. If there are none, they are
+	// the last Versions of the repository.
+	From      []string
+	Versions  int
+	PlainHTTP bool
+	// OnUpdate is called with the cost of each update, and OnSkipped with the reason why something has no delta.
+	OnUpdate  func(DeltaCost)
+	OnSkipped func(error)
+}
+
+// DeltaCost says what a node downloads in layers when it goes from an earlier version to the image.
+type DeltaCost struct {
+	From, Platform string
+	With, Without  int64 // bytes with deltas, and without
+}
+
+// PublishDeltas pushes deltas to an image into its repository. It adds to those that are there, so it can be repeated.
+// It is for programs that are not a node: it silences the warnings of containerd.
+func (s *Source) PublishDeltas(ctx context.Context, request Publication) error {
+	_ = log.SetLevel("error")
+	named, err := reference.ParseDockerRef(request.Image)
+	if err != nil {
+		return fmt.Errorf("image %q: %w", request.Image, err)
+	}
+	p := &publisher{Publication: request, repository: named.Name(), hosts: s.publishingHosts(request.PlainHTTP)}
+	dir, err := os.MkdirTemp("", "warren-layers-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	if p.layers, err = local.NewStore(dir); err != nil {
+		return err
+	}
+	if p.encoder, err = layerdelta.NewEncoder(dir); err != nil {
+		return err
+	}
+	defer p.encoder.Close()
+	if p.fetcher, err = p.resolver().Fetcher(ctx, named.String()); err != nil {
+		return err
+	}
+	return p.publish(ctx, named.String())
+}
+
+func (s *Source) publishingHosts(plainHTTP bool) docker.RegistryHosts {
+	hosts := s.resolverWith(TaskCredentials{}).outside
+	return func(name string) ([]docker.RegistryHost, error) {
+		all, err := hosts(name)
+		for i := range all {
+			if plainHTTP {
+				all[i].Scheme = "http"
+			}
+		}
+		return all, err
+	}
+}
+
+type publisher struct {
+	Publication
+	repository string
+	hosts      docker.RegistryHosts
+	fetcher    remotes.Fetcher
+	layers     content.Store // those that were downloaded
+	encoder    *layerdelta.Encoder
+	deltas     []publishedDelta
+}
+
+// resolver returns a new one each time, since containerd's pushes a manifest under one tag only.
+func (p *publisher) resolver() remotes.Resolver {
+	return docker.NewResolver(docker.ResolverOptions{Hosts: p.hosts})
+}
+
+func (p *publisher) publish(ctx context.Context, ref string) error {
+	image, err := p.readVersion(ctx, ref)
+	if err != nil {
+		return err
+	}
+	published, err := p.readIndex(ctx, deltaTag(image.digest))
+	if err != nil {
+		return err
+	}
+	p.deltas = deltasIn(published)
+	last, err := p.readIndex(ctx, lastDeltaTag)
+	if err != nil {
+		return err
+	}
+	history := strings.Fields(last.Annotations[annotationVersions])
+	earlier, err := p.earlierVersions(ctx, image, history)
+	if err != nil {
+		return err
+	}
+	for _, from := range earlier {
+		for _, to := range image.variants {
+			if err := p.publishVariant(ctx, from, to); err != nil {
+				return err
+			}
+		}
+	}
+	return p.pushIndex(ctx, image, nextHistory(image, earlier, history))
+}
+
+// readIndex returns the delta index under a tag, which is empty if there is none.
+func (p *publisher) readIndex(ctx context.Context, tag string) (ocispec.Manifest, error) {
+	_, target, err := p.resolver().Resolve(ctx, p.repository+":"+tag)
+	if errdefs.IsNotFound(err) {
+		return ocispec.Manifest{}, nil
+	}
+	if err != nil {
+		return ocispec.Manifest{}, err
+	}
+	return readJSON[ocispec.Manifest](ctx, p.fetcher, target, maxDeltaIndex)
+}
+
+// publishVariant pushes the deltas that a node of one platform needs.
+func (p *publisher) publishVariant(ctx context.Context, from version, to variant) error {
+	i := slices.IndexFunc(from.variants, func(v variant) bool { return v.platform == to.platform })
+	if i < 0 {
+		p.OnSkipped(fmt.Errorf("%s has no variant for %s", from.name, to.platform))
+		return nil
+	}
+	bases := from.variants[i].layers
+	cost := DeltaCost{From: from.name, Platform: to.platform}
+	for n, layer := range to.layers {
+		if hasLayer(bases, layer.Digest) || hasLayer(to.layers[:n], layer.Digest) {
+			continue
+		}
+		// The layer in the same place is the best guess if no base has a whole chunk in common.
+		same := min(n, len(bases)-1)
+		size, err := p.publishLayer(ctx, layer, slices.Concat(bases[same:], bases[:same]))
+		if errors.Is(err, layerdelta.ErrCodec) || errors.Is(err, layerdelta.ErrNoSaving) {
+			p.OnSkipped(fmt.Errorf("layer %d for %s has no delta from %s: %w", n+1, to.platform, from.name, err))
+			size, err = layer.Size, nil
+		}
+		if err != nil {
+			return err
+		}
+		cost.With, cost.Without = cost.With+size, cost.Without+layer.Size
+	}
+	p.OnUpdate(cost)
+	return nil
+}
+
+func hasLayer(layers []ocispec.Descriptor, sum digest.Digest) bool {
+	return slices.ContainsFunc(layers, func(d ocispec.Descriptor) bool { return d.Digest == sum })
+}
+
+// publishLayer returns how much a node with some bases has to download for a layer, once its delta is pushed.
+func (p *publisher) publishLayer(ctx context.Context, layer ocispec.Descriptor, bases []ocispec.Descriptor) (int64, error) {
+	if layer.Size < layerdelta.MinLayer {
+		return layer.Size, nil
+	}
+	var blobs []layerdelta.Blob
+	for _, d := range append([]ocispec.Descriptor{layer}, bases...) {
+		if err := remotes.Fetch(ctx, p.layers, p.fetcher, d); err != nil && !errdefs.IsAlreadyExists(err) {
+			return 0, fmt.Errorf("download layer %s: %w", d.Digest, err)
+		}
+		file, err := p.layers.ReaderAt(ctx, d)
+		if err != nil {
+			return 0, err
+		}
+		defer file.Close()
+		blobs = append(blobs, layerdelta.Blob{Digest: d.Digest, Size: d.Size, Data: file})
+	}
+	result, err := p.encoder.Encode(ctx, blobs[0], blobs[1:])
+	if err != nil {
+		return 0, err
+	}
+	delta := publishedDelta{layer: layer.Digest, base: result.Header.Base,
+		blob: ocispec.Descriptor{MediaType: layerdelta.MediaType, Digest: result.Digest, Size: result.Size}}
+	file, err := os.Open(result.File)
+	if err != nil {
+		return 0, err
+	}
+	defer file.Close()
+	if err := p.push(ctx, lastDeltaTag, delta.blob, file); err != nil {
+		return 0, err
+	}
+	p.deltas = slices.DeleteFunc(p.deltas, func(d publishedDelta) bool { return d.layer == delta.layer && d.base == delta.base })
+	p.deltas = append(p.deltas, delta)
+	return result.Size, nil
+}
+
+// pushIndex comes last, so that a node never finds a delta that is not there.
+func (p *publisher) pushIndex(ctx context.Context, image version, history []string) error {
+	// Some registries take only manifests that have the configuration of an image, and at least one layer.
+	config := []byte(`{"architecture":"unknown","os":"unknown","config":{},"rootfs":{"type":"layers","diff_ids":[]}}`)
+	index := ocispec.Manifest{
+		Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: ocispec.MediaTypeImageManifest,
+		Config:      describe(ocispec.MediaTypeImageConfig, config),
+		Annotations: map[string]string{annotationVersions: strings.Join(history, " ")},
+	}
+	if err := p.push(ctx, lastDeltaTag, index.Config, bytes.NewReader(config)); err != nil {
+		return err
+	}
+	for _, d := range p.deltas {
+		index.Layers = append(index.Layers, d.descriptor())
+	}
+	tags := []string{deltaTag(image.digest), lastDeltaTag}
+	if len(index.Layers) == 0 { // only the history is of use
+		index.Layers, tags = []ocispec.Descriptor{describe(layerdelta.MediaType, config)}, tags[1:]
+	}
+	data, err := json.Marshal(index)
+	if err != nil {
+		return err
+	}
+	if len(data) > maxDeltaIndex {
+		return fmt.Errorf("nodes do not read a list of %d deltas; name fewer earlier versions", len(p.deltas))
+	}
+	for _, tag := range tags {
+		if err := p.push(ctx, tag, describe(index.MediaType, data), bytes.NewReader(data)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func describe(mediaType string, data []byte) ocispec.Descriptor {
+	return ocispec.Descriptor{MediaType: mediaType, Digest: digest.FromBytes(data), Size: int64(len(data))}
+}
+
+// push uploads a blob, or a manifest under a tag.
+func (p *publisher) push(ctx context.Context, tag string, d ocispec.Descriptor, data io.Reader) error {
+	pusher, err := p.resolver().Pusher(ctx, p.repository+":"+tag)
+	if err != nil {
+		return err
+	}
+	w, err := pusher.Push(ctx, d)
+	if err == nil {
+		defer w.Close()
+		err = content.Copy(ctx, w, data, d.Size, d.Digest)
+	}
+	if err != nil && !errdefs.IsAlreadyExists(err) {
+		return fmt.Errorf("push to %s: %w", p.repository, err)
+	}
+	return nil
+}
+
+// version is an image in the repository.
+type version struct {
+	name     string // its tag, or else its digest
+	digest   digest.Digest
+	created  int64 // in Unix seconds
+	variants []variant
+}
+
+type variant struct {
+	platform string
+	layers   []ocispec.Descriptor
+}
+
+const maxManifest = 4 << 20
+
+var errNoImage = errors.New("it is not a container image")
+
+func (p *publisher) readVersion(ctx context.Context, ref string) (version, error) {
+	_, target, err := p.resolver().Resolve(ctx, ref)
+	if err != nil {
+		return version{}, err
+	}
+	v := version{name: strings.TrimPrefix(ref, p.repository)[1:], digest: target.Digest}
+	if err := p.readVariants(ctx, &v, target); err != nil {
+		return v, fmt.Errorf("read %s: %w", ref, err)
+	}
+	if len(v.variants) == 0 {
+		return v, fmt.Errorf("read %s: %w", ref, errNoImage)
+	}
+	return v, nil
+}
+
+func (p *publisher) readVariants(ctx context.Context, v *version, d ocispec.Descriptor) error {
+	isAttestation := d.Platform != nil && d.Platform.OS != "linux"
+	if isAttestation || !images.IsIndexType(d.MediaType) && !images.IsManifestType(d.MediaType) {
+		return nil
+	}
+	if images.IsIndexType(d.MediaType) {
+		index, err := readJSON[ocispec.Index](ctx, p.fetcher, d, maxManifest)
+		for _, child := range index.Manifests {
+			err = cmp.Or(err, p.readVariants(ctx, v, child))
+		}
+		return err
+	}
+	manifest, err := readJSON[ocispec.Manifest](ctx, p.fetcher, d, maxManifest)
+	if err != nil || !images.IsConfigType(manifest.Config.MediaType) {
+		return err
+	}
+	config, err := readJSON[ocispec.Image](ctx, p.fetcher, manifest.Config, maxManifest)
+	if err != nil || config.OS != "linux" || len(manifest.Layers) == 0 {
+		return err
+	}
+	if config.Created != nil {
+		v.created = max(v.created, config.Created.Unix())
+	}
+	platform := platforms.Format(platforms.Normalize(*cmp.Or(d.Platform, &config.Platform)))
+	v.variants = append(v.variants, variant{platform, manifest.Layers})
+	return nil
+}
