@@ -14,10 +14,8 @@ const reasonLANUnavailable = "LANUnavailable"
 func (w *worker) attachLAN() error {
 	want := w.life.Task
 	network, isSupported := w.h.cfg.Network.(host.LAN)
-	switch hasLAN := len(want.Template.LAN) > 0; {
-	case !hasLAN && want.Attempt > 1: // a task on trial changes its template between attempts
-		return w.detachLAN()
-	case !hasLAN:
+	switch {
+	case len(want.Template.LAN) == 0:
 		return nil
 	case !isSupported:
 		return fmt.Errorf("%w: the network of this node does not support lan", errInvalid)
@@ -33,6 +31,18 @@ func (w *worker) attachLAN() error {
 	default:
 		return lifecycle.Wait{Phase: host.Pulling, Reason: reasonLANUnavailable, Message: state.Problem}
 	}
+}
+
+// detachEarlierLAN removes the addresses that an earlier attempt of the task had and this one lacks, as when a trial is
+// rolled back. Init containers and sidecars do that too, since they start first and count their own attempts.
+func (w *worker) detachEarlierLAN() error {
+	want := w.life.Task
+	network, isSupported := w.h.cfg.Network.(host.LAN)
+	mayFollowOthers := want.Attempt > 1 || want.Within != ""
+	if !isSupported || !mayFollowOthers || len(want.Template.LAN) > 0 {
+		return nil
+	}
+	return network.DetachLAN(v1.TaskOf(w.name))
 }
 
 func (w *worker) releaseLAN() error {

@@ -15,6 +15,10 @@ func (w *worker) attachNetwork() (err error) {
 	if w.networkReady != nil {
 		return lifecycle.Wait{Phase: host.Creating, Message: "waits for the network of its node"}
 	}
+	// This comes first, because an attachment with an exclusive LAN gets no route through the node.
+	if err := w.detachEarlierLAN(); err != nil {
+		return err
+	}
 	ctx, cancel := w.h.cleanupContext()
 	defer cancel()
 	w.attachment, err = w.attach(ctx, w.life.Task)
