@@ -12,6 +12,7 @@ import (
 	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/host/containerd/internal/prober"
 	"warren.io/warren/runtime/host/containerd/internal/pulls"
+	"warren.io/warren/runtime/host/containerd/internal/retries"
 	"warren.io/warren/runtime/host/containerd/registry"
 	"warren.io/warren/runtime/host/internal/lifecycle"
 	"warren.io/warren/runtime/internal/delay"
@@ -67,6 +68,9 @@ func (w *worker) ensureImage(ctx context.Context, want host.Task) (*images.Image
 		isFinal := errors.As(err, new(*images.PlatformError)) || errors.Is(err, errInvalid)
 		if err == nil || isFinal || ctx.Err() != nil {
 			return img, err
+		}
+		if known, ok := errors.AsType[*retries.Error](err); ok && known.Override(want.Origin.Template, !failed) {
+			continue
 		}
 		choice.PeersOnly = false // the other node may be gone
 		if errors.As(err, new(images.PartialPullError)) && pulls.Reason(err) == "" {

@@ -130,6 +130,15 @@ func IdlePoolRoom(path string) int64 {
 	return int64(spaceOf(pool).surplus(minHeadroom))
 }
 
+// ReleaseIdlePoolRoom gives the disk of a path so many bytes of IdlePoolRoom now, and reports whether it could.
+func ReleaseIdlePoolRoom(path string, bytes int64) bool {
+	pool, ok := poolBeside(path)
+	if !ok || int64(spaceOf(pool).surplus(minHeadroom)) < bytes {
+		return false
+	}
+	return resize(pool, func(s poolSpace) meta.Bytes { return -min(wholeSteps(meta.Bytes(bytes)), s.surplus(minHeadroom)) }) == nil
+}
+
 // shrinkBeside gives the disk of a path more free bytes from the idle room of the pool, and reports whether it could.
 func shrinkBeside(path string, missing int64) bool {
 	pool, ok := poolBeside(path)

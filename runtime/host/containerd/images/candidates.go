@@ -93,7 +93,7 @@ func (c *collector) candidates(ctx context.Context) (all []candidate, err error)
 // whose images have no user yet.
 func (c *collector) wanted() (map[string]bool, error) {
 	c.store.mu.Lock()
-	importing := c.store.imports > 0
+	importing := c.store.imports > c.store.pausedImports
 	c.store.mu.Unlock()
 	_, known := c.protects()
 	if wanted, ok := c.store.cfg.Wanted(); ok && known && !importing {

@@ -3,6 +3,7 @@ package images
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -58,6 +59,8 @@ type catalog struct {
 	client   *client.Client
 	platform platforms.MatchComparer
 	onUse    func()
+	// admission is asked before an image is fetched or unpacked.
+	admission *admission
 	// removing is held for writing while the collector chooses and removes an image, and for reading while one is prepared. Whoever prepares an
 	// image has said before that it is wanted.
 	removing sync.RWMutex
@@ -147,6 +150,20 @@ var withSyncedUnpack = client.WithUnpackApplyOpts(diff.WithSyncFs(true))
 
 // prepare makes sure that an image is complete and unpacked. The error is host.ErrNotFound if content is missing.
 func (c *catalog) prepare(ctx context.Context, img images.Image) (*Image, error) {
+	prepared, err := c.open(ctx, img)
+	if !errors.Is(err, errPacked) {
+		return prepared, err
+	}
+	if err := c.admission.unpack(ctx, img); err != nil {
+		return nil, err
+	}
+	return c.open(ctx, img)
+}
+
+var errPacked = fmt.Errorf("the image is not unpacked: %w", host.ErrNotFound)
+
+// open is like prepare, but returns errPacked instead of unpacking.
+func (c *catalog) open(ctx context.Context, img images.Image) (*Image, error) {
 	c.removing.RLock()
 	defer c.removing.RUnlock()
 	manifest, err := images.Manifest(ctx, c.client.ContentStore(), img.Target, c.platform)
@@ -169,8 +186,8 @@ func (c *catalog) prepare(ctx context.Context, img images.Image) (*Image, error)
 	}
 	chain := identity.ChainID(config.RootFS.DiffIDs).String()
 	if _, err := c.client.SnapshotService(Snapshotter).Stat(ctx, chain); errdefs.IsNotFound(err) {
-		if err := client.NewImageWithPlatform(c.client, img, c.platform).Unpack(ctx, Snapshotter, withSyncedUnpack); err != nil {
-			return nil, c.explain(ctx, img.Name, img.Target, err)
+		if len(config.RootFS.DiffIDs) > 0 {
+			return nil, errPacked
 		}
 	} else if err != nil {
 		return nil, err

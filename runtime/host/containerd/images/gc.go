@@ -95,9 +95,11 @@ func (c *collector) trigger() {
 	chans.Notify(c.wake)
 }
 
+func (c *collector) isOn() bool { return c.store.cfg.GC.High > 0 && c.store.cfg.GC.High < 100 }
+
 // run collects whenever there may be reason to, until the store is closed.
 func (c *collector) run() {
-	if c.store.cfg.GC.High <= 0 || c.store.cfg.GC.High >= 100 {
+	if !c.isOn() {
 		return
 	}
 	tick := time.NewTicker(gcInterval)
@@ -161,11 +163,7 @@ func (c *collector) dropPartials(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return c.store.pulls.partials.drop(ctx, func(name string) bool {
-		digest := ociarchive.PinnedDigest(name, "")
-		is, _ := c.protects(name, digest)
-		return wanted[name] || wanted[digest] || is
-	})
+	return c.store.pulls.partials.drop(ctx, func(name string) bool { return c.isAwaited(name, wanted) })
 }
 
 // removeOne removes the least recently used image that nobody needs, with all its names. If there is none, it returns why.
@@ -183,13 +181,20 @@ func (c *collector) removeOne(ctx context.Context) (names []string, reason strin
 	if victim == nil {
 		return nil, left, nil
 	}
+	if err := c.removeCandidate(ctx, victim); err != nil {
+		return nil, "", err
+	}
+	return victim.names, "", nil
+}
+
+func (c *collector) removeCandidate(ctx context.Context, victim *candidate) error {
 	for _, name := range victim.names {
 		if err := c.store.remove(ctx, name); err != nil {
-			return nil, "", err
+			return err
 		}
 	}
 	c.store.forgetUse(victim.digest)
-	return victim.names, "", nil
+	return nil
 }
 
 // block remembers why too little could be removed, and says so when that begins.

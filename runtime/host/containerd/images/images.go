@@ -10,7 +10,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/containerd/containerd/v2/client"
@@ -23,6 +22,7 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/containerd/internal/room"
 	"warren.io/warren/runtime/host/containerd/ociarchive"
 	"warren.io/warren/runtime/host/containerd/registry"
 	"warren.io/warren/runtime/internal/chans"
@@ -75,9 +75,11 @@ type Store struct {
 	// surveys are those of the last listing, by digest. A stored map is never changed.
 	surveys atomic.Pointer[map[digest.Digest]survey]
 
-	mu         sync.Mutex
-	imports    int      // in progress
-	incomplete []string // images that lacked content when they were last checked
+	mu            sync.Mutex
+	imports       int                        // in progress
+	pausedImports int                        // those of them that wait for the collector
+	incomplete    []string                   // images that lacked content when they were last checked
+	tooLarge      map[host.Archive]room.Size // what archives of the images directory need that did not fit
 }
 
 var (
@@ -88,7 +90,9 @@ var (
 
 // New returns a store that works until ctx ends.
 func New(ctx context.Context, cfg Config) *Store {
-	s := &Store{cfg: cfg, ctx: ctx, catalog: &catalog{client: cfg.Client, platform: platforms.Default()}}
+	s := &Store{cfg: cfg, ctx: ctx, catalog: &catalog{platform: platforms.Default()}}
+	s.admission = newAdmission(ctx, s)
+	s.client = s.admission.disk.Guard(cfg.Client, Snapshotter)
 	s.pulls = newPuller(s.catalog, cfg.Registry, cfg.OnMeasurement)
 	s.gc = &collector{store: s, wake: make(chan struct{}, 1)}
 	s.pushes = &pushes{Store: s, current: map[string]*push{}, uploads: map[string]*upload{}}
@@ -319,7 +323,7 @@ func (s *Store) Warnings() (all []string) {
 
 // explainFull begins an error with the most common cause, which containerd says last and after long paths.
 func explainFull(err error) error {
-	if err != nil && strings.Contains(err.Error(), syscall.ENOSPC.Error()) {
+	if err != nil && isFull(err) {
 		return fmt.Errorf("the disk of this node is full: %w", err)
 	}
 	return err

@@ -20,7 +20,9 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/containerd/internal/room"
 	"warren.io/warren/runtime/host/containerd/ociarchive"
+	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // ImportImage implements host.Images. It also unpacks the images, so that a start need not.
@@ -40,6 +42,9 @@ func (s *Store) importArchive(ctx context.Context, r io.Reader, o host.ImportOpt
 			err = fmt.Errorf("import image: %w", err)
 		}
 	}()
+	if err := s.admitArchive(o.Archive); err != nil {
+		return nil, err
+	}
 	plain, err := ociarchive.Decompress(r)
 	if err != nil {
 		return nil, err
@@ -50,12 +55,15 @@ func (s *Store) importArchive(ctx context.Context, r io.Reader, o host.ImportOpt
 	if ctx.Err() == nil { // otherwise the link has broken, and the next attempt continues
 		s.pushes.releaseArchives(ctx, err)
 	}
+	lack, isTooLarge := errors.AsType[*room.Error](err)
 	switch {
+	case isTooLarge:
+		return nil, s.refuseArchive(o.Archive, lack.AfterCleanup())
 	case errors.Is(err, images.ErrEmptyWalk):
 		return nil, fmt.Errorf("the archive has no variant for %s", platforms.DefaultString())
 	case err != nil && strings.Contains(err.Error(), io.ErrUnexpectedEOF.Error()): // not all code there wraps it
 		return nil, fmt.Errorf("the archive is truncated; it was not copied completely: %w", err)
-	case err != nil && strings.Contains(err.Error(), "wrong diff id"): // of containerd, which has no type for it
+	case err != nil && strings.Contains(err.Error(), wrongDiffID):
 		return nil, fmt.Errorf("%w: %w", errDamaged, err)
 	case err != nil:
 		return nil, explainFull(err)
@@ -71,6 +79,26 @@ func (s *Store) importArchive(ctx context.Context, r io.Reader, o host.ImportOpt
 	}
 	s.announce()
 	return list, nil
+}
+
+// admitArchive refuses an archive that is known not to fit. The images directory is tried again every minute.
+func (s *Store) admitArchive(a host.Archive) error {
+	s.mu.Lock()
+	need, isKnown := s.tooLarge[a]
+	s.mu.Unlock()
+	if !isKnown {
+		return nil
+	}
+	return s.admission.disk.Claim(need)
+}
+
+func (s *Store) refuseArchive(a host.Archive, lack *room.Error) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if a.Name != "" {
+		nilmap.Set(&s.tooLarge, a, lack.Need)
+	}
+	return lack
 }
 
 // load stores the content of an archive, and then, if all of its images can run, these by name. containerd's own Import takes only names that an archive has.
@@ -144,6 +172,7 @@ var errDamaged = errors.New("the archive is damaged, copy it again")
 // verify unpacks an image that has no name yet: one that cannot run must not take the name of one that can. Layers that are unpacked already, from
 // another archive, are compared with their digests, since other nodes and clients get them as they are in this one.
 func (c *catalog) verify(ctx context.Context, img images.Image) error {
+	c.admission.ledger.Forget(img.Name)
 	if err := c.prepareAhead(ctx, img); err != nil {
 		return err
 	}

@@ -12,9 +12,9 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/containerd/platforms"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
-	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/containerd/internal/retries"
 	"warren.io/warren/runtime/host/containerd/ociarchive"
 	"warren.io/warren/runtime/host/containerd/registry"
 	"warren.io/warren/runtime/internal/delay"
@@ -33,6 +33,9 @@ func (s *Store) PullImage(ctx context.Context, r host.PullRequest, progress func
 	mayLackVariants := r.AllPlatforms && images.IsIndexType(img.Target.MediaType)
 	if here && !mayLackVariants {
 		return s.requested(ctx, img)
+	}
+	if isFromUser := r.Digest != "" && !r.AllPlatforms; isFromUser { // managers and standbys repeat theirs by themselves
+		s.admission.ledger.Forget(name)
 	}
 	defer s.beginNaming(ctx)()
 	if err := s.retainUsed(ctx, name, r.Digest); err != nil {
@@ -80,7 +83,7 @@ func (s *Store) pullFromPeers(ctx context.Context, name, ref string, was images.
 // pullVariants fetches what other nodes have of an image for other machines. named says whether the image has its name already: then its index holds
 // them.
 func (p *puller) pullVariants(ctx context.Context, name, ref string, named bool) (img images.Image, err error) {
-	err = p.fetchVariants(ctx, ref)
+	err = p.admission.newArrival(ref, false).run(ctx, func(ctx context.Context) error { return p.fetchVariants(ctx, ref) })
 	switch {
 	case named && (err == nil || errors.Is(err, registry.ErrNoPeer)):
 		if img, err = p.client.ImageService().Get(ctx, name); err == nil && ref != name {
@@ -145,11 +148,11 @@ const peerTries = 4
 // pullPatiently repeats what may succeed later, and goes on where a connection was lost.
 func (p *puller) pullPatiently(ctx context.Context, ref string) error {
 	for tries := 1; ; tries++ {
-		_, err := p.pull(ctx, ref, "", source{peers: true, release: release.HasDefaultName(ref)}, func(*Image) {})
+		_, err := p.pull(ctx, ref, "", source{peers: true, naming: true, release: release.HasDefaultName(ref)}, func(*Image) {})
 		if errors.As(err, new(PartialPullError)) {
 			tries = 1
 		}
-		final := err == nil || errdefs.IsNotFound(err) || errors.As(err, new(*PlatformError)) || strings.Contains(err.Error(), unix.ENOSPC.Error())
+		final := err == nil || errdefs.IsNotFound(err) || errors.As(err, new(*PlatformError)) || errors.As(err, new(*retries.Error))
 		if final || tries == peerTries {
 			return err
 		}

@@ -17,6 +17,8 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/containerd/internal/retries"
+	"warren.io/warren/runtime/host/containerd/internal/room"
 	"warren.io/warren/runtime/host/containerd/ociarchive"
 	"warren.io/warren/runtime/host/containerd/registry"
 	"warren.io/warren/runtime/internal/chans"
@@ -67,6 +69,7 @@ type source struct {
 	// release is set for a release of Warren, which is not unpacked.
 	release bool
 	forTask bool // and not at the request of a user or manager
+	naming  bool // the caller has called beginNaming
 }
 
 func newPuller(c *catalog, from *registry.Source, measure func(host.Measurement)) *puller {
@@ -114,6 +117,9 @@ func (p *puller) await(ctx context.Context, name, ref string, f *flight, news fu
 			news(&f.identity)
 			known = nil
 		case <-f.done:
+			if known != nil && chans.IsClosed(known) { // further tries need not resolve the tag
+				news(&f.identity)
+			}
 			return f.img, f.err
 		case <-ctx.Done():
 			return nil, ctx.Err()
@@ -159,8 +165,19 @@ func (p *puller) leave(name string, f *flight) {
 	}
 }
 
-// fetch pulls and unpacks an image for this machine. What it has fetched when it fails or is killed stays for the next try.
-func (p *puller) fetch(ctx context.Context, name string, f *flight) (*Image, error) {
+// fetch pulls and unpacks an image for this machine, if it is admitted.
+func (p *puller) fetch(ctx context.Context, name string, f *flight) (img *Image, err error) {
+	a := p.admission.newArrival(name, !f.from.release)
+	a.isNaming = f.from.naming
+	err = a.run(ctx, func(ctx context.Context) (err error) {
+		img, err = p.fetchOnce(ctx, name, f, a)
+		return err
+	})
+	return img, err
+}
+
+// fetchOnce is one try of fetch. What it has fetched when it fails or is killed stays for the next one.
+func (p *puller) fetchOnce(ctx context.Context, name string, f *flight, a *arrival) (*Image, error) {
 	held, err := p.partials.hold(ctx, name)
 	if err != nil {
 		return nil, fmt.Errorf("pull %s: %w", name, err)
@@ -188,7 +205,9 @@ func (p *puller) fetch(ctx context.Context, name string, f *flight) (*Image, err
 	pulled, err := p.client.Pull(held, name, client.WithResolver(resolver), client.WithPlatformMatcher(p.platform),
 		unpack, client.WithPullSnapshotter(Snapshotter), client.WithPullLabels(labels),
 		client.WithUnpackOpts([]client.UnpackOpt{client.WithUnpackDuplicationSuppressor(&p.locks)}),
-		client.WithImageHandlerWrapper(func(inner images.Handler) images.Handler { return p.identify(p.trackProgress(inner, f.progress), f) }))
+		client.WithImageHandlerWrapper(func(inner images.Handler) images.Handler {
+			return a.admit(p.identify(p.trackProgress(inner, f.progress), f))
+		}))
 	if err == nil && p.status(held, pulled.Target()) != "" {
 		err = p.fetchUnpacked(held, resolver, name, pulled.Target(), f.progress)
 		if err != nil && isNew { // or the next try would find the image, and leave it incomplete for ever
@@ -288,6 +307,9 @@ func (p *puller) explainPull(ctx context.Context, resolver remotes.Resolver, nam
 		return blocked // containerd's text before it names the registry
 	}
 	cause = fmt.Errorf("pull %s: %w", name, explainFull(cause))
+	if isFull(cause) || errors.As(cause, new(*retries.Error)) {
+		return cause
+	}
 	isUnresolved := errors.Is(cause, registry.ErrNoAnswer) || errors.As(cause, new(registry.MixedAnswersError))
 	if ctx.Err() != nil || isUnresolved || errors.As(cause, new(*url.Error)) || errors.As(cause, new(registry.ClosedError)) {
 		return cause
@@ -314,6 +336,12 @@ func (p *puller) fetchMissing(ctx context.Context, img images.Image) error {
 	if err != nil {
 		return err
 	}
+	return p.admission.newArrival(name, false).run(room.Restoring(ctx, true), func(ctx context.Context) error {
+		return p.fetchMissingOnce(ctx, img, name)
+	})
+}
+
+func (p *puller) fetchMissingOnce(ctx context.Context, img images.Image, name string) error {
 	_, there := p.client.ImageService().Get(ctx, name)
 	held, err := p.partials.hold(ctx, name)
 	if err != nil {
@@ -365,20 +393,29 @@ func (p *puller) trackProgress(inner images.Handler, progress *registry.Pull) im
 }
 
 // presentBytes returns how much of a blob is here.
-func (p *puller) presentBytes(ctx context.Context, d ocispec.Descriptor) int64 {
-	if info, err := p.client.ContentStore().Info(ctx, d.Digest); err == nil {
+func (c *catalog) presentBytes(ctx context.Context, d ocispec.Descriptor) int64 {
+	if info, err := c.client.ContentStore().Info(ctx, d.Digest); err == nil {
 		return info.Size
 	}
-	if st, err := p.client.ContentStore().Status(ctx, remotes.MakeRefKey(ctx, d)); err == nil {
+	if st, err := c.client.ContentStore().Status(ctx, remotes.MakeRefKey(ctx, d)); err == nil {
 		return st.Offset
 	}
 	return 0
 }
 
-// fetchBlob fetches a blob. If it does not match its digest, or the registry does not continue where an earlier try ended, it is deleted, since each
+// fetchBlob fetches a blob within its budget.
+func (p *puller) fetchBlob(ctx context.Context, inner images.Handler, d ocispec.Descriptor, progress *registry.Pull) (children []ocispec.Descriptor, err error) {
+	err = retries.Fetch(ctx, d, func() int64 { return p.presentBytes(ctx, d) }, func(ctx context.Context) (err error) {
+		children, err = p.fetchIntact(ctx, inner, d, progress)
+		return err
+	})
+	return children, err
+}
+
+// fetchIntact fetches a blob. If it does not match its digest, or the registry does not continue where an earlier try ended, it is deleted, since each
 // later try would resume it. If part of it was from an earlier try, another node or another layer, it is fetched again from the beginning, whole and
 // from the registry.
-func (p *puller) fetchBlob(ctx context.Context, inner images.Handler, d ocispec.Descriptor, progress *registry.Pull) ([]ocispec.Descriptor, error) {
+func (p *puller) fetchIntact(ctx context.Context, inner images.Handler, d ocispec.Descriptor, progress *registry.Pull) ([]ocispec.Descriptor, error) {
 	before := p.presentBytes(ctx, d)
 	children, err := inner.Handle(ctx, d)
 	if err == nil || !errdefs.IsFailedPrecondition(err) && !refusesRange(err) {
@@ -387,7 +424,14 @@ func (p *puller) fetchBlob(ctx context.Context, inner images.Handler, d ocispec.
 	if aborted := ignoreNotFound(p.client.ContentStore().Abort(ctx, remotes.MakeRefKey(ctx, d))); aborted != nil || before == 0 && !progress.Shared(d) {
 		return nil, errors.Join(err, aborted)
 	}
-	return inner.Handle(registry.WithoutPeers(ctx), d)
+	if !retries.Affords(ctx, d.Size) {
+		return nil, err
+	}
+	children, err = inner.Handle(registry.WithoutPeers(ctx), d)
+	if errdefs.IsFailedPrecondition(err) {
+		err = errors.Join(err, ignoreNotFound(p.client.ContentStore().Abort(ctx, remotes.MakeRefKey(ctx, d))))
+	}
+	return children, err
 }
 
 // refusesRange reports whether a registry was asked for the rest of a blob and sends only whole ones.

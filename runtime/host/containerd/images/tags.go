@@ -170,6 +170,7 @@ func (s *Store) PullTag(ctx context.Context, r host.PullRequest, creds registry.
 	if old, err := s.client.ImageService().Get(ctx, name); err == nil && s.imported(ctx, old) {
 		return host.Image{}, fmt.Errorf("pull %s: %w", r.Image, host.ErrImported)
 	}
+	s.admission.ledger.Forget(name)
 	img, err := s.Find(ctx, name, r.Digest)
 	if err != nil || !s.complete(ctx, img) {
 		err = s.withProgress(ctx, ref, progress, func(ctx context.Context) (err error) {

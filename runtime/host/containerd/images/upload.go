@@ -15,6 +15,7 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/containerd/internal/room"
 	"warren.io/warren/runtime/internal/chans"
 )
 
@@ -27,14 +28,17 @@ type upload struct {
 	requests int            // with those that wait for their turn; pushes.mu guards it
 	idle     *time.Timer    // runs while there are none
 	writer   content.Writer // nil while the file is closed
+	// isRefused says that its current request has found no room. pushes.mu guards it.
+	isRefused bool
 }
 
 // uploadRequest is one request for an upload. It implements host.Upload.
 type uploadRequest struct {
 	*upload
-	ctx     context.Context //nolint:containedctx // that of the request, which holds the content
-	id      string
-	release func()
+	ctx        context.Context //nolint:containedctx // that of the request, which holds the content
+	id         string
+	repository string
+	release    func()
 }
 
 // OpenUpload implements host.ImageRegistry.
@@ -47,7 +51,7 @@ func (p *pushes) OpenUpload(ctx context.Context, repository, id string) (host.Up
 	if err != nil {
 		return nil, err
 	}
-	r := &uploadRequest{upload: p.upload(pushPrefix + repository + " " + id), ctx: held, id: id, release: release}
+	r := &uploadRequest{upload: p.upload(pushPrefix + repository + " " + id), ctx: held, id: id, repository: repository, release: release}
 	if !chans.Send(ctx, r.turn, struct{}{}) {
 		r.end()
 		return nil, ctx.Err()
@@ -70,6 +74,7 @@ func (p *pushes) upload(ref string) *upload {
 		p.uploads[ref] = u
 	}
 	u.requests++
+	u.isRefused = false
 	u.idle.Stop()
 	return u
 }
@@ -142,7 +147,12 @@ func (r *uploadRequest) Write(b []byte) (int, error) {
 	n, err := r.writer.Write(b)
 	switch {
 	case errors.Is(err, syscall.ENOSPC): // others need what is left of it
-		err = errors.Join(err, r.Cancel(r.ctx))
+		failed := r.Cancel(r.ctx)
+		r.pushes.abandon(r)
+		if lack, ok := errors.AsType[*room.Error](err); ok {
+			err = lack.AfterCleanup()
+		}
+		err = errors.Join(err, failed)
 	case err != nil: // the file tells how much it has
 		r.closeWriter()
 	}
@@ -176,6 +186,29 @@ func (r *uploadRequest) Close() error {
 	<-r.turn
 	r.end()
 	return nil
+}
+
+// abandon deletes what was sent of an image for which a request has found no room, unless other requests are at work
+// on it. If they find none either, the last one does it.
+func (p *pushes) abandon(r *uploadRequest) {
+	name := pushPrefix + r.repository
+	p.Store.mu.Lock()
+	isImporting := p.imports > 0 && r.repository == host.ArchiveRepository
+	p.Store.mu.Unlock()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	r.isRefused = true
+	for ref, u := range p.uploads {
+		if isImporting || strings.HasPrefix(ref, name+" ") && u.requests > 0 && !u.isRefused {
+			return
+		}
+	}
+	for ref, u := range p.uploads {
+		if strings.HasPrefix(ref, name+" ") && u.requests == 0 {
+			u.closeWriter()
+		}
+	}
+	_ = p.client.LeasesService().Delete(context.WithoutCancel(r.ctx), pullLease(name), leases.SynchronousDelete) // or it expires
 }
 
 // releaseArchives lets go of the blobs of archives at the end of an import, unless another one may need them.

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/time/rate"
+
+	"warren.io/warren/runtime/host/containerd/internal/metered"
 )
 
 // Link is the way to registries. The nodes of a cluster share it: those that download at the same time divide its rate.
@@ -101,7 +103,9 @@ func (l *Link) count(more int) {
 }
 
 // transport returns a transport whose answers arrive within the window, and at the permitted rate all together.
-func (l *Link) transport(t *http.Transport) http.RoundTripper { return linkTransport{t, l} }
+func (l *Link) transport(t *http.Transport) http.RoundTripper {
+	return metered.Transport(linkTransport{t, l})
+}
 
 type linkTransport struct {
 	*http.Transport

@@ -17,6 +17,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/containerd/internal/metered"
 	"warren.io/warren/runtime/host/containerd/ociarchive"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/nilmap"
@@ -141,7 +142,9 @@ func (r *resolver) askPeers(ctx context.Context, ref string, rank host.PeerRank,
 }
 
 func (p Peer) host() docker.RegistryHost {
-	return docker.RegistryHost{Client: p.Client, Scheme: "https", Host: p.Address, Path: "/v2", Header: p.Header,
+	client := *p.Client
+	client.Transport = metered.Transport(cmp.Or(client.Transport, http.DefaultTransport)) // the node may be at another site
+	return docker.RegistryHost{Client: &client, Scheme: "https", Host: p.Address, Path: "/v2", Header: p.Header,
 		Capabilities: docker.HostCapabilityPull | docker.HostCapabilityResolve}
 }
 

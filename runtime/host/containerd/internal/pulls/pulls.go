@@ -12,6 +12,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/images"
+	"warren.io/warren/runtime/host/containerd/internal/retries"
 	"warren.io/warren/runtime/host/containerd/registry"
 	"warren.io/warren/runtime/host/containerd/sources"
 )
@@ -53,7 +54,7 @@ func (p Puller) Pull(ctx context.Context, want host.Task, peersOnly bool, added 
 	}
 	key := sources.SecretKey(want.Template.ImageCredentials)
 	img, err := p.Store.Pull(ctx, want.Template.Image, want.ImageDigest, images.Origin{Credentials: creds}, added, news)
-	if err == nil || ctx.Err() != nil || key.Name == "" {
+	if err == nil || ctx.Err() != nil || key.Name == "" || errors.As(err, new(*retries.Error)) {
 		return img, err
 	}
 	if ref, invalid := reference.ParseDockerRef(want.Template.Image); invalid == nil && !creds.Has(ref.Name()) {
@@ -74,7 +75,7 @@ func Reason(err error) string {
 	if errors.As(err, new(registry.ClosedError)) {
 		return v1.ReasonPullWindow
 	}
-	if errors.As(err, new(images.MovedTagError)) {
+	if errors.As(err, new(images.MovedTagError)) || errors.As(err, new(*retries.Error)) {
 		return host.ReasonImagePull
 	}
 	if errors.As(err, new(images.PartialPullError)) || errors.As(err, new(undeliveredError)) {

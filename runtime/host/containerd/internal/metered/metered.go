@@ -1,0 +1,61 @@
+// Package metered counts the content of images as it crosses the link. Only there do the bytes show that containerd
+// discards when a server ignores a range.
+package metered
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+)
+
+// Charge counts bytes that have come, and returns how many more may.
+type Charge func(bytes int) (left int64)
+
+type chargeKey struct{}
+
+// With returns a context whose requests are charged.
+func With(ctx context.Context, charge Charge) context.Context {
+	return context.WithValue(ctx, chargeKey{}, charge)
+}
+
+var errSpent = errors.New("the download keeps breaking off, and the server does not resume it")
+
+// Transport returns a transport that charges for the content in its answers, and fails when no more may come.
+func Transport(next http.RoundTripper) http.RoundTripper { return transport{next} }
+
+type transport struct{ next http.RoundTripper }
+
+// RoundTrip implements http.RoundTripper.
+func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
+	charge, ok := r.Context().Value(chargeKey{}).(Charge)
+	isForContent := r.Method == http.MethodGet && r.Header.Get("Accept") != "" // unlike a request for a token
+	if !ok || !isForContent {
+		return t.next.RoundTrip(r)
+	}
+	if charge(0) <= 0 {
+		return nil, errSpent
+	}
+	answer, err := t.next.RoundTrip(r)
+	if err == nil && answer.StatusCode < http.StatusMultipleChoices { // an outage must cost no tries
+		answer.Body = body{answer.Body, charge}
+	}
+	return answer, err
+}
+
+// CloseIdleConnections is called by http.Client.
+func (t transport) CloseIdleConnections() { (&http.Client{Transport: t.next}).CloseIdleConnections() }
+
+type body struct {
+	io.ReadCloser
+	charge Charge
+}
+
+// Read implements io.Reader.
+func (b body) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	if b.charge(n) < 0 && err == nil {
+		err = errSpent
+	}
+	return n, err
+}

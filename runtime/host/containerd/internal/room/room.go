@@ -1,0 +1,121 @@
+// Package room keeps images from taking the disk from tasks. An image reaches the disk in two ways, as blobs and as
+// unpacked layers, and both stop where the share of tasks begins.
+package room
+
+import (
+	"context"
+	"fmt"
+	"math/bits"
+	"syscall"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/host/internal/gauge"
+	"warren.io/warren/runtime/host/volumes"
+	"warren.io/warren/runtime/internal/machine/shortage"
+	"warren.io/warren/runtime/internal/policy"
+)
+
+// Size is what something takes of a disk.
+type Size struct {
+	Bytes  int64 `json:"bytes,omitempty"`
+	Inodes int64 `json:"inodes,omitempty"`
+}
+
+// Plus returns the sum of two sizes.
+func (s Size) Plus(t Size) Size { return Size{s.Bytes + t.Bytes, s.Inodes + t.Inodes} }
+
+// Disk is the file system that has the images. One that cannot be measured has room for everything.
+type Disk struct{ Dir string }
+
+type restoringKey struct{}
+
+// Restoring returns a context that says whether its writes only bring back what a crash has damaged. Those may take the
+// share of tasks: the image has had its room, and a service that ran would stay down without it.
+func Restoring(ctx context.Context, is bool) context.Context {
+	return context.WithValue(ctx, restoringKey{}, is)
+}
+
+// For returns the disk as it limits the writes of a context.
+func (d Disk) For(ctx context.Context) Disk {
+	if is, _ := ctx.Value(restoringKey{}).(bool); is {
+		return Disk{}
+	}
+	return d
+}
+
+// Check returns an *Error unless so much more fits beside the share of tasks.
+func (d Disk) Check(need Size) error {
+	if lack := d.lack(need); lack != nil {
+		return lack
+	}
+	return nil
+}
+
+// Claim is like Check, but first takes back what the automatic pool holds in advance, if that helps.
+func (d Disk) Claim(need Size) error {
+	lack := d.lack(need)
+	if lack == nil {
+		return nil
+	}
+	if missing := lack.Missing().Bytes; missing > 0 && volumes.ReleaseIdlePoolRoom(d.Dir, missing) {
+		return d.Check(need)
+	}
+	return lack
+}
+
+func (d Disk) lack(need Size) *Error {
+	space, inodes := gauge.Storage(d.Dir)
+	e := &Error{Need: need, disk: d, free: Size{space.Free, inodes.Free}, kept: Size{
+		shortage.ShareOfTasks(v1.SharedDisk, space.Size), shortage.ShareOfTasks(v1.SharedInodes, inodes.Size),
+	}}
+	if inodes.Size == 0 { // Btrfs has no fixed number
+		e.Need.Inodes = 0
+	}
+	if space.Size == 0 || e.Missing() == (Size{}) {
+		return nil
+	}
+	return e
+}
+
+// Error says that an image does not fit.
+type Error struct {
+	Need       Size
+	disk       Disk
+	free, kept Size
+}
+
+// Missing returns how much more has to be free.
+func (e *Error) Missing() Size {
+	total := e.Need.Plus(e.kept)
+	return Size{max(total.Bytes-e.free.Bytes, 0), max(total.Inodes-e.free.Inodes, 0)}
+}
+
+// AfterCleanup returns the error as it reads once the partial data is deleted, which the image needs again.
+func (e *Error) AfterCleanup() *Error {
+	space, inodes := gauge.Storage(e.disk.Dir)
+	freed := Size{max(space.Free-e.free.Bytes, 0), max(inodes.Free-e.free.Inodes, 0)}
+	return &Error{Need: e.Need.Plus(freed), disk: e.disk, free: e.free.Plus(freed), kept: e.kept}
+}
+
+const mebibyte = 1 << 20
+
+// Error implements error.
+func (e *Error) Error() string {
+	if e.Missing().Bytes == 0 {
+		return fmt.Sprintf(policy.NoRoom+"it needs at least %d inodes and has to leave %d for tasks, but about %d are free at %s",
+			max(e.Need.Inodes, 1), e.kept.Inodes, roughly(e.free.Inodes), e.disk.Dir)
+	}
+	return fmt.Sprintf(policy.NoRoom+policy.RoomNeeded+", but about %d MiB are free at %s",
+		max(mebibytes(e.Need.Bytes), 1), mebibytes(e.kept.Bytes), roughly(e.free.Bytes/mebibyte), e.disk.Dir)
+}
+
+// Unwrap makes it the error of a full disk.
+func (*Error) Unwrap() error { return syscall.ENOSPC }
+
+func mebibytes(bytes int64) int64 { return (bytes + mebibyte - 1) / mebibyte }
+
+// roughly rounds down by up to a sixteenth. The text goes into a status, which should not change with each try.
+func roughly(n int64) int64 {
+	shift := max(bits.Len64(uint64(n))-5, 0)
+	return n >> shift << shift
+}
