@@ -35,6 +35,7 @@ func (Controller) Contract() control.Contract {
 			{Kind: "Revision", Items: control.NoItems},
 			{Kind: "ContentRevision", Dependents: restoringServices},
 			{Kind: "ImageCopy", Dependents: awaitingImages},
+			{Kind: "Node", Same: control.Same(rollback.GainsNoRoom), Dependents: awaitingImages},
 			{Kind: "Cluster", Items: control.NoItems},
 			{Kind: "Event", Items: control.NoItems},
 			{Kind: "Trial", Items: control.NoItems},

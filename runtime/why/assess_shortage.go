@@ -137,7 +137,7 @@ func ShortageOutside(v Input, t *v1.Task, isChanged func(service string) bool) (
 		return s.Acute && svc != nil && !policy.IsCurrent(svc, offender) // the change may be the cure
 	}
 	s, found := worstShortage(v.nodeOf(t), isOutside)
-	if !found {
+	if !found || policy.LacksRoom(t) {
 		return "", false
 	}
 	return "node " + t.Spec.Node + " " + summarizeShortage(s), true

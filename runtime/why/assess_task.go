@@ -238,6 +238,8 @@ func (v *Input) machineProblem(svc *v1.Service, t *v1.Task) (meta.Key, string) {
 		return n.Key(), describeDiskFault(n)
 	case t.Status.Reason == v1.ReasonHostDataMissing:
 		return n.Key(), "see warrenctl help services"
+	case policy.LacksRoom(t): // its message has the sizes, and the image may be what is too large
+		return meta.Key{}, ""
 	case isShort:
 		return n.Key(), "node " + n.Metadata.Name + " " + summarizeShortage(shortage)
 	case n.Status.DiskFull != "":

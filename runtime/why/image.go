@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/policy"
 )
 
 // ImageSource is where the image of a task comes from.
@@ -73,6 +74,18 @@ func (s *explainer) addMissingImage(t *v1.Task) {
 		s.addAbsentHolders(t)
 		s.addCommand("warrenctl image import FILE.tar   # one node passes it on to the others")
 	}
+}
+
+// roomSizes returns what the image of a task needs that does not fit, and what is free.
+func roomSizes(t *v1.Task) string {
+	_, sizes, _ := strings.Cut(t.Status.Message, policy.NoRoom)
+	return sizes
+}
+
+// addWaysToRoom adds the commands for an image that does not fit on a node.
+func (s *explainer) addWaysToRoom(node string) {
+	s.addCommandOnce("warrenctl image list --node " + node + "   # remove images, free other space, or make the image smaller")
+	s.addCommandOnce("warrenctl help images")
 }
 
 // addAbsentHolders names the nodes that last reported the image of a task, but are not asked for it.

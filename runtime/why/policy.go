@@ -9,6 +9,7 @@ import (
 const (
 	AnnotationReturnsTo                      = policy.AnnotationReturnsTo
 	ConditionMigrating, ConditionInterrupted = policy.ConditionMigrating, policy.ConditionInterrupted
+	RoomAwaited                              = policy.RoomAwaited
 	Untied, TieFollows, TieHolds             = ties.None, ties.Follows, ties.Holds
 )
 
@@ -25,6 +26,9 @@ var (
 	IsOnProbation   = policy.IsOnProbation
 	IsOneShot       = policy.IsOneShot
 	IsPreempted     = policy.IsPreempted
+	LacksRoom       = policy.LacksRoom
+	RoomForImage    = policy.RoomForImage
+	AwaitedRoom     = policy.AwaitedRoom
 	ReturnsTo       = policy.ReturnsTo
 	TiesOf          = ties.Of
 	UpdateOptions   = policy.UpdateOptions

@@ -23,7 +23,7 @@ func (s *explainer) addShortagesOfNode(n *v1.Node) {
 func (s *explainer) addShortagesOfTasks(tasks ...*v1.Task) {
 	told := 0
 	for _, t := range tasks {
-		n, isIll := s.nodeOf(t), !t.Status.Ready && t.Status.Phase != v1.TaskComplete
+		n, isIll := s.nodeOf(t), !t.Status.Ready && t.Status.Phase != v1.TaskComplete && !policy.LacksRoom(t)
 		for _, x := range v1.ShortagesOf(n) {
 			if x.Task != t.Metadata.Name && !(x.Acute && isIll) || told == maxTasks {
 				continue

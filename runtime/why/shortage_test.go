@@ -89,6 +89,21 @@ func TestAnswersInShortages(t *testing.T) {
 	}
 }
 
+func TestImageThatDoesNotFitIsItsOwnCause(t *testing.T) {
+	const sizes = "it needs at least 900 MiB and has to leave 128 MiB for tasks, but about 10 MiB are free at /data"
+	in := site(t, shortNode(`{"resource": "disk", "acute": true, "message": "the machine is out of disk space"}`)+
+		`Service/web "status": {"desired": 1, "updated": 1}`+"\n"+
+		`Task/web-1-1 "spec": {"service": "web", "node": "n1", "image": "web:2"}, "status": {"phase": "Preparing", `+
+		`"reason": "ImagePull", "message": "no space left on device for the image: `+sizes+`"}`)
+	for _, key := range []meta.Key{serviceKey("web"), taskKey("web-1-1")} {
+		a, _ := Explain(in, key)
+		got := strings.Join(a.Lines(), "\n")
+		if !strings.Contains(got, sizes) || strings.Contains(got, "get volumes") || strings.Contains(got, "the cause is node") {
+			t.Errorf("why %s does not blame the image:\n%s", key, got)
+		}
+	}
+}
+
 func TestLowDiskHoldsUpNoUpgrade(t *testing.T) {
 	for shortage, want := range map[string]bool{lowDisk: false, leak: true} {
 		if _, got := ObstacleToRestart(site(t, shortNode(shortage))); got != want {

@@ -230,6 +230,8 @@ func (s *explainer) describeNotRunning(t *v1.Task) string {
 		return fmt.Sprintf("is not running yet: it needs %s, and the images of the backup are still being imported", t.Spec.Image)
 	case st.Reason == imagePull && aboutContainer(st.Message):
 		return "is not running: the image of its " + st.Message
+	case LacksRoom(t):
+		return fmt.Sprintf("is not running: its image %s does not fit on node %s: %s", t.Spec.Image, t.Spec.Node, roomSizes(t))
 	case st.Reason == imagePull:
 		return fmt.Sprintf("is not running: its image %s cannot be fetched: %s", t.Spec.Image, pullError(t))
 	case st.Reason == v1.ReasonPrepared && saysWhatItAwaits(t):
@@ -386,6 +388,8 @@ func (s *explainer) addNextCommand(t *v1.Task) {
 	switch {
 	case !st.Ready && s.addRestores(t):
 	case s.awaitsRecoveredImage(t):
+	case LacksRoom(t):
+		s.addWaysToRoom(t.Spec.Node)
 	case st.Reason == imagePull:
 		s.addMissingImage(t)
 		s.addCommand("warrenctl help images")

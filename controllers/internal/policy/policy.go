@@ -12,6 +12,7 @@ const (
 	AnnotationReturnsTo                      = why.AnnotationReturnsTo
 	ConditionMigrating, ConditionInterrupted = why.ConditionMigrating, why.ConditionInterrupted
 	ReasonExited                             = "Exited"
+	RoomAwaited                              = why.RoomAwaited
 	Untied, TieFollows, TieHolds             = why.Untied, why.TieFollows, why.TieHolds
 )
 
@@ -28,6 +29,9 @@ var (
 	IsOnProbation   = why.IsOnProbation
 	IsOneShot       = why.IsOneShot
 	IsPreempted     = why.IsPreempted
+	LacksRoom       = why.LacksRoom
+	RoomForImage    = why.RoomForImage
+	AwaitedRoom     = why.AwaitedRoom
 	ReturnsTo       = why.ReturnsTo
 	TiesOf          = why.TiesOf
 	UpdateOptions   = why.UpdateOptions

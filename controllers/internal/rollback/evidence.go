@@ -72,6 +72,8 @@ type record struct {
 	suffered time.Time
 	// created is when the task was first examined.
 	created time.Time
+	// refused is since when its image does not fit, or zero.
+	refused time.Time
 }
 
 func (h *History) recordOf(svc *v1.Service, t *v1.Task, now time.Time) *record {
@@ -117,6 +119,10 @@ func (j *Judge) Examine(svc *v1.Service, t *v1.Task, hasRun bool) Evidence {
 		r.unreadySince = time.Time{}
 		return Evidence{}
 	}
+	if j.lacksRoom(t) {
+		return j.examineRoom(r, t, hasRun)
+	}
+	r.refused = time.Time{}
 	excuse := j.excuseOf(svc, t)
 	if excuse == weakExcuse && r.crashes >= maxCrashes { // each of its crashes may take down those that need it
 		excuse = noExcuse

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/policy"
 	"warren.io/warren/runtime/control"
 )
 
@@ -22,6 +23,9 @@ func AwaitImages(was *v1.Retry, tasks []*v1.Task) *v1.Retry {
 	retry := *cmp.Or(was, &v1.Retry{})
 	retry.Images = tasks[i].Spec.AllImages()
 	retry.ImageCredentials = tasks[i].Spec.ImageCredentials
+	if free := policy.RoomForImage(tasks[i]); free > 0 {
+		retry.Message = fmt.Sprintf(policy.RoomAwaited, tasks[i].Spec.Node, free>>20)
+	}
 	return &retry
 }
 
@@ -42,6 +46,9 @@ func AwaitsImages(retry *v1.Retry) bool {
 func ImagesArrived(tx *control.Tx, retry *v1.Retry, find FindImage) bool {
 	if !AwaitsImages(retry) {
 		return false
+	}
+	if node, free, ok := policy.AwaitedRoom(retry); ok {
+		return hasRoom(tx, node, free, retry.Images)
 	}
 	arrived := true
 	for _, image := range slices.Compact(slices.Sorted(slices.Values(retry.Images))) {
