@@ -45,8 +45,12 @@ type Membership struct {
 }
 
 // WithNode returns a context for calls to another node than the one that receives them, which passes them on.
+// It replaces a node that ctx names already.
 func WithNode(ctx context.Context, node string) context.Context {
-	return metadata.AppendToOutgoingContext(ctx, rpc.NodeHeader, node)
+	md, _ := metadata.FromOutgoingContext(ctx)
+	md = metadata.Join(md) // never nil
+	md.Set(rpc.NodeHeader, node)
+	return metadata.NewOutgoingContext(ctx, md)
 }
 
 // CreateToken creates a token with which machines join or people log in.

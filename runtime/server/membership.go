@@ -72,8 +72,8 @@ type Membership interface {
 
 // TargetNode returns the node that a call is for, "" for the one that receives it.
 func TargetNode(ctx context.Context) string {
-	if names := metadata.ValueFromIncomingContext(ctx, rpc.NodeHeader); len(names) == 1 {
-		return names[0]
+	if names := metadata.ValueFromIncomingContext(ctx, rpc.NodeHeader); len(names) > 0 {
+		return names[len(names)-1] // with --node, warrenctl before 0.2.5 can name one twice
 	}
 	return ""
 }
