@@ -6,9 +6,11 @@ import (
 	"archive/tar"
 	"bytes"
 	"io"
+	"io/fs"
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -107,16 +109,18 @@ func TestDeltas(t *testing.T) {
 	m.Ctl("image", "delta", "--plain-http", "--from", "2", at+"/app:3")
 	before = count.Sent(layer)
 	delta := publishedDelta(t, count, third)
-	const held = 5 << 18 // containerd writes whole MiBs
+	const held = appChange / 2
 	count.Set(registrytest.Rules{Hold: map[string]int64{delta: held}})
-	pulled := make(chan error)
+	pulled := make(chan string, 1)
 	go func() {
-		_, _, err := m.Try("image", "pull", "--node", "a", "site.example/app:3")
-		pulled <- err
+		out, errs, _ := m.Try("image", "pull", "--node", "a", "site.example/app:3")
+		pulled <- out + errs
 	}()
 	m.Await("the node has stored a part of the delta", func() bool {
-		out, _, _ := a.Run("", "find", a.DataDir, "-path", "*/ingest/*/data", "-size", "+1000k")
-		return out != ""
+		if len(pulled) > 0 {
+			t.Fatalf("image pull has ended: %s", <-pulled)
+		}
+		return a.hasFile(func(file string, size int64) bool { return strings.Contains(file, "/ingest/") && size == held })
 	})
 	if err := a.Reboot(); err != nil {
 		t.Fatal(err)
@@ -130,11 +134,11 @@ func TestDeltas(t *testing.T) {
 		_, notes, err = m.Try("image", "pull", "--node", "a", "site.example/app:3")
 		return err == nil
 	})
-	if sent := count.Sent(delta); count.Sent(layer) != before || sent > appChange+held/2 || !strings.Contains(notes, "saved 10.5Mi") {
+	if sent := count.Sent(delta); count.Sent(layer) != before || sent > appChange*11/10 || !strings.Contains(notes, "saved 10.5Mi") {
 		t.Errorf("the registry sent %d bytes of the delta and %d of the layer; image pull says %q", sent, count.Sent(layer)-before, notes)
 	}
-	if out, _, _ := a.Run("", "find", a.DataDir, "-name", strings.TrimPrefix(delta, "sha256:")); out != "" {
-		t.Errorf("the delta still takes up space: %s", out)
+	if a.hasFile(func(file string, _ int64) bool { return "sha256:"+filepath.Base(file) == delta }) {
+		t.Error("the delta still takes up space")
 	}
 	// The export has the very layer that the registry has.
 	var archive bytes.Buffer
@@ -144,6 +148,14 @@ func TestDeltas(t *testing.T) {
 	if archive.Len() < appSize || !bytes.Contains(archive.Bytes(), []byte("blobs/"+strings.Replace(layer, ":", "/", 1))) {
 		t.Errorf("the export has %d bytes, and must have the layer %s", archive.Len(), layer)
 	}
+}
+
+func (m *machine) hasFile(matches func(file string, size int64) bool) (found bool) {
+	_ = filepath.Walk(m.DataDir, func(file string, info fs.FileInfo, err error) error { // files come and go
+		found = found || err == nil && matches(file, info.Size())
+		return nil
+	})
+	return found
 }
 
 // publishedDelta returns the digest of the first delta to an image.

@@ -128,29 +128,42 @@ func (p *patching) download() (received int64, _ error) {
 		return 0, err
 	}
 	defer w.Close()
+	status, err := w.Status()
+	if err != nil {
+		return 0, err
+	}
+	if missing := p.delta.Size - status.Offset; missing > 0 {
+		received, err = p.receive(w, status.Offset, missing)
+	}
+	if err == nil {
+		err = w.Commit(p.ctx, p.delta.Size, p.delta.Digest)
+	}
+	if errdefs.IsAlreadyExists(err) {
+		err = nil
+	}
+	return received, err
+}
+
+// receive writes each piece as it arrives. containerd's Copy collects a MiB first, and a power cut would lose most deltas.
+func (p *patching) receive(w io.Writer, offset, size int64) (int64, error) {
 	from, err := p.fetcher.Fetch(WithoutPeers(p.ctx), p.delta)
 	if err != nil {
 		return 0, err
 	}
 	defer from.Close()
-	counted := &deltaStream{stream: from.(*stream), layer: p.blob}
-	err = content.Copy(p.ctx, w, counted, p.delta.Size, p.delta.Digest)
-	return counted.received, err
+	if _, err := from.(io.Seeker).Seek(offset, io.SeekStart); err != nil {
+		return 0, err
+	}
+	return io.CopyN(io.MultiWriter(w, (*downloadCounter)(p.blob)), from, size)
 }
 
-// deltaStream counts the bytes of a delta for the progress of its layer.
-type deltaStream struct {
-	*stream
-	layer    *blob
-	received int64
-}
+// downloadCounter counts the bytes of a delta for the progress of its layer.
+type downloadCounter blob
 
-// Read implements io.Reader.
-func (s *deltaStream) Read(p []byte) (int, error) {
-	n, err := s.stream.Read(p)
-	s.received += int64(n)
-	s.layer.add(0, n)
-	return n, err
+// Write implements io.Writer.
+func (c *downloadCounter) Write(p []byte) (int, error) {
+	(*blob)(c).add(0, len(p))
+	return len(p), nil
 }
 
 func (p *patching) open() (err error) {
