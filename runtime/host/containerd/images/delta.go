@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"time"
 
 	"github.com/containerd/containerd/v2/core/content"
 	"github.com/containerd/containerd/v2/core/leases"
@@ -38,14 +37,10 @@ func (s *Store) enableDeltas() {
 
 // releaseContent takes content out of the lease of ctx, and collects. What it cannot release ends with that lease.
 func (c *catalog) releaseContent(ctx context.Context, sum digest.Digest) {
-	all := c.client.LeasesService()
 	id, _ := leases.FromContext(ctx)
-	if all.DeleteResource(ctx, leases.Lease{ID: id}, leases.Resource{ID: sum.String(), Type: "content"}) != nil {
-		return
-	}
-	// A client can ask for a collection only by deleting a lease.
-	if empty, err := all.Create(ctx, leases.WithRandomID(), leases.WithExpiration(time.Hour)); err == nil {
-		_ = all.Delete(ctx, empty, leases.SynchronousDelete)
+	resource := leases.Resource{ID: sum.String(), Type: "content"}
+	if c.client.LeasesService().DeleteResource(ctx, leases.Lease{ID: id}, resource) == nil {
+		c.collectGarbage(ctx)
 	}
 }
 
