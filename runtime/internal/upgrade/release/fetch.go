@@ -11,6 +11,7 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/signature"
 )
@@ -40,9 +41,7 @@ func (f Fetcher) Fetch(ctx context.Context, version, image, dir string) (Stateme
 	if _, err := ReadKeys(f.KeysFile); err != nil { // the download would be in vain
 		return Statement{}, err
 	}
-	// Other nodes may need the wanted version even if this one is ahead, and the store may not have heard of that yet.
-	f.Images.RemoveReleases(ctx, func(b Build) bool { return b.Version != version && Compare(b, f.Confirmed) <= 0 })
-	target, err := f.Images.FetchRelease(ctx, image)
+	target, err := f.fetchImage(ctx, version, image)
 	if err != nil {
 		return Statement{}, err
 	}
@@ -57,6 +56,27 @@ func (f Fetcher) Fetch(ctx context.Context, version, image, dir string) (Stateme
 		err = fmt.Errorf("%w; remove it with warrenctl image rm --all, and import an intact one", err)
 	}
 	return Statement{}, fmt.Errorf("image %s: %w", name, err)
+}
+
+// fetchImage replaces the images of earlier releases. That of the confirmed one is the base of a delta, so it goes last.
+func (f Fetcher) fetchImage(ctx context.Context, version, image string) (string, error) {
+	remove := func(withBase bool) {
+		f.Images.RemoveReleases(ctx, func(b Build) bool {
+			// Other nodes may need the wanted version even if this one is ahead, and the store may not have heard of that yet.
+			order := Compare(b, f.Confirmed)
+			return b.Version != version && (order < 0 || order == 0 && withBase)
+		})
+	}
+	remove(false)
+	target, err := f.Images.FetchRelease(ctx, image)
+	switch {
+	case err == nil:
+		remove(true)
+	case durable.IsDiskError(err):
+		remove(true)
+		return f.Images.FetchRelease(ctx, image)
+	}
+	return target, err
 }
 
 func (f Fetcher) blobsOf(ctx context.Context, image string) blobs {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/ed25519"
 	"errors"
+	"fmt"
 	"io"
 	"math/rand/v2"
 	"os"
@@ -13,6 +14,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -73,6 +75,7 @@ type node struct {
 	files       layout
 	downloads   int
 	isObsolete  func(Build) bool
+	download    func() error // may be nil
 }
 
 func newNode(t *testing.T, r *Release) *node {
@@ -113,6 +116,9 @@ func (n *node) ImageReader() host.ImageReader { return n }
 
 func (n *node) FetchRelease(context.Context, string) (string, error) {
 	n.downloads++
+	if n.download != nil {
+		return n.digest, n.download()
+	}
 	return n.digest, nil
 }
 
@@ -182,6 +188,32 @@ func TestWhichReleasesAreRemoved(t *testing.T) {
 	for v, want := range map[string]bool{"0.2.2": true, version: false, "0.3": true, "0.3.1": false} {
 		if got := n.isObsolete(Build{Version: v}); got != want {
 			t.Errorf("%s is removed: %v, want %v", v, got, want)
+		}
+	}
+}
+
+func TestBaseOfDeltaIsRemovedLast(t *testing.T) {
+	for name, c := range map[string]struct {
+		withBase error // of a download
+		want     string
+	}{
+		"a download":        {nil, "base, removed"},
+		"a broken link":     {io.ErrUnexpectedEOF, "base, base"},
+		"a disk that fills": {fmt.Errorf("write: %w", syscall.ENOSPC), "base, removed, removed"},
+	} {
+		n := newNode(t, newRelease(t, script, owner))
+		n.Confirmed = Build{Version: "0.2.2"}
+		state := func() string { return map[bool]string{false: "base", true: "removed"}[n.isObsolete(n.Confirmed)] }
+		got := ""
+		n.download = func() error {
+			if got += state() + ", "; n.isObsolete(n.Confirmed) {
+				return nil
+			}
+			return c.withBase
+		}
+		err := n.fetch(t)
+		if got += state(); got != c.want || (err == nil) != n.isObsolete(n.Confirmed) {
+			t.Errorf("%s: at each download and at the end: %s, want %s; error = %v", name, got, c.want, err)
 		}
 	}
 }

@@ -4,11 +4,11 @@ import (
 	"archive/tar"
 	"bufio"
 	"bytes"
-	"compress/gzip"
 	"errors"
 	"fmt"
 	"io"
 
+	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
@@ -27,16 +27,21 @@ type Layer struct {
 	DiffID    digest.Digest // of the archive before compression
 }
 
+// packLayer uses gzip, since a zstd layer can have no delta. The bytes of this library do not depend on the Go release.
 func packLayer(program []byte, level zstd.EncoderLevel) (Layer, error) {
+	gzipLevel := gzip.BestCompression
+	if level == zstd.SpeedFastest {
+		gzipLevel = gzip.BestSpeed
+	}
 	var data bytes.Buffer
-	compressor, err := zstd.NewWriter(&data, zstd.WithEncoderLevel(level))
+	compressor, err := gzip.NewWriterLevel(&data, gzipLevel)
 	if err != nil {
 		return Layer{}, err
 	}
 	sum := digest.Canonical.Digester()
 	archive := tar.NewWriter(io.MultiWriter(compressor, sum.Hash()))
 	err = errors.Join(writeEntry(archive, programFile, 0o755, program), archive.Close(), compressor.Close())
-	return Layer{Data: data.Bytes(), MediaType: ocispec.MediaTypeImageLayerZstd, DiffID: sum.Digest()}, err
+	return Layer{Data: data.Bytes(), MediaType: ocispec.MediaTypeImageLayerGzip, DiffID: sum.Digest()}, err
 }
 
 func writeEntry(to *tar.Writer, name string, mode int64, data []byte) error {

@@ -38,7 +38,7 @@ func New(version string, built time.Time) (*Release, error) {
 	return &Release{Build: build, Image: v1.ReleaseImage(version), Variants: map[string]*Variant{}}, nil
 }
 
-// Add adds the program for an architecture, unsigned.
+// Add adds the program for an architecture, unsigned. All levels but the fastest mean the best compression.
 func (r *Release) Add(arch string, program []byte, level zstd.EncoderLevel) error {
 	if r.Variants[arch] != nil {
 		return fmt.Errorf("the release has a program for %s already", arch)
