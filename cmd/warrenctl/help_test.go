@@ -112,7 +112,7 @@ var goesOn = []string{"-w", "--watch", "--follow", "drain", "rotate-ca"}
 // movesData matches the commands that need a real node, a registry, a leader or a browser. They are only parsed here; e2e runs them.
 var movesData = regexp.MustCompile(`^backup (list|verify|extract|rm) \S+://| --from (backuptarget/|\S+://)|` +
 	`^debug .* --image |^release |^cp office-cups:|^backup (run|prune) |^why (backup|log)target/|` +
-	`^cluster upgrade .|^(why|wait|delete) upgrade/|` +
+	`^cluster upgrade .|^image import .* --from |^(why|wait|delete) upgrade/|` +
 	`^site |^label site[ /]|^(delete|why) relay|` +
 	`^volume (import|export|adopt|reset|promote|rm --kept) | backups[/ ]| --pull|^image (pull|delta) |^notification test |^why (notification|gitsource)/|` +
 	`^gitops (suspend|resume) --object |^patch gitsource/|^set image service/web web=registry|` +

@@ -3,9 +3,7 @@ package client
 import (
 	"archive/tar"
 	"context"
-	"crypto/sha256"
 	"errors"
-	"fmt"
 	"io"
 	"path"
 
@@ -13,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"warren.io/warren/apis/rpc"
+	"warren.io/warren/runtime/internal/layerdelta"
 )
 
 // Resumable is an archive that can be read more than once. ImportImage and ApplyBundle send of its layers only what the
@@ -27,45 +26,28 @@ type Resumable interface {
 
 type archiveFile struct {
 	*io.SectionReader
+	blobs   []layerdelta.File // what is uploaded in calls of its own
 	reached func(position int64)
+	sent    *int64       // counts bytes
+	deltas  *deltaSender // may be nil
 }
 
 // minBlob is the size from which a file of an archive is worth a call of its own.
 const minBlob = 256 << 10
 
-// blob is a file in an archive.
-type blob struct {
-	digest      string
-	start, size int64
-}
-
-// blobs returns the large files of a plain tar archive. It leaves the judgement of anything else to the node.
-func (f archiveFile) blobs() (all []blob) {
-	in := io.NewSectionReader(f, 0, f.Size())
-	for files := tar.NewReader(in); ; {
-		h, err := files.Next()
-		if err != nil {
-			return all
-		}
+// largeBlobs returns the large layers of a plain tar archive.
+func largeBlobs(archive *io.SectionReader) []layerdelta.File {
+	return layerdelta.Files(archive, func(h *tar.Header) bool {
 		// Other files, like the manifests of a bundle, do not belong into the registry, which viewers can read.
-		isLayer := path.Dir(path.Clean(h.Name)) == "blobs/sha256"
-		if !isLayer || h.Size < minBlob {
-			continue
-		}
-		start, _ := in.Seek(0, io.SeekCurrent)
-		sum := sha256.New()
-		_, err = io.CopyN(sum, files, h.Size)
-		if end, _ := in.Seek(0, io.SeekCurrent); err != nil || end != start+h.Size { // truncated or sparse
-			return nil
-		}
-		all = append(all, blob{fmt.Sprintf("sha256:%x", sum.Sum(nil)), start, h.Size})
-	}
+		return path.Dir(path.Clean(h.Name)) == "blobs/sha256" && h.Size >= minBlob
+	})
 }
 
 // sendRange is sendChunks for a part of the file.
 func (f archiveFile) sendRange(from, to int64, send func([]byte) error) error {
 	return sendChunks(io.NewSectionReader(f, from, to-from), "archive", func(data []byte) error {
 		from += int64(len(data))
+		*f.sent += int64(len(data))
 		f.reached(from)
 		return send(data)
 	})
@@ -78,22 +60,28 @@ func (c *Conn) sendArchive(ctx context.Context, from io.Reader, what string, sen
 		ended = send(data, "")
 		return ended
 	}
-	var f archiveFile
-	if r, ok := from.(Resumable); ok {
-		f = archiveFile{r.Whole(), r.Reached}
+	f, _ := from.(archiveFile)
+	if r, ok := from.(Resumable); ok && r.Whole() != nil {
+		f = archiveFile{SectionReader: r.Whole(), blobs: largeBlobs(r.Whole()), reached: r.Reached, sent: new(int64)}
 	}
 	if f.SectionReader == nil {
 		return sendChunks(from, what, sendData)
 	}
 	var sent int64
-	for _, b := range f.blobs() {
+	for _, b := range f.blobs {
 		// The last byte of its header waits: an importer that does not find the blob yet would write it a second time.
-		if err := f.sendRange(sent, b.start-1, sendData); err != nil || ended != nil {
+		if err := f.sendRange(sent, b.Start-1, sendData); err != nil || ended != nil {
 			return err
 		}
-		sent = b.start - 1
+		sent = b.Start - 1
 		// Empty messages tell early that the node has refused the archive, for its signature for example.
-		err := c.uploadBlob(ctx, f, b, func() bool { return sendData(nil) == nil })
+		wanted := func() bool { return sendData(nil) == nil }
+		if f.deltas != nil {
+			if err := f.deltas.send(ctx, b.Blob, wanted); err != nil || ended != nil {
+				return err
+			}
+		}
+		err := c.uploadBlob(ctx, f, b, wanted)
 		switch {
 		case ended != nil:
 			return nil
@@ -102,28 +90,28 @@ func (c *Conn) sendArchive(ctx context.Context, from io.Reader, what string, sen
 		case err != nil:
 			return c.explain(ctx, err)
 		}
-		if err := f.sendRange(sent, b.start, sendData); err != nil {
+		if err := f.sendRange(sent, b.Start, sendData); err != nil {
 			return err
 		}
-		ended, sent = send(nil, b.digest), b.start+b.size
+		ended, sent = send(nil, b.Digest.String()), b.Start+b.Size
 	}
 	return f.sendRange(sent, f.Size(), sendData)
 }
 
 // uploadBlob sends what the node lacks of a blob, as long as that is wanted.
-func (c *Conn) uploadBlob(ctx context.Context, f archiveFile, b blob, wanted func() bool) error {
+func (c *Conn) uploadBlob(ctx context.Context, f archiveFile, b layerdelta.File, wanted func() bool) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	call, err := rpc.NewBlobsClient(c.transport).Upload(ctx)
 	if err != nil {
 		return err
 	}
-	_ = call.Send(&rpc.UploadBlobRequest{Digest: b.digest, Size: b.size}) // Recv has the error
+	_ = call.Send(&rpc.UploadBlobRequest{Digest: b.Digest.String(), Size: b.Size}) // Recv has the error
 	has, err := call.Recv()
 	if err != nil {
 		return err
 	}
-	err = f.sendRange(b.start+min(max(has.GetOffset(), 0), b.size), b.start+b.size, func(data []byte) error {
+	err = f.sendRange(b.Start+min(max(has.GetOffset(), 0), b.Size), b.Start+b.Size, func(data []byte) error {
 		if !wanted() {
 			return io.EOF
 		}

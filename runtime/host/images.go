@@ -135,6 +135,7 @@ type ImageCopy struct {
 
 // ContentStore has the content of images, for transfers to other machines.
 type ContentStore interface {
+	DeltaApplier
 	// ImportAllPlatforms imports an archive as Images.ImportImage does, and also keeps its content for other kinds of machines.
 	ImportAllPlatforms(ctx context.Context, r io.Reader) ([]Image, error)
 	// ExportImages writes images, found by name or digest, as an OCI archive, except layers with the given digests.

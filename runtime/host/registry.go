@@ -20,6 +20,7 @@ const MaxManifest = 4 << 20
 // ImageRegistry takes and gives images in parts, as registries do. Repository and tag are the name of an image as tasks write it: shop/web and 1 are
 // shop/web:1. The error for what is not here is ErrNotFound.
 type ImageRegistry interface {
+	DeltaApplier
 	// ImageTags returns all tags by repository.
 	ImageTags(ctx context.Context) (map[string][]string, error)
 	// TaggedDigest returns the digest of the manifest or index that a tag refers to.
@@ -36,6 +37,12 @@ type ImageRegistry interface {
 	// PutManifest stores a manifest or index, or returns ErrInvalidManifest. All its parts must be here, or else the error is a MissingPartError. It
 	// returns the names and the digest that the image has now.
 	PutManifest(ctx context.Context, m PushedManifest) ([]Image, error)
+}
+
+// DeltaApplier makes the layers of an archive from layers that are here.
+type DeltaApplier interface {
+	// ApplyDelta stores in the ArchiveRepository the layer that a delta gives, if that has the digest and the size.
+	ApplyDelta(ctx context.Context, delta io.Reader, digest string, size int64) error
 }
 
 // ArchiveRepository holds the blobs of archives until their import has ended. No client of the registry can name it.

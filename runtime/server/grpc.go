@@ -59,6 +59,7 @@ func newGRPC(s *Server) *grpc.Server {
 	rpc.RegisterImageRelayServer(g, imageRelayServer{Server: s})
 	rpc.RegisterTaskAPIServer(g, taskAPIServer{Server: s})
 	rpc.RegisterBlobsServer(g, blobsServer{Server: s})
+	rpc.RegisterDeltasServer(g, deltasServer{Server: s})
 	rpc.RegisterTagsServer(g, tagsServer{Server: s})
 	rpc.RegisterBackupObjectsServer(g, cmp.Or[rpc.BackupObjectsServer](s.config.BackupObjects,
 		rpc.UnimplementedBackupObjectsServer{}))

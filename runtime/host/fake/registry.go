@@ -14,6 +14,7 @@ import (
 	"sync"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/layerdelta"
 )
 
 // Registry implements host.ImageRegistry in memory.
@@ -95,6 +96,25 @@ func (r *Registry) HoldBlob(ctx context.Context, repository, digest string) erro
 		r.Held = append(r.Held, repository+"@"+digest)
 	}
 	return err
+}
+
+// ApplyDelta implements host.ImageRegistry.
+func (r *Registry) ApplyDelta(ctx context.Context, delta io.Reader, digest string, size int64) error {
+	d, err := layerdelta.Open(delta)
+	if err != nil {
+		return err
+	}
+	if d.Layer.String() != digest || d.Size != size {
+		return layerdelta.ErrInvalid
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var layer bytes.Buffer
+	if err := d.Apply(ctx, &layer, bytes.NewReader(r.Blobs[d.Base.String()])); err != nil {
+		return err
+	}
+	r.Blobs[digest] = layer.Bytes()
+	return nil
 }
 
 // ReleaseImage implements host.ImageRegistry.

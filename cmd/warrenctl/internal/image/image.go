@@ -32,6 +32,7 @@ func Command(p *ctl.Program) *cli.Command {
 				Flags: []cli.Flag{&cli.BoolFlag{Name: "all", Usage: "copy them to every node immediately, not only when tasks need them"},
 					&cli.BoolFlag{Name: "pin", Usage: "pin the images, so that they are not deleted when the disk fills up"},
 					&cli.StringFlag{Name: "name", Usage: "`NAME` of the image, if the archive has only one, instead of the name in the archive"},
+					FromFlag("send only the differences from the earlier version in this `ARCHIVE`, if the node has it"),
 					ctl.NodeFlag()}},
 			imagePullCommand(p),
 			imageDeltaCommand(p),

@@ -28,6 +28,9 @@ func importImages(p *ctl.Program, c *cli.Context, s *client.Store) error {
 		return ctl.Usagef("--name works only with a single archive")
 	case c.Bool("all") && c.String("node") != "":
 		return ctl.Usagef("use either --all or --node")
+	case c.IsSet("from") && c.String("node") != "":
+		return ctl.WithHint(ctl.Usagef("--from does not work with --node, since a manager passes no deltas on"),
+			"the same command without --node; other nodes copy the image when they need it")
 	}
 	o := host.ImportOptions{Pin: c.Bool("pin"), Name: c.String("name")}
 	if !c.Bool("all") {
@@ -44,8 +47,13 @@ func importImages(p *ctl.Program, c *cli.Context, s *client.Store) error {
 // importArchives imports all archives in the arguments on one node, and calls done after each.
 func importArchives(p *ctl.Program, c *cli.Context, s *client.Store, o host.ImportOptions,
 	done func(archive string, images []host.Image) error) error {
+	earlier, err := OpenEarlier(p, c)
+	if err != nil {
+		return err
+	}
+	defer earlier.Close()
 	for _, name := range c.Args().Slice() {
-		images, err := importArchive(p, c.Context, s, name, o)
+		images, err := earlier.importArchive(c.Context, s, name, o)
 		if err != nil {
 			return err
 		}
@@ -56,10 +64,15 @@ func importArchives(p *ctl.Program, c *cli.Context, s *client.Store, o host.Impo
 	return nil
 }
 
-// Import imports the only image of an archive under a name.
-func Import(ctx context.Context, p *ctl.Program, s *client.Store, archive, name string) error {
+// Import imports the only image of an archive under a name, with deltas from the archives of --from.
+func Import(p *ctl.Program, c *cli.Context, s *client.Store, archive, name string) error {
+	earlier, err := OpenEarlier(p, c)
+	if err != nil {
+		return err
+	}
+	defer earlier.Close()
 	o := host.ImportOptions{Name: name}
-	images, err := importArchive(p, ctx, s, archive, o)
+	images, err := earlier.importArchive(c.Context, s, archive, o)
 	if err != nil {
 		return err
 	}

@@ -92,7 +92,7 @@ func declare(p *ctl.Program, c *cli.Context) error {
 		if _, err := store.Preview(c.Context, s, u); err != nil {
 			return err
 		}
-		if err := image.Import(c.Context, p, s, w.file, u.Spec.EffectiveImage()); err != nil {
+		if err := image.Import(p, c, s, w.file, u.Spec.EffectiveImage()); err != nil {
 			return err
 		}
 		if u, err = changed(c, s, w); err != nil {

@@ -12,6 +12,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/image"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/store"
@@ -31,6 +32,7 @@ func Command(p *ctl.Program) *cli.Command {
 			"Exit code 0 means that all nodes that are up are done, 3 that the release has failed or is refused,\n" +
 			"and 4 a timeout. See warrenctl help self-upgrade.",
 		Flags: append(specFlags(),
+			image.FromFlag("send only the differences from the earlier release in this `FILE`, if the node has it"),
 			&cli.BoolFlag{Name: "rollback", Usage: "take all nodes back from an upgrade that is not confirmed"},
 			&cli.BoolFlag{Name: "confirm", Usage: "give up the way back, and turn on the features of the new release"},
 			&cli.BoolFlag{Name: "retry", Usage: "try again after a failure or a rollback"},
@@ -48,6 +50,8 @@ func run(p *ctl.Program, c *cli.Context) error {
 	switch {
 	case c.Args().Len() > 1:
 		return ctl.Usagef("name one release file or version")
+	case c.IsSet("from") && (!c.Args().Present() || isVersion(c.Args().First())):
+		return ctl.WithHint(ctl.Usagef("--from needs the file of the new release"), "warrenctl cluster upgrade FILE --from EARLIER-FILE")
 	case len(requests) > 1:
 		return ctl.Usagef("use either --%s or --%s", requests[0], requests[1])
 	case c.Bool("pause") && c.Bool("resume"):

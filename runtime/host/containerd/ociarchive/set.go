@@ -21,7 +21,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
-// ImageSet has the images of several archives in a directory, with each blob once. It needs no node.
+// ImageSet has the images of several archives in a directory, with each blob once, where an OCI layout has it. It needs no node.
 type ImageSet struct {
 	content content.Store
 	images  []ocispec.Descriptor
