@@ -32,6 +32,8 @@ type Index struct {
 	Files []File `json:"files"`
 	// There are image layers that the bundle omits, since the site has them.
 	There []File `json:"there,omitempty"`
+	// Deltas are those Files that stand for a layer. Releases before 0.2.5 refuse a bundle that has any.
+	Deltas []Delta `json:"deltas,omitempty"`
 	// Tree says how to read the files below Manifests. If it is nil, each of them is a manifest of Warren. Release 0.2 refuses a bundle
 	// that has one.
 	Tree *Tree `json:"tree,omitempty"`
@@ -78,7 +80,8 @@ const Namespace = "warren-bundle"
 const Extension = ".bundle"
 
 const (
-	format       = 2 // with a Tree
+	format       = 3 // with Deltas
+	treeFormat   = 2
 	firstFormat  = 1
 	maxIndex     = 4 << 20 // bytes that are read before the signature is checked
 	maxSignature = 64 << 10
@@ -125,7 +128,7 @@ func (x *Index) check() error {
 			return fmt.Errorf("%w: its index has a layer %q with an invalid name", ErrNotBundle, f.Name)
 		}
 	}
-	return nil
+	return x.checkDeltas()
 }
 
 func known(f File) bool {

@@ -215,7 +215,11 @@ func TestTampering(t *testing.T) {
 		"the index is not valid JSON":   func(e entries) entries { e[0].text = e[0].text[1:]; return e },
 		"the index leads out of it":     index(func(x *Index) { x.Files[0].Name = Manifests + "../../../etc/passwd" }),
 		"the index has a file twice":    index(func(x *Index) { x.Files = append(x.Files, x.Files[5]) }),
-		"it is of a format of tomorrow": index(func(x *Index) { x.Format++ }),
+		"it is of a format of tomorrow": index(func(x *Index) { x.Format = format + 1 }),
+		"a delta is not in it": index(func(x *Index) {
+			sum := "sha256:" + x.Files[0].SHA256
+			x.Deltas = []Delta{{File: Blobs + "gone", Base: sum, Layer: sum, Size: 1}}
+		}),
 	} {
 		if seen, err := readAll(put(t, do(take(t, good))), hers); err == nil {
 			t.Errorf("%s: taken, as %s", name, seen)

@@ -28,6 +28,8 @@ type Receipt struct {
 	Digest  string    `json:"digest"`
 	// Images are the images of services. The cluster keeps them.
 	Images []Image `json:"images,omitempty"`
+	// Deltas says that every manager reads bundles with deltas, also if its upgrade is rolled back.
+	Deltas bool `json:"deltas,omitempty"`
 }
 
 // Image is an image that the cluster has.

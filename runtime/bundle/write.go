@@ -14,8 +14,13 @@ import (
 
 // Write writes a bundle with the files of an index. open returns the content of a file.
 func Write(w io.Writer, x Index, key ssh.Signer, open func(File) (io.ReadCloser, error)) error {
-	if x.Format = firstFormat; x.Tree != nil {
+	switch { // the oldest format that will do, which more sites can read
+	case len(x.Deltas) > 0:
 		x.Format = format
+	case x.Tree != nil:
+		x.Format = treeFormat
+	default:
+		x.Format = firstFormat
 	}
 	if err := x.check(); err != nil {
 		return err

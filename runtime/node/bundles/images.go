@@ -40,7 +40,12 @@ func (x *operation) importImages(ctx context.Context) error {
 	if !found {
 		return x.readEnd()
 	}
-	images, err := pipe(x.repack, func(r io.Reader) ([]host.Image, error) { return h.ImportAllPlatforms(ctx, r) })
+	deltas, err := x.neededDeltas(ctx, h)
+	if err != nil {
+		return err
+	}
+	repack := func(w io.Writer) error { return x.repack(ctx, w, h, deltas) }
+	images, err := pipe(repack, func(r io.Reader) ([]host.Image, error) { return h.ImportAllPlatforms(ctx, r) })
 	if err != nil {
 		return err
 	}
@@ -87,18 +92,25 @@ func (x *operation) omitted() (out []string) {
 }
 
 // repack writes the rest of the bundle as an archive of images. The archive has an end only if the bundle was right to its own.
-func (x *operation) repack(to io.Writer) error {
+// The layers of the needed deltas go straight to the store.
+func (x *operation) repack(ctx context.Context, to io.Writer, h host.ContentStore, needed map[string]bundle.Delta) error {
 	w := tar.NewWriter(to)
 	for {
 		f, r, err := x.in.Next()
 		if errors.Is(err, io.EOF) {
 			return w.Close()
 		}
-		if err == nil {
-			err = w.WriteHeader(&tar.Header{Name: f.Name, Size: f.Size, Mode: 0o644, Typeflag: tar.TypeReg})
+		if err != nil {
+			return err
 		}
-		if err == nil {
-			_, err = io.Copy(w, r)
+		switch d, isNeeded := needed[f.Name]; {
+		case isNeeded:
+			err = x.applyDelta(ctx, h, d, r)
+		case slices.ContainsFunc(x.in.Deltas, func(d bundle.Delta) bool { return d.File == f.Name }): // its layer is here
+		default:
+			if err = w.WriteHeader(&tar.Header{Name: f.Name, Size: f.Size, Mode: 0o644, Typeflag: tar.TypeReg}); err == nil {
+				_, err = io.Copy(w, r)
+			}
 		}
 		if err != nil {
 			return err
@@ -132,7 +144,11 @@ func (x *operation) copyToAll(ctx context.Context, h host.ContentStore, images [
 			if err != nil {
 				mu.Lock()
 				defer mu.Unlock()
-				x.out.Notes = append(x.out.Notes, fmt.Sprintf("node %s has not received the images: %v; when it can: warrenctl image import --node %s FILE", n.Metadata.Name, err, n.Metadata.Name))
+				remedy := "when it can: warrenctl image import --node " + n.Metadata.Name + " FILE"
+				if len(x.in.Deltas) > 0 { // the file lacks their layers
+					remedy = "it copies them from another node when it needs them"
+				}
+				x.out.Notes = append(x.out.Notes, fmt.Sprintf("node %s has not received the images: %v; %s", n.Metadata.Name, err, remedy))
 			}
 		})
 	}
@@ -208,7 +224,8 @@ func (x *operation) signReceipt(ctx context.Context) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := bundle.Receipt{Cluster: x.Cluster, Node: x.Node, Time: pki.Now().UTC(), Bundle: x.in.Name, Number: x.in.Number, Digest: x.in.Digest}
+	r := bundle.Receipt{Cluster: x.Cluster, Node: x.Node, Time: pki.Now().UTC(), Bundle: x.in.Name, Number: x.in.Number, Digest: x.in.Digest,
+		Deltas: takesDeltas(all)}
 	for _, i := range has {
 		r.Images = append(r.Images, bundle.Image(i))
 	}

@@ -23,6 +23,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/image"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/durable"
@@ -42,6 +43,7 @@ func createBundleFlags() []cli.Flag {
 		&cli.StringFlag{Name: "cluster", Usage: "only the cluster with this `ID` accepts the bundle"},
 		&cli.BoolFlag{Name: "prune", Usage: "delete objects of the previous bundle that are not in this one"},
 		&cli.StringFlag{Name: "receipt", Usage: "omit the layers that the site already has, according to the receipt `FILE` of the previous bundle"},
+		image.FromFlag("with --receipt: include only the differences from the earlier version in this `ARCHIVE`, if the site has it"),
 		&cli.StringFlag{Name: "authority", Usage: "ca.crt of the site's cluster, to check the receipt (default: authorities of your contexts)"},
 		&cli.BoolFlag{Name: "allow-missing", Usage: "allow images to be missing if the site can get them elsewhere"},
 	)
@@ -85,7 +87,7 @@ func createBundle(p *ctl.Program, c *cli.Context) error {
 	if x.receipt != nil && x.receipt.Bundle == x.Name && !c.IsSet("number") {
 		x.Number = max(x.Number, x.receipt.Number+1) // the clock of this machine may be behind
 	}
-	dir, err := os.MkdirTemp(scratchDir(p), "warren-bundle-")
+	dir, err := os.MkdirTemp(image.ScratchDir(p), "warren-bundle-")
 	if err != nil {
 		return fmt.Errorf("bundle create: %w", err)
 	}
@@ -93,21 +95,16 @@ func createBundle(p *ctl.Program, c *cli.Context) error {
 	if err := x.addImages(c, dir); err != nil {
 		return err
 	}
+	saved, err := x.useDeltas(c, dir)
+	if err != nil {
+		return err
+	}
 	if err := x.write(c.Context, out, key); err != nil {
 		return fmt.Errorf("bundle create: %w", err)
 	}
-	p.Printf("%s: bundle %s %d, %s, %s%s\n", out, x.Name, x.Number, ctl.Plural(len(x.objects), "object"), v1.Size(meta.Bytes(x.Size())),
-		x.omittedText())
+	p.Printf("%s: bundle %s %d, %s, %s%s%s\n", out, x.Name, x.Number, ctl.Plural(len(x.objects), "object"), v1.Size(meta.Bytes(x.Size())),
+		x.omittedText(), ctl.When(c.IsSet("from"), "; deltas saved "+v1.Size(meta.Bytes(saved))))
 	return nil
-}
-
-// scratchDir returns where to collect images: not next to the bundle, which may be on a slow stick, and not in /tmp, which may be
-// in memory.
-func scratchDir(p *ctl.Program) string {
-	if _, err := os.Stat("/var/tmp"); err != nil || p.Getenv("TMPDIR") != "" {
-		return p.Getenv("TMPDIR")
-	}
-	return "/var/tmp"
 }
 
 // write writes the file under a temporary name and renames it when it is complete.

@@ -9,7 +9,6 @@ import (
 	"io"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -30,7 +29,7 @@ import (
 
 // addImages collects images below dir, checks that none is missing, and adds them to the index.
 func (x *bundleBuilder) addImages(c *cli.Context, dir string) (err error) {
-	if x.images, err = ociarchive.NewImageSet(filepath.Join(dir, "images")); err != nil {
+	if x.images, err = ociarchive.NewImageSet(dir); err != nil {
 		return err
 	}
 	there := map[string]bool{}
@@ -78,6 +77,23 @@ func (x *bundleBuilder) addImages(c *cli.Context, dir string) (err error) {
 		}
 	}
 	return nil
+}
+
+// useDeltas replaces the layers in dir by deltas from the archives of --from, and returns how many bytes that saves.
+func (x *bundleBuilder) useDeltas(c *cli.Context, dir string) (saved int64, _ error) {
+	if !c.IsSet("from") {
+		return 0, nil
+	}
+	earlier, err := image.OpenEarlier(x.Program, c)
+	if err != nil {
+		return 0, err
+	}
+	defer earlier.Close()
+	whole := x.Size()
+	err = x.UseDeltas(c.Context, dir, x.receipt, earlier.Archives, func(what string, cause error) {
+		x.Note("%s is included without a delta: %v", what, cause)
+	})
+	return whole - x.Size(), err
 }
 
 // addImage adds an archive, or an image from the node.
@@ -203,6 +219,9 @@ func openReceipt(p *ctl.Program, c *cli.Context) (*bundle.Receipt, error) {
 	if path == "" {
 		if c.String("authority") != "" {
 			return nil, ctl.Usagef("--authority needs --receipt")
+		}
+		if c.IsSet("from") {
+			return nil, ctl.Usagef("--from needs --receipt, which says what the site has")
 		}
 		return nil, nil
 	}

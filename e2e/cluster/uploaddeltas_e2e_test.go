@@ -1,0 +1,262 @@
+//go:build e2e
+
+package cluster
+
+import (
+	"archive/tar"
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	ggcr "github.com/google/go-containerregistry/pkg/v1"
+	"github.com/google/go-containerregistry/pkg/v1/empty"
+	"github.com/google/go-containerregistry/pkg/v1/layout"
+	"github.com/google/go-containerregistry/pkg/v1/mutate"
+	"github.com/google/go-containerregistry/pkg/v1/tarball"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
+	"warren.io/warren/e2e/testrelease"
+)
+
+// The layer of an app has appSize bytes of noise, and each version adds appChange more.
+const appSize, appChange = 8 << 20, 400 << 10
+
+// appVersions makes archives of the image app, whose versions share most of their last layer.
+type appVersions struct{ t *testing.T }
+
+func (a appVersions) must(err error) {
+	a.t.Helper()
+	if err != nil {
+		a.t.Fatal(err)
+	}
+}
+
+func (appVersions) data(version int) []byte {
+	noise := make([]byte, appSize+version*appChange)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
+	return slices.Concat(noise[:appSize/2], noise[appSize:], noise[appSize/2:appSize])
+}
+
+func (a appVersions) tar(files map[string][]byte) []byte {
+	var out bytes.Buffer
+	w := tar.NewWriter(&out)
+	for name, data := range files {
+		a.must(w.WriteHeader(&tar.Header{Name: name, Mode: 0o644, Size: int64(len(data))}))
+		_, err := w.Write(data)
+		a.must(err)
+	}
+	a.must(w.Close())
+	return out.Bytes()
+}
+
+func (a appVersions) image(version int) ggcr.Image {
+	plain := a.tar(map[string][]byte{"data": a.data(version)})
+	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(plain)), nil })
+	a.must(err)
+	image, err := mutate.AppendLayers(artifacts.HelloImage(a.t), layer)
+	a.must(err)
+	return image
+}
+
+// dir returns an OCI layout with gzip layers.
+func (a appVersions) dir(version int) string {
+	dir, err := layout.Write(a.t.TempDir(), empty.Index)
+	a.must(err)
+	name := map[string]string{"io.containerd.image.name": fmt.Sprint("docker.io/library/app:", version)}
+	a.must(dir.AppendImage(a.image(version), layout.WithAnnotations(name)))
+	return string(dir)
+}
+
+// archive is like dir, with more flags for tar.
+func (a appVersions) archive(version int, flags ...string) string {
+	file := filepath.Join(a.t.TempDir(), "app.tar")
+	a.must(exec.Command("tar", append(flags, "-cf", file, "-C", a.dir(version), ".")...).Run())
+	return file
+}
+
+// saved returns what docker save wrote before Docker 25: plain layers, whose names are not their digests.
+func (a appVersions) saved(version int) []byte {
+	image := a.image(version)
+	config, noConfig := image.RawConfigFile()
+	layers, err := image.Layers()
+	a.must(errors.Join(noConfig, err))
+	files, names := map[string][]byte{"config.json": config}, []string{}
+	for i, l := range layers {
+		plain, err := l.Uncompressed()
+		a.must(err)
+		names = append(names, fmt.Sprint(i, "/layer.tar"))
+		files[names[i]], err = io.ReadAll(plain)
+		a.must(err)
+	}
+	files["manifest.json"], err = json.Marshal([]map[string]any{
+		{"Config": "config.json", "RepoTags": []string{fmt.Sprint("app:", version)}, "Layers": names},
+	})
+	a.must(err)
+	return a.tar(files)
+}
+
+func (a appVersions) release(version int) standIn {
+	programs := map[string][]byte{runtime.GOARCH: a.data(version)}
+	return standIn{testrelease.Pack(a.t, fmt.Sprintf("9.%d.0", version), time.Now(), programs), a.t}.signed()
+}
+
+func appService(version int) string {
+	return yamlObject("Service", "web", fmt.Sprintf("image: 'app:%d', mode: Global, update: {monitor: 1s}", version))
+}
+
+// bundle returns the arguments that write at("site.bundle"), with the last receipt if there is one.
+func (a appVersions) bundle(m *machine, at func(string) string, manifest string, flags ...string) []string {
+	a.must(os.WriteFile(at("web.yaml"), []byte(manifest), 0o600))
+	if _, err := os.Stat(at("site.receipt")); err == nil {
+		flags = append(flags, "--receipt", at("site.receipt"), "--authority", filepath.Join(m.DataDir, "keys/ca.crt"))
+	}
+	return append([]string{"bundle", "create", "-f", at("web.yaml"), "--key", at("key"), "-o", at("site.bundle")}, flags...)
+}
+
+// checkSendsDelta runs a command that has to send at most so many bytes, and to report them.
+func (m *machine) checkSendsDelta(t *testing.T, most int64, stdin string, command ...string) {
+	t.Helper()
+	socket, sent := m.limitedLink(t, 4*appSize)
+	out, errs, err := m.Run(stdin, m.Binary("warrenctl"), append([]string{"--server", "unix://" + socket}, command...)...)
+	t.Logf("sent %d bytes: %s%s", sent.Load(), out, errs)
+	var sentKi, savedMi float64
+	_, unreadable := fmt.Sscanf(out, "sent %fKi; deltas saved %fMi", &sentKi, &savedMi)
+	if err != nil || unreadable != nil || sent.Load() > most {
+		t.Fatalf("%q sent %d bytes, want at most %d: %v", command, sent.Load(), most, errors.Join(err, unreadable))
+	}
+	if overhead := sent.Load() - int64(sentKi*1024); overhead < -1024 || overhead > 32<<10 || savedMi < appSize>>20 {
+		t.Errorf("%q reports %q for %d bytes", command, out, sent.Load())
+	}
+}
+
+func TestImportSendsDeltas(t *testing.T) {
+	t.Parallel()
+	m, app := newCluster(t).machine("m"), appVersions{t}
+	start := func() {
+		m.StartManager("--release-keys", testrelease.KeysFile(t))
+		m.Await("the node has its images", func() bool { _, _, err := m.Try("image", "list"); return err == nil })
+	}
+	start()
+	const most = appChange * 3 / 2
+	saved := filepath.Join(t.TempDir(), "saved.tar")
+	app.must(os.WriteFile(saved, app.saved(5), 0o600))
+	m.Ctl("image", "import", saved)
+	m.checkSendsDelta(t, most, string(app.saved(6)), "image", "import", "-", "--from", saved)
+	m.Apply(appService(6), "--wait")
+
+	m.ImportImage(m)
+	first, second := app.archive(1), app.archive(2)
+	if _, errs, err := m.Try("image", "import", first, "--from", artifacts.HelloTar); err != nil || !strings.Contains(errs, "too little in common") {
+		t.Fatalf("from another image: %v, %s", err, errs)
+	}
+
+	// A cut and a crash of the node lose nothing of a delta.
+	socket, _ := m.limitedLink(t, appChange*9/10)
+	if _, errs, err := m.Try("--server", "unix://"+socket, "image", "import", second, "--from", first); err == nil || strings.Contains(errs, "without a delta") {
+		t.Fatalf("over a link that is cut: %v, %s", err, errs)
+	}
+	m.KillWarren()
+	start()
+	m.checkSendsDelta(t, appChange*9/10, "", "image", "import", second, "--from", first)
+
+	m.checkSendsDelta(t, most, "", "image", "import", app.dir(3), "--from", first, "--from", app.archive(2, "-z"))
+	m.checkSendsDelta(t, most, "", "image", "import", app.archive(4, "-z"), "--from", app.dir(3))
+	m.Apply(appService(4), "--wait")
+
+	running, next := app.release(1), app.release(2)
+	m.Ctl("cluster", "upgrade", running.file(), "--pause")
+	m.checkSendsDelta(t, most, "", "cluster", "upgrade", next.file(), "--from", running.file(), "--pause")
+	next.await(m, v1.UpgradeStaged, "")
+}
+
+func TestBundleWithDeltas(t *testing.T) {
+	t.Parallel()
+	c, app := newCluster(t), appVersions{t}
+	m, w, keys := c.machine("m"), c.machine("w"), testrelease.KeysFile(t)
+	w.Flags = []string{"--release-keys", keys}
+	m.StartManager("--release-keys", keys)
+	m.AwaitNodes(v1.NodeReady, "m")
+	w.Join(m)
+	m.AwaitNodes(v1.NodeReady, "w")
+	at := m.makeBundles()
+	checkRuns := func(image string) {
+		t.Helper()
+		c.Await(image+" runs on both nodes", func() bool {
+			ready := m.readyTasks()
+			return len(ready) == 2 && !slices.ContainsFunc(ready, func(k v1.Task) bool { return !strings.Contains(k.Spec.Image, image) })
+		})
+	}
+	create := func(version int, manifest string, flags ...string) {
+		t.Helper()
+		r := app.release(version)
+		out := m.Ctl(app.bundle(m, at, r.upgrade("")+manifest, append(flags, "--image", app.archive(version), "--image", r.file())...)...)
+		info, err := os.Stat(at("site.bundle"))
+		if len(flags) > 0 && (err != nil || info.Size() > 3*appChange || !strings.Contains(out, "deltas saved 1")) {
+			t.Fatalf("the bundle is not made of deltas: %v, %s", err, out)
+		}
+	}
+	create(1, appService(1))
+	m.Ctl("bundle", "apply", at("site.bundle"))
+	checkRuns("app:1")
+
+	app.must(os.Rename(at("site.bundle"), at("first.bundle")))
+	create(2, appService(2), "--from", at("first.bundle"))
+	if out := m.Ctl("bundle", "verify", at("site.bundle"), "--signers", at("key.pub")); !strings.Contains(out, "for 2 layers") {
+		t.Errorf("bundle verify does not list the deltas:\n%s", out)
+	}
+	if _, errs, err := m.Try("bundle", "apply", at("site.bundle")); err != nil || strings.Contains(errs, "has not received") {
+		t.Fatalf("apply: %v, %s", err, errs)
+	}
+	checkRuns("app:2")
+	app.release(2).await(m, v1.UpgradeStaged, "")
+	c.Await("the bundle is healthy", func() bool {
+		sets := harness.Items[v1.Set](m, "sets")
+		return len(sets) == 1 && sets[0].Status.Good.Number == sets[0].Spec.Wanted.Number
+	})
+
+	// A rollback returns to the image that a delta gave.
+	broken := strings.Replace(appService(3), "mode:", "args: [-exit, '3'], mode:", 1)
+	create(3, broken, "--from", app.archive(2), "--from", app.release(2).file())
+	if out, errs, err := m.Try("bundle", "apply", at("site.bundle"), "--wait"); err == nil || !strings.Contains(out, "applied") {
+		t.Fatalf("a broken bundle: %v, %s%s", err, out, errs)
+	}
+	checkRuns("app:2")
+}
+
+func TestDeltasAndReleasedNode(t *testing.T) {
+	t.Parallel()
+	m, app := newCluster(t).machine("m"), appVersions{t}
+	current := m.Binary("warrenctl")
+	m.BinDir = releasedBinDir(t, "0.2.4")
+	m.StartManager("--release-keys", testrelease.KeysFile(t))
+	m.ImportImage(m)
+	at := m.makeBundles()
+	run := func(want string, args ...string) {
+		t.Helper()
+		if out, errs, err := m.Run("", current, args...); err != nil || !strings.Contains(out+errs, want) {
+			t.Fatalf("%q: %v, %s%s; want %q", args, err, out, errs, want)
+		}
+	}
+	run("", app.bundle(m, at, appService(1), "--image", app.archive(1))...)
+	m.Ctl("bundle", "apply", at("site.bundle"))
+	run("the site takes no deltas", app.bundle(m, at, appService(2), "--image", app.archive(2), "--from", app.archive(1))...)
+	m.Ctl("bundle", "apply", at("site.bundle"), "--wait")
+	run("the node takes no deltas", "image", "import", app.archive(3), "--from", app.archive(2))
+
+	r := app.release(1)
+	run("deltas saved 0B", "cluster", "upgrade", r.file(), "--from", app.release(0).file(), "--pause")
+	r.await(m, v1.UpgradeStaged, "")
+}
