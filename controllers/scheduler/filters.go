@@ -142,10 +142,7 @@ func isSchedulable(t *v1.Task, n *nodeInfo) bool {
 
 func hasPlatform(t *v1.Task, n *nodeInfo) bool { return platform.Fits(t, n.node) }
 
-func otherPlatform(t *v1.Task, n *nodeInfo) string {
-	return fmt.Sprintf("is %s/%s, and the image is made for %s",
-		n.node.Status.OS, n.node.Status.Arch, strings.Join(t.Spec.Platforms, ", "))
-}
+func otherPlatform(t *v1.Task, n *nodeInfo) string { return platform.Mismatch(t, n.node) }
 
 // supportsSpec rejects nodes that would ignore a part of the task's spec.
 func supportsSpec(t *v1.Task, n *nodeInfo) bool {

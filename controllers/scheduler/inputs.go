@@ -56,7 +56,7 @@ func offersSame(x, y *v1.Node) bool {
 	sameDisks := a.DiskFault == b.DiskFault && a.VolumesFault == b.VolumesFault && v1.SameKept(x, y)
 	sameDevices := maps.Equal(a.Devices, b.Devices) && maps.EqualFunc(a.DeviceNames, b.DeviceNames, slices.Equal)
 	sameGrants := sameDevices && slices.Equal(a.HostPaths, b.HostPaths)
-	return sameNode && sameRoom && sameDisks && sameGrants
+	return sameNode && sameRoom && sameDisks && sameGrants && slices.Equal(a.Platforms, b.Platforms)
 }
 
 // serviceChanged reports whether pending tasks may fit after a change of a service. A new one has no tasks yet.

@@ -15,10 +15,7 @@ import (
 func deploy(s *types.ServiceConfig, x *v1.ServiceSpec) {
 	x.Resources.Limits.ResourceList = v1.ResourceList{CPU: cores(s.CPUS), Memory: meta.Bytes(s.MemLimit), Pids: max(s.PidsLimit, 0)}
 	x.Resources.Reservations.Memory = meta.Bytes(s.MemReservation)
-	if _, arch, ok := strings.Cut(s.Platform, "/"); ok {
-		arch, _, _ = strings.Cut(arch, "/")
-		x.Placement.Constraints = append(x.Placement.Constraints, "node.arch == "+architecture(arch))
-	}
+	platform(s.Platform, x)
 	if s.Scale != nil || s.Deploy != nil && s.Deploy.Replicas != nil {
 		n := s.GetScale()
 		x.Replicas = &n

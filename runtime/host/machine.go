@@ -17,7 +17,8 @@ type Machine interface{ Facts() Facts }
 
 // Facts are what a node reports about itself.
 type Facts struct {
-	OS, Arch                  string // as Go names them
+	OS, Arch                  string   // as Go names them
+	Platforms                 []string // of the images that it runs; nil: those of every machine of its architecture
 	Hostname, Kernel, Version string
 	Capacity                  v1.ResourceList
 	Devices                   map[string]int      // available to tasks, by class; nil: none
@@ -30,6 +31,8 @@ type Facts struct {
 // LocalMachine is the machine that this process runs on.
 type LocalMachine struct {
 	Version string
+	// Platforms is the value of Facts.Platforms.
+	Platforms []string
 	// Devices returns the values of Facts.Devices and Facts.DeviceNames; nil: there are none.
 	Devices func() (map[string]int, map[string][]string)
 	// FallbackVersion returns the value of Facts.FallbackVersion. It may be nil.
@@ -38,7 +41,7 @@ type LocalMachine struct {
 
 // Facts implements Machine. What cannot be read stays zero, and then nothing that reserves it is placed here.
 func (m LocalMachine) Facts() Facts {
-	f := Facts{OS: runtime.GOOS, Arch: runtime.GOARCH, Version: m.Version, Kernel: firstLine("/proc/sys/kernel/osrelease")}
+	f := Facts{OS: runtime.GOOS, Arch: runtime.GOARCH, Platforms: m.Platforms, Version: m.Version, Kernel: firstLine("/proc/sys/kernel/osrelease")}
 	f.Hostname, _ = os.Hostname()
 	var memory, pids int64
 	_, _ = fmt.Sscanf(firstLine("/proc/meminfo"), "MemTotal: %d kB", &memory)

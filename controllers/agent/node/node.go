@@ -90,7 +90,7 @@ func (c Controller) Contract() control.Contract {
 			control.On(c.secretDelivered),
 		},
 		Writes: []string{"Node", "Node.status.{os,arch,hostname,kernel,version,features,capacity,role,address,trusts,signer,images,sealKey,locked,diskFull,devices,deviceNames,downloading,hostPaths}",
-			"Node.status.{diskFault,volumesFault,poolObstacle,diskFree,fullVolumes,cannotRestart,problems,shortages,stopped,settings,fallbackVersion}"},
+			"Node.status.{diskFault,volumesFault,poolObstacle,diskFree,fullVolumes,cannotRestart,problems,shortages,stopped,settings,fallbackVersion,platforms}"},
 	}
 }
 
@@ -129,6 +129,7 @@ func (c Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (co
 		n = meta.New[v1.Node](c.Node)
 		c.describe(n)
 		c.describeFitness(tx, n, managersKnow)
+		c.describePlatforms(&n.Status, managersKnow)
 		if managersKnow(v1.FeatureHostPaths) { // or it would seem to allow none for a moment
 			n.Status.HostPaths = slices.Clone(c.HostPaths)
 		}
@@ -155,6 +156,7 @@ func (c Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (co
 		describeSettings(&n.Status, settings, managersKnow(v1.FeatureNodeSettings))
 		c.describeVolumesDisk(&n.Status, managersKnow)
 		c.describeReasons(&n.Status, managersKnow(v1.FeatureNodeReasons))
+		c.describePlatforms(&n.Status, managersKnow)
 		n.Status.Stopped = false
 		n.Status.Features, n.Status.HostPaths, n.Status.Shortages = nil, nil, nil
 		if c.Shortages != nil && managersKnow(v1.FeatureShortages) {
@@ -209,4 +211,11 @@ func (c Controller) describe(n *v1.Node) {
 	}
 	s.OS, s.Arch, s.Hostname, s.Kernel, s.Version, s.Capacity = f.OS, f.Arch, f.Hostname, f.Kernel, f.Version, f.Capacity
 	s.FallbackVersion = f.FallbackVersion // in one write with the version, whose features would else be on for a moment
+}
+
+func (c Controller) describePlatforms(s *v1.NodeStatus, managersKnow func(v1.Feature) bool) {
+	s.Platforms = nil
+	if managersKnow(v1.FeaturePlatforms) {
+		s.Platforms = slices.Clone(c.Machine.Facts().Platforms)
+	}
 }

@@ -132,6 +132,9 @@ func (p *pass) prefetchOf(name string, tag v1.Tag) host.Task {
 	t := host.Task{Name: name, Service: name, Template: v1.TaskTemplate{Image: tag.Image, ImageCredentials: c.Spec.JobTemplate.ImageCredentials},
 		ImageDigest: cmp.Or(v1.ImageDigest(tag.Image), c.Status.Binding.Images.Digest(tag.Image)),
 		PullPolicy:  v1.PullPolicyOf(&c.Metadata, tag.Container), LastDigest: c.Status.Binding.LastImages.Digest(tag.Image)}
+	if tag.Container == "" {
+		t.Template.Platform = c.Spec.JobTemplate.Platform
+	}
 	t.Template.Default()
 	h := fnv.New32a()
 	fmt.Fprintln(h, c.Metadata.UID, c.Metadata.Generation, tag.Image, t.ImageDigest, t.PullPolicy)

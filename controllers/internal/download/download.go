@@ -92,7 +92,7 @@ func (p *Plan) order(n *v1.Node, order v1.ImageOrder) v1.ImageReport {
 	order.ID = hex.EncodeToString(sum[:6])
 	p.give(n, order)
 	report := n.Status.ReportOn(order)
-	if report.ID == "" && slices.Contains(n.Status.Images, order.Digest) {
+	if report.ID == "" && order.Platform == "" && slices.Contains(n.Status.Images, order.Digest) { // the list tells no variants apart
 		return v1.ImageReport{Digest: order.Digest, Percent: 100}
 	}
 	return report

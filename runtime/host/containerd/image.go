@@ -22,7 +22,7 @@ import (
 func (w *worker) acquireImage() error {
 	r := w.life
 	err := w.untilSuperseded(func(ctx context.Context) (err error) {
-		w.image, err = w.ensureImage(ctx, *r.Task)
+		w.image, err = w.ensureImage(images.WithPlatform(ctx, r.Task.Template.Platform), *r.Task)
 		return err
 	})
 	if other, ok := errors.AsType[*images.PlatformError](err); ok {

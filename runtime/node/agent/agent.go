@@ -41,6 +41,7 @@ import (
 	"warren.io/warren/runtime/host/wireguard"
 	"warren.io/warren/runtime/internal/machine/hostpaths"
 	"warren.io/warren/runtime/internal/machine/idle"
+	"warren.io/warren/runtime/internal/machine/processor"
 	"warren.io/warren/runtime/internal/volume/standby"
 	"warren.io/warren/runtime/node/diskspace"
 	"warren.io/warren/runtime/node/internal/machine/settings"
@@ -218,7 +219,7 @@ func (a *Agent) Start(ctx context.Context) (err error) {
 	a.Floating = a.openFloating(ctx)
 	c.Floating = a.Floating
 	c.Node.Network = &renumberingNetwork{Network: a.network, agent: a}
-	c.Node.Machine = host.LocalMachine{Version: a.Version, Devices: a.Devices.Count, FallbackVersion: a.FallbackVersion}
+	c.Node.Machine = host.LocalMachine{Version: a.Version, Platforms: processor.Platforms(), Devices: a.Devices.Count, FallbackVersion: a.FallbackVersion}
 	c.Node.Images, c.Node.Shortages = a.host, a.host.Shortages
 	c.Node.SealKey, c.Node.DiskFull, c.Node.Downloads = a.secretKey.Public(), a.Disk.Full, a.Registry.Link
 	c.Node.HostPaths, c.Node.FullVolumes = a.AllowedPaths.Or(a.HostPaths), a.Disk.FullVolumes

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -170,7 +169,7 @@ func (x *operation) copyTo(ctx context.Context, h host.ContentStore, to *v1.Node
 	}
 	var names []string
 	for _, i := range images {
-		fits := slices.ContainsFunc(i.Platforms, func(p string) bool { return strings.HasPrefix(p+"/", "linux/"+to.Status.Arch+"/") })
+		fits := slices.ContainsFunc(i.Platforms, func(p string) bool { return slices.Contains(to.Status.RunnablePlatforms(), p) })
 		if fits && !slices.ContainsFunc(has, func(o host.Image) bool { return o.Name == i.Name && o.Digest == i.Digest && o.Status == "" }) {
 			names = append(names, i.Name)
 		}

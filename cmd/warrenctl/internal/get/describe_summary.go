@@ -1,6 +1,7 @@
 package get
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -63,7 +64,7 @@ func nodeLines(n *v1.Node) [][2]string {
 		wish = "cordoned: gets no new tasks"
 	}
 	return [][2]string{
-		{"state", string(st.State)}, {"tasks", wish}, {"hostname", st.Hostname}, {"platform", st.OS + "/" + st.Arch}, {"kernel", st.Kernel},
+		{"state", string(st.State)}, {"tasks", wish}, {"hostname", st.Hostname}, {"platform", cmp.Or(strings.Join(st.Platforms, ", "), st.OS+"/"+st.Arch)}, {"kernel", st.Kernel},
 		{"version", st.Version}, {"subnet", st.Subnet}, {"overlaps", formatOverlaps(st.Overlaps)}, {"devices", formatDeviceCounts(st.Devices)},
 	}
 }

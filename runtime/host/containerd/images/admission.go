@@ -175,7 +175,7 @@ func (a *arrival) claim(ctx context.Context, target ocispec.Descriptor) error {
 
 // layersOf returns nil for an image that cannot run here. Whoever reads it next says why.
 func (c *catalog) layersOf(ctx context.Context, target ocispec.Descriptor) (all []layer) {
-	manifest, err := images.Manifest(ctx, c.client.ContentStore(), target, c.platform)
+	manifest, err := images.Manifest(ctx, c.client.ContentStore(), target, c.variant(ctx, target))
 	if err != nil {
 		return nil
 	}
@@ -270,7 +270,7 @@ func (a *arrival) refuse(ctx context.Context, cause error) error {
 
 // wasUnpacked reports whether an image that has its name has lost its files. containerd notes them on its configuration.
 func (c *catalog) wasUnpacked(ctx context.Context, img images.Image) bool {
-	manifest, err := images.Manifest(ctx, c.client.ContentStore(), img.Target, c.platform)
+	manifest, err := images.Manifest(ctx, c.client.ContentStore(), img.Target, c.variant(ctx, img.Target))
 	if err != nil || img.CreatedAt.IsZero() {
 		return false
 	}
@@ -288,7 +288,7 @@ func (x *admission) unpack(ctx context.Context, img images.Image) error {
 		if err := a.claim(ctx, img.Target); err != nil {
 			return err
 		}
-		if err := client.NewImageWithPlatform(c.client, img, c.platform).Unpack(ctx, Snapshotter, withSyncedUnpack); err != nil {
+		if err := client.NewImageWithPlatform(c.client, img, c.variant(ctx, img.Target)).Unpack(ctx, Snapshotter, withSyncedUnpack); err != nil {
 			return c.explain(ctx, img.Name, img.Target, err)
 		}
 		return nil

@@ -19,8 +19,10 @@ import (
 	"github.com/opencontainers/image-spec/identity"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/ociarchive"
+	"warren.io/warren/runtime/internal/machine/processor"
 )
 
 // Image is an image that is here, unpacked, and runs on this machine.
@@ -47,17 +49,22 @@ type Healthcheck struct {
 type PlatformError struct {
 	Ref, Digest string
 	Platforms   []string // that it has
+	Wanted      string   // the platform of the template, or ""
 }
 
 // Error implements error.
 func (e *PlatformError) Error() string {
-	return fmt.Sprintf("image %s has no variant for %s, only for %s", e.Ref, platforms.DefaultString(), strings.Join(e.Platforms, ", "))
+	usable := v1.UsablePlatforms(processor.Platforms(), e.Wanted)
+	if len(usable) == 0 {
+		return fmt.Sprintf("image %s is wanted for %s, which this node cannot run", e.Ref, e.Wanted)
+	}
+	return fmt.Sprintf("image %s has no variant for %s, only for %s", e.Ref, strings.Join(usable, " or "), strings.Join(e.Platforms, ", "))
 }
 
 // catalog reads and changes the images that are here, and knows when they were used.
 type catalog struct {
 	client   *client.Client
-	platform platforms.MatchComparer
+	platform platforms.MatchComparer // of all that this machine runs
 	onUse    func()
 	// admission is asked before an image is fetched or unpacked.
 	admission *admission
@@ -166,7 +173,8 @@ var errPacked = fmt.Errorf("the image is not unpacked: %w", host.ErrNotFound)
 func (c *catalog) open(ctx context.Context, img images.Image) (*Image, error) {
 	c.removing.RLock()
 	defer c.removing.RUnlock()
-	manifest, err := images.Manifest(ctx, c.client.ContentStore(), img.Target, c.platform)
+	variant := c.variant(ctx, img.Target)
+	manifest, err := images.Manifest(ctx, c.client.ContentStore(), img.Target, variant)
 	var config struct {
 		ocispec.Image
 		Config struct {
@@ -182,7 +190,7 @@ func (c *catalog) open(ctx context.Context, img images.Image) (*Image, error) {
 		return nil, c.explain(ctx, img.Name, img.Target, err)
 	}
 	if !c.platform.Match(config.Platform) {
-		return nil, &PlatformError{img.Name, img.Target.Digest.String(), []string{platforms.Format(config.Platform)}}
+		return nil, &PlatformError{img.Name, img.Target.Digest.String(), []string{platforms.Format(config.Platform)}, platformIn(ctx)}
 	}
 	chain := identity.ChainID(config.RootFS.DiffIDs).String()
 	if _, err := c.client.SnapshotService(Snapshotter).Stat(ctx, chain); errdefs.IsNotFound(err) {
@@ -208,16 +216,16 @@ func (c *catalog) explain(ctx context.Context, name string, target ocispec.Descr
 	if !errdefs.IsNotFound(cause) {
 		return fmt.Errorf("read image %s: %w", name, cause)
 	}
-	if has := c.platformsOf(ctx, target); len(has) > 0 && !c.matchesAny(has) {
-		return &PlatformError{name, target.Digest.String(), has}
+	if has := c.platformsOf(ctx, target); len(has) > 0 && !matchesAny(wanted(ctx), has) {
+		return &PlatformError{name, target.Digest.String(), has, platformIn(ctx)}
 	}
 	return fmt.Errorf("read image %s: %v: %w", name, cause, host.ErrNotFound)
 }
 
-func (c *catalog) matchesAny(has []string) bool {
+func matchesAny(m platforms.Matcher, has []string) bool {
 	return slices.ContainsFunc(has, func(text string) bool {
 		p, err := platforms.Parse(text)
-		return err == nil && c.platform.Match(p)
+		return err == nil && m.Match(p)
 	})
 }
 
@@ -259,12 +267,12 @@ func (c *catalog) readJSON(ctx context.Context, d ocispec.Descriptor, into any) 
 
 // status says what an image lacks for this machine. It is empty for a complete one.
 func (c *catalog) status(ctx context.Context, target ocispec.Descriptor) string {
-	available, required, _, missing, err := images.Check(ctx, c.client.ContentStore(), target, c.platform)
+	available, required, _, missing, err := images.Check(ctx, c.client.ContentStore(), target, c.variant(ctx, target))
 	switch {
 	case err != nil:
 		return "Damaged"
 	case !available:
-		if has := c.platformsOf(ctx, target); len(has) > 0 && !c.matchesAny(has) {
+		if has := c.platformsOf(ctx, target); len(has) > 0 && !matchesAny(wanted(ctx), has) {
 			return "" // it is kept for other machines
 		}
 		return "Incomplete"

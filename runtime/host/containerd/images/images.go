@@ -17,7 +17,6 @@ import (
 	"github.com/containerd/containerd/v2/core/snapshots"
 	"github.com/containerd/containerd/v2/pkg/namespaces"
 	"github.com/containerd/errdefs"
-	"github.com/containerd/platforms"
 	"github.com/go-logr/logr"
 	"github.com/opencontainers/go-digest"
 
@@ -26,6 +25,7 @@ import (
 	"warren.io/warren/runtime/host/containerd/ociarchive"
 	"warren.io/warren/runtime/host/containerd/registry"
 	"warren.io/warren/runtime/internal/chans"
+	"warren.io/warren/runtime/internal/machine/processor"
 )
 
 const (
@@ -90,7 +90,7 @@ var (
 
 // New returns a store that works until ctx ends.
 func New(ctx context.Context, cfg Config) *Store {
-	s := &Store{cfg: cfg, ctx: ctx, catalog: &catalog{platform: platforms.Default()}}
+	s := &Store{cfg: cfg, ctx: ctx, catalog: &catalog{platform: matcherOf(processor.Platforms()...)}}
 	s.admission = newAdmission(ctx, s)
 	s.client = s.admission.disk.Guard(cfg.Client, Snapshotter)
 	s.pulls = newPuller(s.catalog, cfg.Registry, cfg.OnMeasurement)
@@ -248,7 +248,7 @@ func (s *Store) Find(ctx context.Context, ref, pinned string) (*Image, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.prepare(ctx, img)
+	return s.prepare(WithPlatform(ctx, platformIn(ctx)), img) // no other variant will do
 }
 
 // Origin says from where Pull fetches an image.

@@ -125,7 +125,11 @@ func (s *Store) load(ctx context.Context, from io.Reader, name string, allPlatfo
 	if err != nil {
 		return nil, err
 	}
-	if list, err = ociarchive.NamesIn(index.Manifests, name, s.platform); err != nil {
+	named := s.platform
+	if name != "" { // only one variant can get it
+		named = s.bestOf(index.Manifests)
+	}
+	if list, err = ociarchive.NamesIn(index.Manifests, name, named); err != nil {
 		return nil, err
 	}
 	children := images.HandlerFunc(func(ctx context.Context, d ocispec.Descriptor) ([]ocispec.Descriptor, error) {
@@ -177,7 +181,7 @@ func (c *catalog) verify(ctx context.Context, img images.Image) error {
 		return err
 	}
 	cs := c.client.ContentStore()
-	manifest, err := images.Manifest(ctx, cs, img.Target, c.platform)
+	manifest, err := images.Manifest(ctx, cs, img.Target, c.variant(ctx, img.Target))
 	if err != nil {
 		return err
 	}

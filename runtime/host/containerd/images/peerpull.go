@@ -67,7 +67,7 @@ func (s *Store) pullFromPeers(ctx context.Context, name, ref string, was images.
 	}
 	pulled := err != nil || digest == "" || s.status(ctx, img.Target) != ""
 	if pulled {
-		if err = s.pulls.pullPatiently(ctx, ref); err == nil {
+		if err = s.pulls.pullAnyVariant(ctx, ref); err == nil {
 			img, err = s.client.ImageService().Get(ctx, ref)
 		}
 	}

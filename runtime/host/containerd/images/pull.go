@@ -70,6 +70,8 @@ type source struct {
 	release bool
 	forTask bool // and not at the request of a user or manager
 	naming  bool // the caller has called beginNaming
+	// platform is that of the context. Callers share a result only if it is the same.
+	platform string
 }
 
 func newPuller(c *catalog, from *registry.Source, measure func(host.Measurement)) *puller {
@@ -93,11 +95,16 @@ func (p *puller) pull(ctx context.Context, ref, pinned string, from source, news
 	if err != nil {
 		return nil, err
 	}
+	from.platform = platformIn(ctx)
+	ctx = WithPlatform(ctx, from.platform) // no other variant will do
 	for {
 		f := p.join(ctx, name, from)
 		img, err := p.await(ctx, name, ref, f, news)
 		if err == nil && f.from.release && !from.release {
 			continue // a task needs it unpacked
+		}
+		if err == nil && f.from.platform != from.platform {
+			continue
 		}
 		if err == nil || ctx.Err() != nil || f.from == from {
 			return img, err
@@ -202,7 +209,7 @@ func (p *puller) fetchOnce(ctx context.Context, name string, f *flight, a *arriv
 	if isNew && f.from.forTask {
 		labels[labelCached] = "true"
 	}
-	pulled, err := p.client.Pull(held, name, client.WithResolver(resolver), client.WithPlatformMatcher(p.platform),
+	pulled, err := p.client.Pull(held, name, client.WithResolver(resolver), client.WithPlatformMatcher(wanted(ctx)),
 		unpack, client.WithPullSnapshotter(Snapshotter), client.WithPullLabels(labels),
 		client.WithUnpackOpts([]client.UnpackOpt{client.WithUnpackDuplicationSuppressor(&p.locks)}),
 		client.WithImageHandlerWrapper(func(inner images.Handler) images.Handler {
@@ -233,7 +240,8 @@ func (p *puller) fetchUnpacked(ctx context.Context, resolver remotes.Resolver, n
 		return err
 	}
 	cs := p.client.ContentStore()
-	inner := images.Handlers(remotes.FetchHandler(cs, from), images.SetChildrenMappedLabels(cs, images.FilterPlatforms(images.ChildrenHandler(cs), p.platform), nil))
+	children := images.FilterPlatforms(images.SetChildrenMappedLabels(cs, images.ChildrenHandler(cs), nil), wanted(ctx))
+	inner := images.Handlers(remotes.FetchHandler(cs, from), images.LimitManifests(children, wanted(ctx), 1))
 	return images.Dispatch(ctx, p.trackProgress(inner, progress), nil, target)
 }
 
@@ -319,7 +327,7 @@ func (p *puller) explainPull(ctx context.Context, resolver remotes.Resolver, nam
 		return cause
 	}
 	missing := error(host.ErrNotFound)
-	if _, err := images.Manifest(ctx, p.client.ContentStore(), target, p.platform); err != nil {
+	if _, err := images.Manifest(ctx, p.client.ContentStore(), target, wanted(ctx)); err != nil {
 		missing = err
 	}
 	var other *PlatformError
@@ -351,8 +359,10 @@ func (p *puller) fetchMissingOnce(ctx context.Context, img images.Image, name st
 	if release.HasDefaultName(name) {
 		resolver = p.registry.PeerResolver()
 	}
-	_, err = p.client.Fetch(held, name, client.WithResolver(resolver), client.WithPlatformMatcher(p.platform),
+	variant := p.variant(ctx, img.Target)
+	_, err = p.client.Fetch(held, name, client.WithResolver(resolver), client.WithPlatformMatcher(variant),
 		client.WithImageHandlerWrapper(func(inner images.Handler) images.Handler {
+			inner = images.LimitManifests(inner.Handle, variant, 1)
 			return images.HandlerFunc(func(ctx context.Context, d ocispec.Descriptor) ([]ocispec.Descriptor, error) {
 				return p.fetchBlob(ctx, inner, d, nil)
 			})

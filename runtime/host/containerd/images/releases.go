@@ -109,7 +109,7 @@ func (c *catalog) prepareAhead(ctx context.Context, img images.Image) error {
 
 // keepPacked is like prepare, but only makes sure that an image is complete. No task can run the result.
 func (c *catalog) keepPacked(ctx context.Context, img images.Image) (*Image, error) {
-	if _, err := images.Manifest(ctx, c.client.ContentStore(), img.Target, c.platform); err != nil {
+	if _, err := images.Manifest(ctx, c.client.ContentStore(), img.Target, c.variant(ctx, img.Target)); err != nil {
 		return nil, c.explain(ctx, img.Name, img.Target, err)
 	}
 	if status := c.status(ctx, img.Target); status != "" {

@@ -20,6 +20,7 @@ import (
 
 	"warren.io/warren/runtime/boltfile"
 	warrenimages "warren.io/warren/runtime/host/containerd/images"
+	"warren.io/warren/runtime/internal/machine/processor"
 )
 
 // Nameless is the repository of images whose names are lost. Tasks find them by digest.
@@ -168,7 +169,16 @@ func (b *builder) hold(ctx context.Context, target ocispec.Descriptor) error {
 	if err != nil {
 		return err
 	}
-	manifest, err := images.Manifest(ctx, b.content, target, platforms.Default())
+	for _, name := range processor.Platforms() { // tasks may have asked for several variants
+		if err := b.holdUnpacked(ctx, target, platforms.OnlyStrict(platforms.MustParse(name))); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (b *builder) holdUnpacked(ctx context.Context, target ocispec.Descriptor, variant platforms.MatchComparer) error {
+	manifest, err := images.Manifest(ctx, b.content, target, variant)
 	if err != nil {
 		return nil
 	}

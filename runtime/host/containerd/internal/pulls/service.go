@@ -43,6 +43,17 @@ func (s *Service) credentialsFor(ref string) (registry.TaskCredentials, error) {
 	return s.puller.Credentials(newest)
 }
 
+// platformFor returns the platform of the newest task on this node that names an image.
+func (s *Service) platformFor(ref string) string {
+	var newest host.Task
+	for _, task := range s.tasks().Tasks {
+		if t := task.Want; t != nil && t.UID > newest.UID && v1.ImageName(t.Template.Image) == v1.ImageName(ref) {
+			newest = *t
+		}
+	}
+	return newest.Template.Platform
+}
+
 // ResolveImage implements host.Images.
 func (s *Service) ResolveImage(ctx context.Context, ref string) (string, error) {
 	creds, err := s.credentialsFor(ref)
@@ -76,12 +87,12 @@ func (s *Service) PullImage(ctx context.Context, r host.PullRequest, progress fu
 	if r.Digest == "" {
 		return host.Image{}, fmt.Errorf("pull %s: no digest was given", r.Image)
 	}
-	return s.puller.Store.PullTag(ctx, r, creds, progress)
+	return s.puller.Store.PullTag(images.WithPlatform(ctx, s.platformFor(r.Image)), r, creds, progress)
 }
 
 // Prefetch implements host.Prefetcher.
 func (s *Service) Prefetch(ctx context.Context, p host.Prefetch) (string, error) {
-	img, err := s.prefetch(namespaces.WithNamespace(ctx, s.namespace), p)
+	img, err := s.prefetch(images.WithPlatform(namespaces.WithNamespace(ctx, s.namespace), p.Platform), p)
 	if err == nil {
 		return img.Digest, nil
 	}

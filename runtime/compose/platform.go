@@ -1,0 +1,30 @@
+package compose
+
+import (
+	"cmp"
+	"strings"
+
+	v1 "warren.io/warren/apis/v1"
+)
+
+// platform converts the key of that name. A 64-bit one is only a constraint, as in release 0.2.4: a field in the
+// template would replace the tasks of files that have not changed.
+func platform(text string, x *v1.ServiceSpec) {
+	_, rest, ok := strings.Cut(strings.ToLower(text), "/")
+	if !ok {
+		return
+	}
+	name, variant, _ := strings.Cut(rest, "/")
+	constraint := "node.arch == " + architecture(name)
+	switch architecture(name) {
+	case "386", "i686":
+		constraint, x.Platform = "node.arch in (386, amd64)", "linux/386"
+	case "arm", "armv7l":
+		level := cmp.Or(strings.TrimPrefix(variant, "v"), "7")
+		if name == "armel" {
+			level = "6"
+		}
+		constraint, x.Platform = "node.arch in (arm, arm64)", "linux/arm/v"+level
+	}
+	x.Placement.Constraints = append(x.Placement.Constraints, constraint)
+}
