@@ -273,6 +273,7 @@ var provenElsewhere = map[string]string{
 	"logging.maxSize":             "TestLogLimits",
 	"resources.reservations.pids": "TestFieldsOfNumbers",
 	"resources.reservations.disk": "TestFieldsOfNumbers",
+	"platform":                    "TestVariantsOfImages",
 	"imageCredentials":            "TestImageCredentials",
 	"placement.constraints":       "TestNodesGo in e2e/cluster: it takes several nodes",
 	"placement.spread":            "TestPlacementFollowsLabels in runtime/sim",
