@@ -10,7 +10,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"strings"
 	"testing"
 
@@ -20,9 +19,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 	"github.com/google/go-containerregistry/pkg/v1/static"
+	"github.com/google/go-containerregistry/pkg/v1/tarball"
 	"github.com/google/go-containerregistry/pkg/v1/types"
-
-	v1 "warren.io/warren/apis/v1"
 )
 
 // greeter needs no library, so gcc builds it for 386 as well. It opens a socket as Go and glibc do there, which the
@@ -130,6 +128,15 @@ func TestVariantsOfImages(t *testing.T) {
 	w.Apply(service("modern", imageLine("modern:1")+quick+"replicas: 2"), "--wait")
 	greets("modern", "linux/amd64/v2")
 
+	imported, _ := greeterImage(t, "linux/amd64/v2")
+	archive := filepath.Join(t.TempDir(), "imported.tar")
+	if err := tarball.WriteToFile(archive, name.MustParseReference("warren.io/imported:1"), imported); err != nil {
+		t.Fatal(err)
+	}
+	w.Ctl("image", "import", archive)
+	w.Apply(service("imported", "image: warren.io/imported:1\n"+quick))
+	greets("imported", "linux/amd64/v2")
+
 	project := filepath.Join(t.TempDir(), "compose.yaml")
 	text := "name: shop\nservices: {till: {image: '" + registryAddress + "/all:1', platform: linux/386, stop_grace_period: 0s}}\n"
 	if err := os.WriteFile(project, []byte(text), 0o600); err != nil {
@@ -147,9 +154,7 @@ func TestVariantsOfImages(t *testing.T) {
 
 	w.Apply(service("future", imageLine("future:1")))
 	w.Apply(service("pi", imageLine("all:1")+"platform: linux/arm/v7"))
-	for name, want := range map[string]string{"future": "the image is made for linux/amd64/v5", "pi": "cannot run linux/arm/v7"} {
-		w.awaitTask(name, "is told that "+want, func(t *v1.Task) bool {
-			return slices.ContainsFunc(t.Status.Pending, func(p v1.PendingReason) bool { return strings.Contains(p.Message, want) })
-		})
+	for pending, want := range map[string]string{"future": "the image is made for linux/amd64/v5", "pi": "cannot run linux/arm/v7"} {
+		w.Await(pending+" is told that "+want, func() bool { return strings.Contains(w.try("why", "service/"+pending).out, want) })
 	}
 }

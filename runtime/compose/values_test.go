@@ -123,7 +123,7 @@ func TestSpellingsMeanTheSame(t *testing.T) {
 		{"platform: linux/arm", "platform: Linux/ARM/7"},
 		{"platform: linux/armel", "platform: linux/arm/v6"},
 		{"platform: linux/i386", "platform: linux/386"},
-		{"platform: linux/amd64/v3", "deploy: {placement: {constraints: [node.arch == amd64]}}"},
+		{"platform: linux/amd64/v3", "platform: linux/amd64"},
 		{"user: ':7', stop_signal: '37'", "user: '0:7', stop_signal: SIGRTMIN+3"},
 		{"stop_signal: '31'", "stop_signal: sys"},
 		{"stop_signal: '34'", "stop_signal: RTMIN"},
