@@ -14,7 +14,9 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"warren.io/warren/runtime/host/containerd/internal/metered"
 	"warren.io/warren/runtime/internal/layerdelta"
+	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // Deltas is what a Source needs to make layers from deltas.
@@ -25,6 +27,26 @@ type Deltas struct {
 	Release func(context.Context, digest.Digest)
 	// OnInvalid hears of a delta that has not given its layer.
 	OnInvalid func(image string, err error)
+
+	mu      sync.Mutex
+	indexes map[digest.Digest][]publishedDelta // the last few, so that a pull that keeps failing reads its own once
+}
+
+func (d *Deltas) recall(index digest.Digest) (deltas []publishedDelta, ok bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	deltas, ok = d.indexes[index]
+	return deltas, ok
+}
+
+func (d *Deltas) remember(index digest.Digest, deltas []publishedDelta) {
+	const most = 32
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if len(d.indexes) == most {
+		clear(d.indexes)
+	}
+	nilmap.Set(&d.indexes, index, deltas)
 }
 
 // deltaFinder looks the deltas to an image up, once for all of its layers.
@@ -45,12 +67,19 @@ func (x *deltaFinder) find(ctx context.Context, f fetcher, b *blob) []publishedD
 		if !slices.ContainsFunc(here, func(img images.Image) bool { return repositoryOf(img.Name) == repository }) {
 			return // the first version of an image costs no further request
 		}
+		// The index can be larger than the whole budget of the layer that happens to ask for it.
+		ctx := metered.With(WithoutPeers(ctx), func(int) int64 { return maxDeltaIndex })
 		_, target, err := x.resolver.resolveOutside(ctx, repository+":"+deltaTag(x.image))
 		if err != nil {
 			return
 		}
-		if index, err := readJSON[ocispec.Manifest](WithoutPeers(ctx), f, target, maxDeltaIndex); err == nil {
+		var isKnown bool
+		if x.deltas, isKnown = f.source.Local.Deltas.recall(target.Digest); isKnown {
+			return
+		}
+		if index, err := readJSON[ocispec.Manifest](ctx, f, target, maxDeltaIndex); err == nil {
 			x.deltas = deltasIn(index)
+			f.source.Local.Deltas.remember(target.Digest, x.deltas)
 			b.add(0, int(target.Size))
 		}
 	})

@@ -17,6 +17,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -31,6 +32,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/containerd/internal/metered"
 	"warren.io/warren/runtime/host/containerd/registry/registrytest"
 	"warren.io/warren/runtime/internal/layerdelta"
 )
@@ -209,6 +211,24 @@ func TestDeltaResumes(t *testing.T) {
 	s.check(errors.Join(err, w.Close()))
 	if _, sent := s.pullSecond(); sent != 0 || s.count.Sent(delta.Digest.String()) != delta.Size {
 		t.Errorf("the registry sent %d bytes of the layer, and %+v for a delta of %d", sent, s.count.Gets(delta.Digest.String()), delta.Size)
+	}
+}
+
+func TestOutageCostsNoBudgetAndOneIndex(t *testing.T) {
+	s := newDeltaSite(t)
+	index, _ := s.publishSecond()
+	list := digest.FromBytes(toJSON(index)).String()
+	before := s.count.Sent(list)
+	s.count.Set(registrytest.Rules{Lose: map[string]int64{index.Layers[0].Digest.String(): 0, digest.FromBytes(layerOf(2)).String(): 0}})
+	var charged atomic.Int64
+	ctx := metered.With(t.Context(), func(bytes int) int64 { return 1<<20 - charged.Add(int64(bytes)) })
+	for range 3 {
+		if _, err := s.pull(ctx, 2); err == nil {
+			t.Fatal("the pull has succeeded without its layer")
+		}
+	}
+	if sent := s.count.Sent(list) - before; charged.Load() != 0 || sent != int64(len(toJSON(index))) {
+		t.Errorf("the layer was charged %d bytes, and %d were sent of an index of %d", charged.Load(), sent, len(toJSON(index)))
 	}
 }
 
