@@ -114,6 +114,11 @@ func (f fetcher) patch(ctx context.Context, layer ocispec.Descriptor, b *blob) (
 	p := &patching{ctx: ctx, fetcher: f, layer: layer, delta: delta.blob, blob: b}
 	b.setAssembled(layer.Size - b.present() - delta.blob.Size)
 	received, err := p.download()
+	if p.isResumed && errdefs.IsFailedPrecondition(err) { // a power cut may have spoiled the first part
+		if err = p.store().Content.Abort(ctx, p.ref()); err == nil {
+			received, err = p.download()
+		}
+	}
 	// A download that gets on is worth resuming. Any other must not stand in the way of the layer.
 	if err != nil && received > 0 && !errdefs.IsFailedPrecondition(err) {
 		return nil, fmt.Errorf("download the delta for layer %s: %w", layer.Digest, err)
@@ -140,6 +145,7 @@ type patching struct {
 
 	file       content.ReaderAt // of the delta
 	result     io.ReadCloser
+	isResumed  bool // an earlier try has downloaded some of the delta
 	hasStarted bool
 	isComplete bool
 }
@@ -161,6 +167,7 @@ func (p *patching) download() (received int64, _ error) {
 	if err != nil {
 		return 0, err
 	}
+	p.isResumed = status.Offset > 0
 	if missing := p.delta.Size - status.Offset; missing > 0 {
 		received, err = p.receive(w, status.Offset, missing)
 	}

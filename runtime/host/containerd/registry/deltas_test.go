@@ -214,6 +214,24 @@ func TestDeltaResumes(t *testing.T) {
 	}
 }
 
+// spoil leaves zeros as the beginning of a download, as a power cut can.
+func (s *deltaSite) spoil(ref string, d ocispec.Descriptor) {
+	s.Helper()
+	w, err := s.content.Writer(s.Context(), content.WithRef(ref), content.WithDescriptor(d))
+	s.check(err)
+	_, err = w.Write(make([]byte, 4096))
+	s.check(errors.Join(err, w.Close()))
+}
+
+func TestSpoiledDeltaIsDownloadedAgain(t *testing.T) {
+	s := newDeltaSite(t)
+	index, _ := s.publishSecond()
+	s.spoil("delta-"+index.Layers[0].Digest.String(), index.Layers[0])
+	if _, sent := s.pullSecond(); sent != 0 || len(s.invalid) > 0 {
+		t.Errorf("the registry sent %d bytes of the layer, and the pull reports %v", sent, s.invalid)
+	}
+}
+
 func TestOutageCostsNoBudgetAndOneIndex(t *testing.T) {
 	s := newDeltaSite(t)
 	index, _ := s.publishSecond()
