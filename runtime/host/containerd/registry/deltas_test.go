@@ -232,6 +232,16 @@ func TestSpoiledDeltaIsDownloadedAgain(t *testing.T) {
 	}
 }
 
+func TestWholeDownloadAfterADeltaSavesNothing(t *testing.T) {
+	s := newDeltaSite(t)
+	s.publishSecond()
+	layer := describe(ocispec.MediaTypeImageLayerGzip, layerOf(2))
+	s.spoil(remotes.MakeRefKey(t.Context(), layer), layer)
+	if state, sent := s.pullSecond(); sent != layer.Size || state.Saved != 0 {
+		t.Errorf("the registry sent %d bytes of the layer, and the pull reports %+v", sent, state)
+	}
+}
+
 func TestOutageCostsNoBudgetAndOneIndex(t *testing.T) {
 	s := newDeltaSite(t)
 	index, _ := s.publishSecond()

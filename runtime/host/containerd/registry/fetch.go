@@ -48,6 +48,7 @@ func (f fetcher) Fetch(ctx context.Context, d ocispec.Descriptor) (io.ReadCloser
 	s := &stream{source: f.source, ctx: ctx, cancel: cancel, release: release, blob: f.source.board.blob(d)}
 	s.watchdog = time.AfterFunc(f.source.stall, func() { cancel(errStalled) })
 	s.watchdog.Stop()
+	s.blob.forgetSaved()
 	patched, err := f.patch(ctx, d, s.blob)
 	if err != nil {
 		s.from = from

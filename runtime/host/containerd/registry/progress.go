@@ -51,6 +51,9 @@ func (b *blob) setShared()               { b.update(func() { b.shared = true }) 
 func (b *blob) setAssembled(saved int64) { b.update(func() { b.assembled, b.saved = true, saved }) }
 func (b *blob) addSaved(n int)           { b.update(func() { b.saved += int64(n) }) }
 
+// forgetSaved is for content that is fetched again, since what was put together has turned out wrong.
+func (b *blob) forgetSaved() { b.update(func() { b.saved = 0 }) }
+
 func (b *blob) present() (n int64) {
 	b.update(func() { n = b.have })
 	return n
