@@ -18,11 +18,11 @@ import (
 const (
 	annotationLayer = "io.warren.delta.layer" // on a delta: the digest of its result
 	annotationBase  = "io.warren.delta.base"  // on a delta: the digest of the layer that it needs
-	// annotationVersions, on the index, lists the digests of its image and of earlier ones, the newest first.
+	// annotationVersions, on the index with lastDeltaTag, lists the digests of the last images, the newest first.
 	annotationVersions = "io.warren.delta.versions"
 
 	deltaSuffix = ".delta"
-	// lastDeltaTag names the index that was published last. It remembers versions whose tag has moved.
+	// lastDeltaTag names an index without deltas. It remembers versions whose tag has moved.
 	lastDeltaTag = "latest" + deltaSuffix
 
 	maxDeltaIndex = 256 << 10

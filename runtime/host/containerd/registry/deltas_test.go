@@ -17,6 +17,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -46,16 +47,25 @@ type deltaSite struct {
 	node     *Source
 	content  content.Store
 	invalid  []error
+	// isImmutable has a push to a tag that exists refused, as ECR does it.
+	isImmutable atomic.Bool
 }
 
 func newDeltaSite(t *testing.T) *deltaSite {
 	t.Helper()
 	s := &deltaSite{T: t, count: registrytest.New(server.New(server.Logger(log.New(io.Discard, "", 0))))}
+	var pushed sync.Map
 	guarded := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if user, password, _ := r.BasicAuth(); user != "ci" || password != "made-up" {
 			w.Header().Set("WWW-Authenticate", `Basic realm="test"`)
 			w.WriteHeader(http.StatusUnauthorized)
 			return
+		}
+		if r.Method == http.MethodPut && strings.HasSuffix(r.URL.Path, deltaSuffix) {
+			if _, exists := pushed.Swap(r.URL.Path, true); exists && s.isImmutable.Load() {
+				http.Error(w, `{"errors":[{"code":"TAG_INVALID","message":"the tag is immutable"}]}`, http.StatusBadRequest)
+				return
+			}
 		}
 		s.count.ServeHTTP(w, r)
 	}))
@@ -329,6 +339,21 @@ func TestEarlierVersions(t *testing.T) {
 	for _, from := range []string{"typo", "other.example/app:1"} {
 		if _, err := s.publish("stable", from); err == nil || !strings.Contains(err.Error(), "earlier version "+from) {
 			t.Errorf("from %s: %v", from, err)
+		}
+	}
+}
+
+func TestImmutableTags(t *testing.T) {
+	s := newDeltaSite(t)
+	s.isImmutable.Store(true)
+	for _, c := range []struct {
+		number byte
+		want   []string
+	}{{1, nil}, {2, []string{"1"}}, {2, []string{"1"}}, {3, []string{"2", "1"}}} {
+		tag := fmt.Sprint(c.number)
+		s.pushImage(tag, c.number)
+		if got, err := s.publish(tag); err != nil || !slices.Equal(got, c.want) {
+			t.Fatalf("version %s has deltas from %v, %v; want from %v", tag, got, err, c.want)
 		}
 	}
 }

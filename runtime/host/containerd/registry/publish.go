@@ -112,12 +112,7 @@ func (p *publisher) publish(ctx context.Context, ref string) error {
 		return err
 	}
 	p.deltas = deltasIn(published)
-	last, err := p.readIndex(ctx, lastDeltaTag)
-	if err != nil {
-		return err
-	}
-	history := strings.Fields(last.Annotations[annotationVersions])
-	earlier, err := p.earlierVersions(ctx, image, history)
+	earlier, err := p.recordVersion(ctx, image)
 	if err != nil {
 		return err
 	}
@@ -128,7 +123,11 @@ func (p *publisher) publish(ctx context.Context, ref string) error {
 			}
 		}
 	}
-	return p.pushIndex(ctx, image, nextHistory(image, earlier, history))
+	if len(p.deltas) == 0 {
+		return nil
+	}
+	// The index comes last, so that a node never finds a delta that is not there.
+	return p.pushIndex(ctx, deltaTag(image.digest), p.deltas, nil)
 }
 
 // readIndex returns the delta index under a tag, which is empty if there is none.
@@ -212,38 +211,30 @@ func (p *publisher) publishLayer(ctx context.Context, layer ocispec.Descriptor, 
 	return result.Size, nil
 }
 
-// pushIndex comes last, so that a node never finds a delta that is not there.
-func (p *publisher) pushIndex(ctx context.Context, image version, history []string) error {
+func (p *publisher) pushIndex(ctx context.Context, tag string, deltas []publishedDelta, annotations map[string]string) error {
 	// Some registries take only manifests that have the configuration of an image, and at least one layer.
 	config := []byte(`{"architecture":"unknown","os":"unknown","config":{},"rootfs":{"type":"layers","diff_ids":[]}}`)
 	index := ocispec.Manifest{
 		Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: ocispec.MediaTypeImageManifest,
-		Config:      describe(ocispec.MediaTypeImageConfig, config),
-		Annotations: map[string]string{annotationVersions: strings.Join(history, " ")},
+		Config: describe(ocispec.MediaTypeImageConfig, config), Annotations: annotations,
 	}
-	if err := p.push(ctx, lastDeltaTag, index.Config, bytes.NewReader(config)); err != nil {
+	if err := p.push(ctx, tag, index.Config, bytes.NewReader(config)); err != nil {
 		return err
 	}
-	for _, d := range p.deltas {
+	for _, d := range deltas {
 		index.Layers = append(index.Layers, d.descriptor())
 	}
-	tags := []string{deltaTag(image.digest), lastDeltaTag}
-	if len(index.Layers) == 0 { // only the history is of use
-		index.Layers, tags = []ocispec.Descriptor{describe(layerdelta.MediaType, config)}, tags[1:]
+	if len(index.Layers) == 0 {
+		index.Layers = []ocispec.Descriptor{describe(layerdelta.MediaType, config)}
 	}
 	data, err := json.Marshal(index)
 	if err != nil {
 		return err
 	}
 	if len(data) > maxDeltaIndex {
-		return fmt.Errorf("nodes do not read a list of %d deltas; name fewer earlier versions", len(p.deltas))
+		return fmt.Errorf("nodes do not read a list of %d deltas; name fewer earlier versions", len(deltas))
 	}
-	for _, tag := range tags {
-		if err := p.push(ctx, tag, describe(index.MediaType, data), bytes.NewReader(data)); err != nil {
-			return err
-		}
-	}
-	return nil
+	return p.push(ctx, tag, describe(index.MediaType, data), bytes.NewReader(data))
 }
 
 func describe(mediaType string, data []byte) ocispec.Descriptor {

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/containerd/containerd/v2/core/remotes/docker"
+	remoteerrors "github.com/containerd/containerd/v2/core/remotes/errors"
 	"github.com/containerd/errdefs"
 	"github.com/distribution/reference"
 	"github.com/opencontainers/go-digest"
@@ -24,6 +25,33 @@ const MaxDeltaVersions = 10
 
 // maxTagsRead limits the search for earlier versions, since some registries count each manifest as a pull.
 const maxTagsRead = 12
+
+// recordVersion adds an image to the versions that the repository remembers, and returns its earlier versions.
+func (p *publisher) recordVersion(ctx context.Context, image version) ([]version, error) {
+	last, err := p.readIndex(ctx, lastDeltaTag)
+	if err != nil {
+		return nil, err
+	}
+	history := strings.Fields(last.Annotations[annotationVersions])
+	earlier, err := p.earlierVersions(ctx, image, history)
+	if err != nil {
+		return nil, err
+	}
+	next := strings.Join(nextHistory(image, earlier, history), " ")
+	err = p.pushIndex(ctx, lastDeltaTag, nil, map[string]string{annotationVersions: next})
+	if len(history) > 0 && isImmutable(err) { // the history is stale, but every version still has its tag
+		return p.earlierVersions(ctx, image, nil)
+	}
+	return earlier, err
+}
+
+// isImmutable reports whether a registry may have refused to move a tag. Registries do not agree on a status for that.
+// If there is another cause, the push of the deltas fails, too.
+func isImmutable(err error) bool {
+	answer, ok := errors.AsType[remoteerrors.ErrUnexpectedStatus](err)
+	refusals := []int{http.StatusBadRequest, http.StatusForbidden, http.StatusMethodNotAllowed, http.StatusConflict, http.StatusPreconditionFailed}
+	return ok && strings.Contains(answer.RequestURL, "/manifests/") && slices.Contains(refusals, answer.StatusCode)
+}
 
 // earlierVersions returns the versions from which nodes are to get deltas, the newest first.
 func (p *publisher) earlierVersions(ctx context.Context, image version, history []string) (found []version, _ error) {
