@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/containerd/containerd/v2/core/images"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"warren.io/warren/apis/meta"
@@ -14,13 +15,21 @@ import (
 
 // budgetOf returns how much may be downloaded for a blob, until a day has passed without any. The rest to three times
 // its size is for the headers of packets, and for what is under way when a download is ended.
-func budgetOf(size int64) int64 { return max(size/4*11, 16<<10) }
+func budgetOf(d ocispec.Descriptor) int64 {
+	budget := max(d.Size/4*11, 16<<10)
+	if images.IsLayerType(d.MediaType) {
+		return budget
+	}
+	// Each try needs the manifest and the configuration, also one that is then refused for lack of room.
+	return max(budget, min(8*d.Size, 256<<10))
+}
 
 // meter charges the account of one blob.
 type meter struct {
 	ledger *Ledger
 	key    string
 	size   int64
+	budget int64
 	// isRetry makes it save the account as it goes. A first download need not: its partial data shows what it has cost.
 	isRetry bool
 }
@@ -58,7 +67,7 @@ func (a *Attempt) meterOf(d ocispec.Descriptor, have int64) *meter {
 	l := a.ledger
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	m := &meter{ledger: l, key: a.keyOf(d.Digest), size: d.Size}
+	m := &meter{ledger: l, key: a.keyOf(d.Digest), size: d.Size, budget: budgetOf(d)}
 	a.blobs = append(a.blobs, m.key)
 	if m.account().Spent == 0 && have > 0 && have < d.Size { // warren was killed during the first download
 		l.entries.Blobs[m.key] = &account{Spent: have, At: time.Now()}
@@ -80,7 +89,7 @@ func (m *meter) afford(bytes int64, cause error) error {
 	m.ledger.mu.Lock()
 	defer m.ledger.mu.Unlock()
 	a := m.account()
-	if bytes <= 0 || a.Spent+bytes <= budgetOf(m.size) {
+	if bytes <= 0 || a.Spent+bytes <= m.budget {
 		return nil
 	}
 	return spentError{cause: cause, spent: a.Spent, size: m.size, at: a.At}
@@ -100,7 +109,7 @@ func (m *meter) charge(bytes int) (left int64) {
 	if isRepeated && a.Spent-a.saved >= max(m.size/32, 256<<10) {
 		l.save()
 	}
-	return budgetOf(m.size) - a.Spent
+	return m.budget - a.Spent
 }
 
 // spentError says that a blob has used up its budget.
