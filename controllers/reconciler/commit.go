@@ -18,6 +18,7 @@ func (d *decision) commit(tx *control.Tx, o *observed) {
 	p, svc := d.plan, o.stored
 	if o.refs.missing == "" {
 		d.markRevision(tx, svc, &o.history)
+		d.noteContent(tx, &o.history)
 	}
 	p.writeSteps(tx, svc)
 	d.markMigrations(tx, o)

@@ -13,6 +13,11 @@ func (s *references) inputsCanWait(svc *v1.Service, nodes []*v1.Node) bool {
 		s.inputs.Template == v1.TemplateHash(svc, s.digests...)
 }
 
+// imageChangesCanWait reports whether status.image has to do without the fields that a manager does not know.
+func (o *observed) imageChangesCanWait() bool {
+	return v1.ManagerLacking(o.managers, v1.FeatureImageChanges) != nil
+}
+
 // canWait reports whether a node lets a task wait for the end of another one. Nodes of 0.1 do not.
 func (o *observed) canWait(node string) bool {
 	n := o.named[node]

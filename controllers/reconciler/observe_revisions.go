@@ -20,6 +20,7 @@ type history struct {
 	wanted string         // the hash of the template that users want
 	hash   string         // the hash of the template that tasks should have; it differs after a rollback
 	all    []*v1.Revision // the newest first
+	before []*v1.Revision // like all, but without what this run records
 	// orphans are left from a deleted service of the same name. They may have the names that this one needs.
 	orphans []*v1.Revision
 	// hasNewTemplate is set in the run that records a change to a template that does not serve yet. That begins a
@@ -37,6 +38,7 @@ func historyOf(tx *control.Tx, svc *v1.Service) (h history) {
 		}
 	}
 	slices.SortFunc(h.all, func(a, b *v1.Revision) int { return cmp.Compare(b.Spec.Number, a.Spec.Number) })
+	h.before = slices.Clone(h.all)
 	return h
 }
 
@@ -49,6 +51,14 @@ func (h *history) deleteOrphans(tx *control.Tx) {
 // of returns the revision with a template hash, or nil.
 func (h *history) of(hash string) *v1.Revision {
 	if i := slices.IndexFunc(h.all, func(r *v1.Revision) bool { return r.Spec.Hash == hash }); i >= 0 {
+		return h.all[i]
+	}
+	return nil
+}
+
+// numbered returns the revision with a number, or nil.
+func (h *history) numbered(number int64) *v1.Revision {
+	if i := slices.IndexFunc(h.all, func(r *v1.Revision) bool { return r.Spec.Number == number }); i >= 0 {
 		return h.all[i]
 	}
 	return nil
@@ -144,7 +154,7 @@ func servedBeforeOutage(svc *v1.Service) bool {
 // servedBy returns the status of a revision according to one of its tasks.
 func servedBy(t *v1.Task) v1.RevisionStatus {
 	image := v1.ServiceImage{Template: t.Spec.TemplateHash, Digest: cmp.Or(t.Spec.ImageDigest, t.Status.ImageDigest), Platforms: t.Spec.Platforms}
-	image.Containers = t.Status.ContainerImages
+	image.Containers, image.Healthcheck = t.Status.ContainerImages, t.Metadata.Annotations[v1.AnnotationHealthcheck]
 	if len(image.Platforms) == 0 {
 		image.Platforms = t.Status.Platforms
 	}
@@ -221,13 +231,13 @@ func (h *history) effective(svc *v1.Service) (is *v1.Service, earlier *v1.Revisi
 	if r == nil || r.Phase != v1.RolledBack || r.Template != h.wanted {
 		return svc, nil
 	}
-	i := slices.IndexFunc(h.all, func(x *v1.Revision) bool { return x.Spec.Number == r.To })
-	if i < 0 {
+	to := h.numbered(r.To)
+	if to == nil {
 		return svc, nil
 	}
 	out := svc.Clone().(*v1.Service)
-	h.all[i].Spec.Restore(out)
-	return out, h.all[i]
+	to.Spec.Restore(out)
+	return out, to
 }
 
 // isWayBack reports whether a revision is an earlier one that has run well.

@@ -28,6 +28,7 @@ type plan struct {
 	holds        []heldTask
 	explanations []explanation // about what stays as it is
 	events       []control.Event
+	newContent   []string      // see noteContent
 	after        time.Duration // until the next run, or 0
 }
 

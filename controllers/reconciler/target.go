@@ -3,10 +3,8 @@ package reconciler
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/control"
 )
 
 // target adds to the facts what a task has to run to be up to date. No later stage changes it.
@@ -20,18 +18,13 @@ type target struct {
 func resolveTarget(p *plan, o *observed) *target {
 	want := &target{observed: o, hash: o.templateHash(), image: o.svc.Status.Image}
 	image := &want.image
-	if image.Template != want.hash { // the template has changed
-		*image = v1.ServiceImage{Template: want.hash}
-		if r := o.history.of(want.hash); r != nil {
-			*image = want.restoredImage(r)
-		}
-		if _, digest, ok := strings.Cut(o.svc.Spec.Image, "@"); ok {
-			image.Digest = digest
-		}
+	change := want.imageChange()
+	if change != nil {
+		*image = want.firstImage(change)
 	}
 	if now := movedTag(o.live, want.hash, image.Digest); now != "" {
 		// What a registry has under the name of an imported image is somebody else's.
-		now = cmp.Or(o.importedDigest(o.svc.Spec.Image), now)
+		now = cmp.Or(o.imageHistory(*image).Imported(v1.Tag{Image: o.svc.Spec.Image}), now)
 		if now != image.Digest {
 			image.Digest, image.Platforms = now, nil
 		}
@@ -42,13 +35,17 @@ func resolveTarget(p *plan, o *observed) *target {
 			learnTags(p, image, t)
 		}
 	}
+	want.reportContent(p, change)
+	if want.imageChangesCanWait() {
+		image.Before, image.SupersededPulls, image.Healthcheck = nil, nil, ""
+	}
 	return want
 }
 
 // outdated reports whether an update has to replace a task.
 func (want *target) outdated(t *v1.Task) bool {
 	isTakenBack := want.trial.rolledBack(t) && !want.trial.isUndoing(t)
-	differs := t.Spec.TemplateHash != want.hash || want.hasOtherImage(t) || isTakenBack
+	differs := t.Spec.TemplateHash != want.hash || want.hasOtherImage(t) || want.predatesReturn(t) || isTakenBack
 	return differs || want.predatesRestart(t) || want.predatesDependency(t) || want.failedInRollback(t)
 }
 
@@ -149,94 +146,4 @@ func movedTag(live []*v1.Task, hash, digest string) (now string) {
 		}
 	}
 	return now
-}
-
-// restoredImage returns the images for a template that the service has had before. A way back gets those that ran.
-// Any other change is like an earlier one only by chance, so the tags that it leaves alone keep what they mean now.
-func (want *target) restoredImage(to *v1.Revision) v1.ServiceImage {
-	then, now := to.Status.Image, want.svc.Status.Image
-	image := v1.ServiceImage{Template: want.hash, Digest: then.Digest, Platforms: then.Platforms, Containers: then.Containers}
-	from := want.history.of(now.Template)
-	if from == nil || then.Digest == "" || want.goesBack(from, to) {
-		return image
-	}
-	if v1.ImageName(from.Spec.Template.Image) == v1.ImageName(to.Spec.Template.Image) {
-		image.Digest, image.Platforms = now.Digest, now.Platforms
-	}
-	image.Containers = nil
-	for _, tag := range to.Spec.Template.Tags() {
-		image.Containers = image.Containers.
-			With(tag.Image, now.Containers.Digest(tag.Image)).
-			With(tag.Image, then.Containers.Digest(tag.Image))
-	}
-	return image
-}
-
-// goesBack reports whether a change of the template takes back a revision: on request, or because that does not run
-// well.
-func (o *observed) goesBack(from, to *v1.Revision) bool {
-	r := o.svc.Status.Rollout
-	switch {
-	case o.history.rolledBack(), o.undo.setGoesBack:
-		return true
-	case r != nil && o.svc.Metadata.Annotations[v1.AnnotationUndone] == r.Name():
-		return true
-	case from.Spec.RestartedAt != to.Spec.RestartedAt: // only an undo restores that, also by an older client
-		return true
-	case !from.Status.Good, from.Status.Failure != "":
-		return true
-	}
-	return slices.ContainsFunc(o.live, func(t *v1.Task) bool {
-		fails := t.Status.Failures > 0 || t.Status.Reason == v1.ReasonNotReady || t.Status.Phase == v1.TaskFailed
-		return t.Spec.TemplateHash == from.Spec.Hash && (fails || o.trial.rolledBack(t))
-	})
-}
-
-// recordOf returns the ImageCopy of a tag, which is empty if there is none.
-func (o *observed) recordOf(image string) v1.ImageCopySpec {
-	if i, ok := control.Get[v1.ImageCopy](o.tx, v1.ImageCopyKey(v1.FullImageName(image)).Name); ok {
-		return i.Spec
-	}
-	return v1.ImageCopySpec{}
-}
-
-// importedDigest returns the digest of the image that was pushed to the cluster or imported under a name, or "".
-func (o *observed) importedDigest(image string) string {
-	record := o.recordOf(image)
-	if !record.Imported {
-		return ""
-	}
-	// A set has tried this content under the tag, and has gone back to the bare tag.
-	rejects := func(r *v1.Revision) bool {
-		failed := !r.Status.Good || r.Status.Failure != ""
-		return failed && slices.Contains(r.Spec.Template.AllImages(), image+"@"+record.Digest)
-	}
-	if slices.ContainsFunc(o.history.all, rejects) {
-		return cmp.Or(o.lastDigest(image), record.Digest)
-	}
-	return record.Digest
-}
-
-// lastDigest returns what a tag meant last: what somebody has pulled, or else what the service has run. It is "" if
-// neither is known.
-func (o *observed) lastDigest(image string) string {
-	if r := o.recordOf(image); r.Pulled {
-		return r.Digest
-	}
-	same := func(tag v1.Tag) bool { return v1.ImageName(tag.Image) == v1.ImageName(image) }
-	digest, newest := "", int64(-1)
-	for _, t := range o.live {
-		if t.Status.StartedAt.IsZero() || countOf(t) < newest {
-			continue
-		}
-		if tags := t.Spec.Tags(); slices.ContainsFunc(tags, same) {
-			digest, newest = v1.TaskDigest(t, tags[slices.IndexFunc(tags, same)]), countOf(t)
-		}
-	}
-	for _, r := range o.history.all {
-		if tags := r.Spec.Template.Tags(); digest == "" && r.Status.Good && slices.ContainsFunc(tags, same) {
-			digest = r.Status.Image.DigestOfTag(tags[slices.IndexFunc(tags, same)])
-		}
-	}
-	return digest
 }

@@ -53,6 +53,7 @@ func (b *taskBuilder) newTask(s slot, count int64) *v1.Task {
 	migration.Mark(t, b.dependencies.clients)
 	b.shareNamespaces(t, s)
 	b.pinImages(t)
+	b.useImageCheck(t)
 	b.mount(t, s, b.refs.perSlot)
 	b.giveEarlier(t, s)
 	b.mountImageVolumes(t, s)
@@ -68,38 +69,6 @@ func countOf(t *v1.Task) int64 {
 	n := t.Metadata.Name
 	c, _ := strconv.ParseInt(n[strings.LastIndexByte(n, '-')+1:], 10, 64)
 	return c
-}
-
-// pinImages tells a new task what the cluster knows about its tags. Its node asks the registry for those that remain.
-func (b *taskBuilder) pinImages(t *v1.Task) {
-	var containers, last v1.PinnedImages
-	t.Spec.ImageDigest = v1.ImageDigest(t.Spec.Image)
-	for _, tag := range t.Spec.Tags() {
-		policy := v1.PullPolicyOf(&b.svc.Metadata, tag.Container)
-		digest := b.image.DigestOfTag(tag)
-		if digest == "" {
-			digest = b.importedDigest(tag.Image)
-		}
-		switch {
-		case digest != "":
-		case policy.PrefersCache():
-			digest = b.lastDigest(tag.Image)
-		default:
-			last = last.With(tag.Image, b.lastDigest(tag.Image))
-		}
-		if tag.Container == "" {
-			t.Spec.ImageDigest = digest
-		} else {
-			containers = containers.With(tag.Image, digest)
-		}
-	}
-	for key, policy := range b.svc.Metadata.Annotations {
-		if strings.HasPrefix(key, v1.AnnotationPullPolicy) {
-			t.Metadata.Annotate(key, policy)
-		}
-	}
-	t.Metadata.Annotate(v1.AnnotationContainerImages, containers.String())
-	t.Metadata.Annotate(v1.AnnotationLastImages, last.String())
 }
 
 // shareNamespaces ties a new task to the one whose namespaces it shares.

@@ -94,8 +94,9 @@ func dataWarning(svc *v1.Service, r *v1.Revision) string {
 func restoreRevision(svc *v1.Service, r *v1.Revision, withSources bool, get func(meta.Key) meta.Object) (note string, err error) {
 	before := v1.TemplateHash(svc)
 	r.Spec.Restore(svc)
-	if last := svc.Status.Rollout; last != nil && movedSince(r, svc) {
+	if last := svc.Status.Rollout; last != nil && last.Template != r.Spec.Hash {
 		svc.Metadata.Annotate(v1.AnnotationUndone, last.Name())
+		svc.Metadata.Annotate(v1.AnnotationUndoneTo, r.Spec.Hash)
 	}
 	svc.Metadata.Annotate(v1.AnnotationPaused, "") // or the revision that is undone would serve on
 	svc.Metadata.Annotate(v1.AnnotationRestoredSources, "")
@@ -130,10 +131,4 @@ func restoreRevision(svc *v1.Service, r *v1.Revision, withSources bool, get func
 // ReplacesTasks reports whether a change of a service replaces all its tasks, by a new template or by a restart.
 func ReplacesTasks(from, to *v1.Service) bool {
 	return v1.TemplateHash(from) != v1.TemplateHash(to) || v1.RestartedUpTo(to) > v1.RestartedUpTo(from)
-}
-
-// movedSince reports whether a service runs other image content than one of its revisions did.
-func movedSince(r *v1.Revision, svc *v1.Service) bool {
-	then, now := r.Status.Image, svc.Status.Image
-	return then.Digest != now.Digest || then.Containers.String() != now.Containers.String()
 }

@@ -42,7 +42,7 @@ func (s Store) needsOf(ctx context.Context, j sets.Job, to revision) (needs sets
 		}
 	}
 	for _, step := range plan.Steps {
-		if step.To == nil || keepsImages(step, changed) {
+		if step.To == nil || keepsImages(step) {
 			continue
 		}
 		isChanged := step.From == nil || meta.SpecChanged(step.From, step.To)
@@ -89,16 +89,14 @@ func (s Store) replaced(ctx context.Context, plan manifest.Plan) (replaced []*v1
 	return replaced, err
 }
 
-// keepsImages reports whether a service goes on with the images that it runs, as when it is only scaled. What its tags
-// mean by now would be downloaded in vain.
-func keepsImages(step manifest.Step, changed []meta.Key) bool {
+// keepsImages reports whether a service goes on with the images that it runs, as when it is only scaled or gets
+// another Secret. What its tags mean by now would be downloaded in vain.
+func keepsImages(step manifest.Step) bool {
 	from, ok := step.From.(*v1.Service)
 	if !ok || from.Status.Ready == 0 {
 		return false
 	}
 	to := step.To.(*v1.Service)
-	used, _ := to.Spec.Sources()
-	getsValues := slices.ContainsFunc(used, func(key meta.Key) bool { return slices.Contains(changed, key) })
 	restarts := from.Metadata.Annotations[v1.AnnotationRestartedAt] != to.Metadata.Annotations[v1.AnnotationRestartedAt]
-	return sets.TemplateOf(from) == sets.TemplateOf(to) && !getsValues && !restarts
+	return sets.TemplateOf(from) == sets.TemplateOf(to) && !restarts
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"slices"
+	"strings"
 	"time"
 
 	"warren.io/warren/apis/meta"
@@ -315,7 +316,7 @@ type images map[string]int
 func (i images) resolve(image string) string {
 	h := fnv.New64a()
 	fmt.Fprintf(h, "%s %d", image, i[image])
-	return fmt.Sprintf("sha256:%064x", h.Sum64())
+	return "sha256:" + strings.Repeat(fmt.Sprintf("%016x", h.Sum64()), 4) // messages show only its beginning
 }
 
 // Service returns a service for tests.

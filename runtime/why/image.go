@@ -1,6 +1,7 @@
 package why
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -103,4 +104,16 @@ func (s *explainer) addAbsentHolders(t *v1.Task) {
 	}
 	slices.Sort(absent)
 	s.addDetail("only nodes that are not ready have it: %s", strings.Join(absent, ", "))
+}
+
+// addNewContent names the tags under which a service has other content than before its last change.
+func (s *explainer) addNewContent(svc *v1.Service) {
+	image := svc.Status.Image
+	for _, x := range ImagesOf(&svc.Spec.TaskTemplate) {
+		before, now := image.Before.Digest(TagOf(x)), cmp.Or(v1.ImageDigest(x.Image), image.DigestOfTag(x))
+		isAboutSpec := image.Template == v1.WantedTemplate(svc) && svc.Status.ObservedGeneration == svc.Metadata.Generation
+		if isAboutSpec && before != "" && now != "" && now != before {
+			s.addDetail("its last change has brought other content for %s: %.19s instead of %.19s", TagOf(x), now, before)
+		}
+	}
 }

@@ -1,6 +1,7 @@
 package why
 
 import (
+	"warren.io/warren/runtime/internal/imagechoice"
 	"warren.io/warren/runtime/internal/policy"
 	"warren.io/warren/runtime/internal/volume/ties"
 )
@@ -32,4 +33,17 @@ var (
 	ReturnsTo       = policy.ReturnsTo
 	TiesOf          = ties.Of
 	UpdateOptions   = policy.UpdateOptions
+)
+
+// The rule for the content of tags, which package imagechoice documents, for code outside runtime.
+type (
+	ImageChange  = imagechoice.Change
+	ImageChoice  = imagechoice.Choice
+	ImageHistory = imagechoice.History
+)
+
+// The functions that go with that rule.
+var (
+	ImagesOf = imagechoice.ImagesOf
+	TagOf    = imagechoice.TagOf
 )

@@ -173,6 +173,9 @@ const (
 // fieldsOf describes changes in a few words. It omits the values of environment variables and configs, which may be secret.
 func fieldsOf(changes []manifest.FieldChange) string {
 	var words []string
+	changes = slices.DeleteFunc(slices.Clone(changes), func(c manifest.FieldChange) bool {
+		return strings.HasSuffix(c.Path, "."+v1.AnnotationUndoneTo) // it comes with AnnotationUndone
+	})
 	for i, c := range changes {
 		if i == maxFields && len(changes) > maxFields+1 {
 			words = append(words, fmt.Sprintf("and %d more fields", len(changes)-maxFields))
@@ -188,6 +191,8 @@ func fieldWords(c manifest.FieldChange) string {
 	case strings.HasSuffix(c.Path, "."+v1.AnnotationRestartedAt),
 		strings.HasSuffix(c.Path, "."+v1.AnnotationRestartedTasks):
 		return "restart requested"
+	case strings.HasSuffix(c.Path, "."+v1.AnnotationUndone):
+		return "undo requested"
 	case strings.HasSuffix(c.Path, "."+v1.AnnotationBackupAt) && c.To != "":
 		return "backup requested"
 	case strings.HasPrefix(c.Path, "spec.env") || strings.HasPrefix(c.Path, "spec.data.") || strings.HasPrefix(c.Path, "spec.binaryData.") || len(c.From) > maxValue || len(c.To) > maxValue:

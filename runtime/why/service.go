@@ -107,6 +107,7 @@ func (s *explainer) addServiceDetails(svc *v1.Service, tasks, ill []*v1.Task) {
 	if r := svc.Status.Rollout; r != nil && r.Probation && r.Phase == v1.RolloutComplete {
 		s.addDetail("revision %d is on probation for %s: it fails if its tasks crash repeatedly", r.Revision, *svc.Spec.EffectiveUpdate().Monitor)
 	}
+	s.addNewContent(svc)
 	if a := s.assessSuspendedJudgement(svc); a.Health != Healthy && !strings.Contains(s.Cause, a.Message) {
 		s.addDetail("%s", a.Message)
 	}

@@ -72,11 +72,15 @@ func setImported(s *v1.ImageCopySpec, i host.Image) {
 	s.Digest, s.Imported, s.Pulled, s.Pinned = i.Digest, true, false, i.Pinned
 }
 
+// annotationPulledAt makes each pull a change of the record: a service that was pinned ignores the pulls before that.
+const annotationPulledAt = "warren.io/pulled-at"
+
 // Pulled records an image that somebody has fetched from its registry. One that was imported meanwhile keeps the name.
 func (r *Records) Pulled(ctx context.Context, image host.Image) {
 	r.each(ctx, []host.Image{image}, func(c *v1.ImageCopy, i host.Image) {
 		if s := &c.Spec; !s.Imported {
 			s.Digest, s.Pulled = i.Digest, true
+			c.Metadata.Annotate(annotationPulledAt, time.Now().UTC().Format(time.RFC3339Nano))
 		}
 	})
 }
