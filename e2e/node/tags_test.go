@@ -3,6 +3,7 @@
 package node
 
 import (
+	"fmt"
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
@@ -68,4 +69,43 @@ func TestTagMeansOneThing(t *testing.T) {
 	if n := s.requests.Load() - requests; n != 0 {
 		t.Errorf("%d needless requests to the registry", n)
 	}
+}
+
+// TestNewContentIsReported moves a tag, changes a Secret, and then edits the service.
+func TestNewContentIsReported(t *testing.T) {
+	t.Parallel()
+	w := newTestNode(t)
+	s := newRegistry(w)
+	w.start()
+	w.ready()
+	file := t.TempDir() + "/web.yaml"
+	run := func(verb, password, level string, flags ...string) string {
+		write(t, file, service("web", imageLine("hello:1")+"update: {minHealthyTime: 0s}\nenv: {LEVEL: "+level+", KEY: {secret: db, key: password}}")+
+			"\n---\n{apiVersion: warren.io/v1, kind: Secret, metadata: {name: db}, spec: {stringData: {password: "+password+"}}}\n")
+		out, notes, err := w.Try(append([]string{verb, "-f", file}, flags...)...)
+		if err != nil && verb != "diff" {
+			t.Fatal(err, notes)
+		}
+		return out + notes
+	}
+	old := s.push("hello:1", helloImage(t, "16", ""))
+	run("apply", "one", "info", "--wait")
+	first := w.awaitTask("web", "runs", ready)
+	moved := s.push("hello:1", helloImage(t, "17", ""))
+
+	run("apply", "two", "info", "--wait")
+	second := w.awaitTask("web", "has the new Secret", func(x *v1.Task) bool { return x.Metadata.UID > first.Metadata.UID && x.Status.Ready })
+	if second.Status.ImageDigest != old {
+		t.Errorf("with another Secret it runs %s, want %s", second.Status.ImageDigest, old)
+	}
+
+	want := fmt.Sprintf("hello:1 changes from %.19s to %.19s because the tag has moved in its registry", old, moved)
+	contains(t, "diff", run("diff", "two", "debug"), want)
+	contains(t, "apply", run("apply", "two", "debug", "--wait"), want)
+	contains(t, "events", w.Ctl("events", "--for", "service/web"), want)
+	contains(t, "history", w.Ctl("rollout", "history", "service/web"), want)
+	contains(t, "why", w.Ctl("why", "service/web"), fmt.Sprintf("hello:1: %.19s instead of %.19s", moved, old))
+
+	s.close()
+	contains(t, "diff without the registry", run("diff", "two", "warn"), fmt.Sprintf("hello:1 may change from %.19s", moved))
 }

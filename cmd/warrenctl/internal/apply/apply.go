@@ -66,6 +66,8 @@ func runApply(p *ctl.Program, c *cli.Context) error {
 	x.warn(c.Context)
 	x.noteDeletedData()
 	outdated := x.images.outdated(x.plan)
+	content := x.images.newContent(c.Context, x.plan, outdated)
+	content.note(p, x.plan)
 	if m == dryRun {
 		for _, key := range outdated {
 			p.Printf("%s restarting%s\n", ctl.RefName(key.Kind, key.Name), suffix)
@@ -75,6 +77,7 @@ func runApply(p *ctl.Program, c *cli.Context) error {
 	if err := x.images.restart(c, outdated); err != nil || !c.Bool("wait") {
 		return err
 	}
+	defer content.noteResults(p, c.Context, x.s, x.plan)
 	return waitForPlan(p, c.Context, x.s, x.plan, ctl.TimeoutOf(c), c.Bool("proven"))
 }
 

@@ -35,12 +35,13 @@ func checkPullFlag(c *cli.Context) error {
 
 // appliedImages finds the services of an apply whose tags mean something else than they run.
 type appliedImages struct {
-	p       *ctl.Program
-	s       *client.Store
-	pull    bool // --pull
-	trial   bool
-	dryRun  bool // tags are resolved, and nothing is pulled
-	records map[string]v1.ImageCopySpec
+	p      *ctl.Program
+	s      *client.Store
+	pull   bool // --pull
+	trial  bool
+	dryRun bool // tags are resolved, and nothing is pulled
+	before clusterImages
+	state  []meta.Object // see readState
 	// resolved has what the registries have said, by canonical name.
 	resolved map[string]string
 	registry *image.RegistryClient // once it was needed
@@ -55,8 +56,8 @@ func (x *change) pullImages(c *cli.Context) (*appliedImages, error) {
 		if !ok {
 			continue
 		}
-		if a.records == nil {
-			a.records = image.Records(c.Context, x.s)
+		if a.before == nil {
+			a.before = readClusterImages(c.Context, x.s)
 		}
 		if !x.mayWrite() && !a.pull { // nor may this user have a registry asked
 			continue
@@ -75,9 +76,9 @@ func (a *appliedImages) follows(svc *v1.Service, tag v1.Tag) bool {
 	return a.pull || !a.trial && v1.PullPolicyOf(&svc.Metadata, tag.Container) == v1.PullAlways
 }
 
-func (a *appliedImages) pullTag(ctx context.Context, svc *v1.Service, tag v1.Tag) (err error) {
+func (a *appliedImages) pullTag(ctx context.Context, svc *v1.Service, tag v1.Tag) error {
 	name, policy := v1.ImageName(tag.Image), v1.PullPolicyOf(&svc.Metadata, tag.Container)
-	if !a.follows(svc, tag) || policy == v1.PullNever || a.records[name].Imported || a.resolved[name] != "" {
+	if !a.follows(svc, tag) || policy == v1.PullNever || a.before.record(name).Imported || a.resolved[name] != "" {
 		return nil
 	}
 	running := ""
@@ -86,13 +87,10 @@ func (a *appliedImages) pullTag(ctx context.Context, svc *v1.Service, tag v1.Tag
 	} else if !policy.PrefersCache() {
 		return nil // its first task asks, and has the login of the service
 	}
-	if a.registry == nil {
-		if a.registry, err = image.NewRegistryClient(a.p, ctx, a.s, ""); err != nil {
-			return err
-		}
-		a.registry.DryRun = a.dryRun
+	if err := a.connect(ctx); err != nil {
+		return err
 	}
-	if record := a.records[name]; record.Pulled && record.Digest != running {
+	if record := a.before.record(name); record.Pulled && record.Digest != running {
 		running = "" // the record has to follow, too
 	}
 	digest, err := a.registry.Pull(ctx, tag.Image, running)
@@ -107,13 +105,24 @@ func (a *appliedImages) pullTag(ctx context.Context, svc *v1.Service, tag v1.Tag
 	return nil
 }
 
+func (a *appliedImages) connect(ctx context.Context) (err error) {
+	if a.registry != nil {
+		return nil
+	}
+	if a.registry, err = image.NewRegistryClient(a.p, ctx, a.s, ""); err == nil {
+		a.registry.DryRun = a.dryRun
+	}
+	return err
+}
+
 // moved returns what a tag means for the cluster now if a service runs something else, or "".
 func (a *appliedImages) moved(svc *v1.Service, tag v1.Tag) string {
 	name := v1.ImageName(tag.Image)
 	now, running := a.resolved[name], svc.Status.Image.DigestOfTag(tag)
-	if r := a.records[name]; r.Imported || r.Pulled {
+	if r := a.before.record(name); r.Imported {
 		now = cmp.Or(now, r.Digest)
 	}
+	now = cmp.Or(now, a.history(svc).Pulled(tag))
 	if running == "" || now == running || wasRejected(svc, now) {
 		return ""
 	}

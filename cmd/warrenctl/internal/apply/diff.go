@@ -31,7 +31,9 @@ func DiffCommand(p *ctl.Program) *cli.Command {
 				return err
 			}
 			x.warn(c.Context)
-			return printDiff(p, c.Context, x.s, withRestarts(p, x.plan, x.images.outdated(x.plan)))
+			outdated := x.images.outdated(x.plan)
+			content := x.images.newContent(c.Context, x.plan, outdated)
+			return printDiff(p, c.Context, x.s, withRestarts(p, x.plan, outdated), content)
 		},
 	}
 }
@@ -48,7 +50,7 @@ func withRestarts(p *ctl.Program, plan manifest.Plan, services []meta.Key) manif
 	return plan
 }
 
-func printDiff(p *ctl.Program, ctx context.Context, s *client.Store, plan manifest.Plan) error {
+func printDiff(p *ctl.Program, ctx context.Context, s *client.Store, plan manifest.Plan, content contentChanges) error {
 	if plan.Changes() == 0 {
 		return nil
 	}
@@ -56,12 +58,12 @@ func printDiff(p *ctl.Program, ctx context.Context, s *client.Store, plan manife
 	if err != nil {
 		return err
 	}
-	printChanges(p, plan, there)
+	printChanges(p, plan, there, content)
 	return &ctl.ExitError{Code: ctl.CodeNegative}
 }
 
 // printChanges prints a line for each new or deleted object and for each changed field, with the effect on tasks.
-func printChanges(p *ctl.Program, plan manifest.Plan, there []meta.Object) {
+func printChanges(p *ctl.Program, plan manifest.Plan, there []meta.Object, content contentChanges) {
 	for _, s := range plan.Steps {
 		name := ctl.RefName(s.Key.Kind, s.Key.Name)
 		var lines [][2]string
@@ -77,6 +79,9 @@ func printChanges(p *ctl.Program, plan manifest.Plan, there []meta.Object) {
 			for _, f := range s.Fields {
 				lines = append(lines, [2]string{f.Path, ctl.OrDash(f.From) + " -> " + ctl.OrDash(f.To)})
 			}
+		}
+		for _, change := range content[s.Key] {
+			lines = append(lines, [2]string{"content", change.String()})
 		}
 		printer.Facts(p, "    ", append(lines, Consequences(s, there)...)...)
 	}

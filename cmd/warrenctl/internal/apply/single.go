@@ -5,14 +5,13 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/cmd/warrenctl/internal/image"
 	"warren.io/warren/runtime/client"
 )
 
 // ImageHasMoved reports whether the tag of a service's image means other content than its tasks run. It asks the registry, as
 // apply --pull does.
 func ImageHasMoved(p *ctl.Program, ctx context.Context, s *client.Store, svc *v1.Service, dryRun bool) bool {
-	a := &appliedImages{p: p, s: s, pull: true, dryRun: dryRun, resolved: map[string]string{}, records: image.Records(ctx, s)}
+	a := &appliedImages{p: p, s: s, pull: true, dryRun: dryRun, resolved: map[string]string{}, before: readClusterImages(ctx, s)}
 	for _, tag := range svc.Spec.Tags() {
 		if tag.Container != "" {
 			continue

@@ -127,6 +127,16 @@ func (r *RegistryClient) Pull(ctx context.Context, image, have string) (string, 
 	return "", fmt.Errorf("cannot pull %s: %s", image, strings.Join(causes, "; "))
 }
 
+// Resolve returns what a tag means in its registry, according to the first node that gets an answer, or "".
+func (r *RegistryClient) Resolve(ctx context.Context, image string) string {
+	for _, node := range r.nodesFor(image) {
+		if digest, err := r.s.Host.ResolveImage(client.WithNode(ctx, node), image); err == nil {
+			return digest
+		}
+	}
+	return ""
+}
+
 func (r *RegistryClient) pullOn(ctx context.Context, node, image, have string) (string, error) {
 	ctx = client.WithNode(ctx, node)
 	digest, err := r.s.Host.ResolveImage(ctx, image)

@@ -1,0 +1,182 @@
+package apply
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/cmd/warrenctl/internal/rollout"
+	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/why"
+)
+
+// clusterImages are the ImageCopies of a cluster before an apply, by canonical name.
+type clusterImages map[string]*v1.ImageCopy
+
+// readClusterImages finds none on a worker, and on a manager of release 0.1.
+func readClusterImages(ctx context.Context, s *client.Store) clusterImages {
+	all, _, _ := s.Only(v1.ImageCopyKind.Name).List(ctx)
+	records := clusterImages{}
+	for _, record := range resource.All[*v1.ImageCopy](all) {
+		records[v1.ImageName(record.Spec.Name)] = record
+	}
+	return records
+}
+
+func (c clusterImages) record(name string) v1.ImageCopySpec {
+	return cmp.Or(c[name], &v1.ImageCopy{}).Spec
+}
+
+// history returns what the cluster knows about the tags of a service, including the pulls of this apply.
+func (a *appliedImages) history(svc *v1.Service) *why.ImageHistory {
+	return &why.ImageHistory{Service: svc, Record: func(name string) *v1.ImageCopy {
+		if digest := a.resolved[v1.ImageName(name)]; digest != "" {
+			return &v1.ImageCopy{Spec: v1.ImageCopySpec{Name: name, Digest: digest, Pulled: true}}
+		}
+		return a.before[v1.ImageName(name)]
+	}}
+}
+
+// contentChange is a tag under which a service gets other content, or may get it.
+type contentChange struct {
+	image  v1.Tag
+	before string
+	choice why.ImageChoice // without a digest if the registry decides, and has not answered
+	// oldManager is a manager that would ask the registry as the leader, although this release does not.
+	oldManager string
+}
+
+func (c contentChange) String() string {
+	mayChange := fmt.Sprintf("%s may change from %.19s because ", why.TagOf(c.image), c.before)
+	switch {
+	case c.oldManager != "":
+		return mayChange + "manager " + c.oldManager + " counts as an earlier release, which resolves the tag at each edit"
+	case c.choice.Digest == "":
+		return mayChange + "the tag is resolved again"
+	}
+	return c.choice.Describe(c.image, c.before)
+}
+
+// contentChanges are by service.
+type contentChanges map[meta.Key][]contentChange
+
+// resolveTimeout is how long a report waits for registries. A site without a link is a normal case.
+const resolveTimeout = 3 * time.Second
+
+// newContent returns the tags that get other content when a plan is applied, and some of its services are restarted.
+func (a *appliedImages) newContent(ctx context.Context, plan manifest.Plan, restarted []meta.Key) contentChanges {
+	found := contentChanges{}
+	var deadline time.Time
+	resolve := func(image v1.Tag) string {
+		if name := why.TagOf(image); a.resolved[name] != "" || a.connect(ctx) != nil {
+			return a.resolved[name]
+		}
+		deadline = cmp.Or(deadline, time.Now().Add(resolveTimeout))
+		limited, cancel := context.WithDeadline(ctx, deadline)
+		defer cancel()
+		return a.registry.Resolve(limited, image.Image)
+	}
+	for _, step := range plan.Steps {
+		was, existed := step.From.(*v1.Service)
+		svc, stays := step.To.(*v1.Service)
+		if !existed || !stays || was.Status.Image.Template == "" {
+			continue
+		}
+		if svc = meta.CloneOf(svc); slices.Contains(restarted, step.Key) {
+			rollout.RestartSpec(a.p, svc)
+		}
+		if v1.TemplateHash(was) != v1.TemplateHash(svc) {
+			found[step.Key] = a.contentOf(ctx, was, svc, resolve)
+		}
+	}
+	return found
+}
+
+func (a *appliedImages) contentOf(ctx context.Context, was, svc *v1.Service, resolve func(v1.Tag) string) (changes []contentChange) {
+	change := a.changeOf(ctx, was, svc)
+	old := v1.ManagerLacking(resource.All[*v1.Node](a.state), v1.FeatureImageChanges)
+	for _, image := range why.ImagesOf(&svc.Spec.TaskTemplate) {
+		c := contentChange{image: image, before: change.Before(image), choice: change.Choose(image)}
+		if c.before == "" {
+			continue
+		}
+		prefersCache := v1.PullPolicyOf(&svc.Metadata, image.Container).PrefersCache()
+		hasComposeDefault := prefersCache && svc.Metadata.Annotations[v1.PullPolicyKey(image.Container)] == ""
+		staysByPolicy := c.choice.Digest == c.before && change.Inherited(image).Digest == "" && change.Imported(image) == ""
+		switch {
+		case old != nil && hasComposeDefault && staysByPolicy:
+			c.oldManager, c.choice = old.Metadata.Name, why.ImageChoice{Digest: resolve(image)}
+		case c.choice.Digest == "" && !prefersCache:
+			c.choice.Digest = resolve(image)
+		}
+		if c.choice.Digest != c.before {
+			changes = append(changes, c)
+		}
+	}
+	return changes
+}
+
+// changeOf returns the step from a stored service to its new spec.
+func (a *appliedImages) changeOf(ctx context.Context, was, svc *v1.Service) *why.ImageChange {
+	a.readState(ctx)
+	svc.Status = was.Status
+	change := &why.ImageChange{History: *a.history(svc)}
+	change.Revisions = manifest.RevisionsOf(svc.Metadata.Name, a.state)
+	for _, t := range resource.All[*v1.Task](a.state) {
+		if t.Metadata.Owner.UID == was.Metadata.UID && t.Metadata.Deleted.IsZero() {
+			change.Tasks = append(change.Tasks, t)
+		}
+	}
+	change.Running = &v1.RevisionSpec{Hash: was.Status.Image.Template, Template: was.Spec.TaskTemplate,
+		RestartedAt: was.Metadata.Annotations[v1.AnnotationRestartedAt]}
+	for _, r := range change.Revisions {
+		if r.Spec.Hash == change.Running.Hash {
+			change.Running = &r.Spec
+		}
+	}
+	return change
+}
+
+// readState reads what the choice of content depends on. Without it the choice knows less, and no apply fails for that.
+func (a *appliedImages) readState(ctx context.Context) {
+	if a.state == nil {
+		a.state, _, _ = a.s.Only(v1.RevisionKind.Name, v1.TaskKind.Name, v1.NodeKind.Name).List(ctx)
+	}
+}
+
+func (all contentChanges) note(p *ctl.Program, plan manifest.Plan) {
+	for _, step := range plan.Steps {
+		for _, c := range all[step.Key] {
+			p.Note("%s: %s", ctl.RefName(step.Key.Kind, step.Key.Name), c)
+		}
+	}
+}
+
+// noteResults names the changes of content that have turned out otherwise than announced, or were not known.
+func (all contentChanges) noteResults(p *ctl.Program, ctx context.Context, s *client.Store, plan manifest.Plan) {
+	for _, step := range plan.Steps {
+		announced, isUpdated := all[step.Key]
+		if !isUpdated {
+			continue
+		}
+		o, err := s.Get(ctx, step.Key)
+		if err != nil {
+			continue // the cluster has an event about it, too
+		}
+		svc := o.(*v1.Service)
+		for _, tag := range svc.Spec.Tags() {
+			before, now := svc.Status.Image.Before.Digest(tag.Image), svc.Status.Image.DigestOfTag(tag)
+			isKnown := slices.ContainsFunc(announced, func(c contentChange) bool { return c.choice.Digest == now && c.oldManager == "" })
+			if before != "" && now != "" && now != before && !isKnown && manifest.RollbackOf(svc) == nil {
+				p.Note("%s: %s has changed from %.19s to %.19s", ctl.RefName(step.Key.Kind, step.Key.Name), why.TagOf(tag), before, now)
+			}
+		}
+	}
+}
