@@ -16,7 +16,7 @@ import (
 // Each poller has a PLC of its own, which logs its connections.
 const (
 	composePollers = `name: site
-x-tool: &tool {image: "warren.io/hello:1", user: root, restart: always, volumes: ["%s:/t:ro"]}
+x-tool: &tool {image: "warren.io/hello:1", user: root, restart: always, volumes: ["%s:/t:ro"], healthcheck: {disable: true}}
 x-plc: &plc {<<: *tool, entrypoint: [/t/lifecycle, plc], deploy: {placement: {constraints: [node.name == m]}}}
 services:
   plain-plc: *plc

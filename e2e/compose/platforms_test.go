@@ -77,7 +77,9 @@ func (p *platform) useDocker(image string) {
 	}
 	p.T.Cleanup(func() { stopEngine() }) // that of the last boot
 	p.boot()
-	p.must("docker", "load", "-i", image)
+	if image != "" {
+		p.must("docker", "load", "-i", image)
+	}
 	compose := func(args ...string) []string { return append(append([]string{program}, p.files()...), args...) }
 	p.up, p.down = compose("up", "-d"), compose("down")
 	p.shutDown = func() {

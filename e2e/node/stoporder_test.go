@@ -37,6 +37,7 @@ services:
     image: warren.io/hello:1
     user: root
     entrypoint: [/t/lifecycle, till, "db:8080", /t/result]
+    healthcheck: {disable: true}
     depends_on: [db]
     stop_grace_period: 30s
     volumes: ["%s:/t"]
@@ -82,7 +83,7 @@ func TestComposePollerNeverRunsTwice(t *testing.T) {
 	file := t.TempDir() + "/compose.yaml"
 	apply := func(version int) result {
 		write(t, file, fmt.Sprintf(`name: site
-x-tool: &tool {image: "warren.io/hello:1", user: root, restart: always, volumes: ["%s:/t:ro"]}
+x-tool: &tool {image: "warren.io/hello:1", user: root, restart: always, volumes: ["%s:/t:ro"], healthcheck: {disable: true}}
 services:
   plc: {<<: *tool, entrypoint: [/t/lifecycle, plc]}
   poller: {<<: *tool, entrypoint: [/t/lifecycle, poller, "plc:502"], depends_on: [plc], environment: [V=%d]}

@@ -32,15 +32,11 @@ func isFalse(b *bool) bool { return b != nil && !*b }
 func (c *serviceConverter) ignoredKeys() {
 	s, here := c.in, at("services", c.in.Name)
 	health := cmp.Or(s.HealthCheck, &types.HealthCheckConfig{})
-	const byClock = "tags are not pulled on a schedule: warrenctl help images"
 	c.warnIgnored(here, []ignored{
 		{"attach", s.Attach != nil, "apply shows no logs: warrenctl logs"},
 		{"develop", s.Develop != nil, "nothing watches files here"},
 		{"expose", len(s.Expose) > 0, "all ports are reachable anyway; an Ingress has to name the port in its rule"},
-		{"pull_policy", !slices.Contains([]string{"", "build"}, s.PullPolicy) && pullPolicies[s.PullPolicy] == "", byClock},
-		{"pull_refresh_after", s.PullRefreshAfter != "", byClock},
-		{"healthcheck", s.HealthCheck != nil && !health.Disable && len(health.Test) == 0 && c.spec.Readiness == nil,
-			"without test the check of the image runs only if another service waits for it"},
+		{"pull_refresh_after", s.PullRefreshAfter != "", "tags are not pulled on a schedule: warrenctl help images"},
 		{"healthcheck.start_interval", health.StartInterval != nil, "a task that is not ready yet is checked often anyway"},
 	})
 	for _, p := range s.Ports {

@@ -2,6 +2,7 @@ package compose
 
 import (
 	"cmp"
+	"encoding/json"
 	"maps"
 	"slices"
 	"strconv"
@@ -53,7 +54,7 @@ func (all *converter) service(s *types.ServiceConfig) *v1.Service {
 	}
 	x.Restart = restart(s)
 	c.letComplete()
-	x.Readiness = c.health()
+	c.health(o)
 	c.hook()
 	c.security()
 	c.groups()
@@ -81,7 +82,7 @@ func (all *converter) service(s *types.ServiceConfig) *v1.Service {
 	o.Metadata.Annotate(v1.AnnotationAnonymousVolumes, strings.Join(c.anonymousVolumes, " "))
 	o.Metadata.Annotate(v1.AnnotationCompose, mode(s.Deploy))
 	c.warnOfMovingWriter()
-	if policy := pullPolicies[s.PullPolicy]; policy != "" {
+	if policy := c.pullPolicy(); policy != "" {
 		o.Metadata.Annotate(v1.AnnotationPullPolicy, string(policy))
 	}
 	c.warnLabels()
@@ -109,9 +110,20 @@ func (c *serviceConverter) warnLabels() {
 	}
 }
 
-// pullPolicies are the values of pull_policy that differ from the default. Warren neither builds images nor pulls them by the clock.
-var pullPolicies = map[string]v1.PullPolicy{
-	"always": v1.PullAlways, "missing": v1.PullIfNotPresent, "if_not_present": v1.PullIfNotPresent, "never": v1.PullNever,
+// pullPolicy converts pull_policy. Without one, v1.PullPolicyOf has the default of Compose.
+func (c *serviceConverter) pullPolicy() v1.PullPolicy {
+	switch policy := c.in.PullPolicy; {
+	case policy == types.PullPolicyAlways:
+		return v1.PullAlways
+	case policy == types.PullPolicyNever:
+		return v1.PullNever
+	case policy == types.PullPolicyMissing, policy == types.PullPolicyIfNotPresent:
+		return v1.PullIfNotPresent
+	case policy == "daily", policy == "weekly", strings.HasPrefix(policy, "every_"):
+		c.warn(at("services", c.in.Name, "pull_policy"), "counts as always: each apply asks the registry, however recent the last one is")
+		return v1.PullAlways
+	}
+	return ""
 }
 
 func duration(d types.Duration) *meta.Duration {
@@ -237,15 +249,22 @@ func swarmRestart(p *types.RestartPolicy) v1.Restart {
 // healthTime is the default interval and timeout of Compose.
 const healthTime = types.Duration(30 * time.Second)
 
-// health converts the health check of a service. That of the image is only used if another service waits for it.
-func (c *serviceConverter) health() *v1.Readiness {
-	h := c.in.HealthCheck
-	if h == nil {
-		h = &types.HealthCheckConfig{}
+// health converts the health check of a service. Without a test it has that of its image. The image may have none,
+// unless another service waits for it, and to say so in the template would replace the tasks of earlier releases.
+func (c *serviceConverter) health(o *v1.Service) {
+	h := cmp.Or(c.in.HealthCheck, &types.HealthCheckConfig{})
+	switch {
+	case h.Disable, len(h.Test) > 0 && h.Test[0] == "NONE":
+		o.Metadata.Annotate(v1.AnnotationHealthcheck, "none")
+	case len(h.Test) > 0, c.healthAwaited[c.in.Name]:
+		c.spec.Readiness = c.readiness(h)
+	default:
+		text, _ := json.Marshal(c.readiness(h)) // plain data can always be encoded
+		o.Metadata.Annotate(v1.AnnotationHealthcheck, string(text))
 	}
-	if h.Disable || len(h.Test) == 0 && !c.healthAwaited[c.in.Name] || len(h.Test) > 0 && h.Test[0] == "NONE" {
-		return nil
-	}
+}
+
+func (c *serviceConverter) readiness(h *types.HealthCheckConfig) *v1.Readiness {
 	r := &v1.Readiness{}
 	interval, timeout := nonZero(h.Interval), nonZero(h.Timeout)
 	switch {

@@ -3,6 +3,7 @@ package manifest
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -47,5 +48,14 @@ func (c *checker) oldAddresses() {
 		c.add(AddressesChanged, meta.Key{}, "the names of %s now keep their addresses, but a running proxy like nginx "+
 			"remembers those of tasks, and fails when they are replaced; restart it once: warrenctl restart service/NAME",
 			strings.Join(names, ", "))
+	}
+}
+
+// restartForHealthcheck restarts a service if only its use of the image's HEALTHCHECK changes, which is not in the
+// template. Releases before 0.2.5 wrote nothing about that, so a first value is no change of the file.
+func restartForHealthcheck(s, stored *v1.Service) {
+	was, is := stored.Metadata.Annotations[v1.AnnotationHealthcheck], s.Metadata.Annotations[v1.AnnotationHealthcheck]
+	if was != "" && is != "" && was != is && !ReplacesTasks(stored, s) {
+		s.Metadata.Annotate(v1.AnnotationRestartedAt, time.Now().UTC().Format(time.RFC3339Nano))
 	}
 }

@@ -315,6 +315,9 @@ func compare(want, have meta.Object, how Options) (Step, error) {
 	}
 	setLabel(o, set)
 	updateOf(o, have)
+	if s, ok := o.(*v1.Service); ok {
+		restartForHealthcheck(s, have.(*v1.Service))
+	}
 	if c, ok := o.(*v1.Cluster); ok { // what the store will keep is no change
 		if c.Spec.NodeSettings == nil { // not in Prepare, so that an edit can remove the last rule
 			c.Spec.NodeSettings = meta.CloneOf(have.(*v1.Cluster)).Spec.NodeSettings

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/store"
 )
@@ -43,4 +45,21 @@ func (d *Decrypter) fitServices(ctx context.Context, r *loader.Result) error {
 		return err
 	}
 	return nil // whoever may not read the site cannot apply to it either, and is told so then
+}
+
+// keepUnchecked leaves out what release 0.2.4 did not write about the HEALTHCHECK of images, until a file is saved.
+// Otherwise the same files would be a new revision, and one that was rolled back would be tried again.
+func (d *Decrypter) keepUnchecked(r *loader.Result) error {
+	isMarked := func(o meta.Object) bool { return o.Meta().Annotations[v1.AnnotationHealthcheck] != "" }
+	if d.submitted == nil || !slices.ContainsFunc(r.Objects(), isMarked) {
+		return nil
+	}
+	submitted, err := d.submitted(r)
+	for _, o := range r.Objects() {
+		wasUnmarked := func(earlier meta.Object) bool { return earlier.Key() == o.Key() && !isMarked(earlier) }
+		if isMarked(o) && slices.ContainsFunc(submitted, wasUnmarked) {
+			o.Meta().Annotate(v1.AnnotationHealthcheck, "")
+		}
+	}
+	return err
 }

@@ -51,6 +51,9 @@ func (d *Decrypter) Load(ctx context.Context, o loader.Options, paths ...string)
 	if err = d.guardSite(ctx, r); err == nil {
 		err = d.fitServices(ctx, r)
 	}
+	if err == nil {
+		err = d.keepUnchecked(r)
+	}
 	if err != nil {
 		r.Documents = nil
 		return r, err

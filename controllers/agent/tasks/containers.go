@@ -162,7 +162,7 @@ func (c *containers) add(x *v1.Container, begins, once bool) bool {
 	if d.want.Attempt += before; !begins || c.forbidden {
 		d.want.Attempt = before + attemptOf(s)
 	}
-	d.want.Earlier, d.want.NeedsImageVolumes = c.given.Earlier, false // only the main container gets them
+	d.want.Earlier, d.want.NeedsImageVolumes, d.want.Healthcheck = c.given.Earlier, false, nil // only the main container gets them
 	d.want.Within, d.want.Sources, d.want.Volumes = c.t.Metadata.Name, c.given.Sources, c.given.Volumes
 	c.want, c.last = append(c.want, d.want), d
 	if begins || !once {

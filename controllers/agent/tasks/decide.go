@@ -2,6 +2,7 @@ package tasks
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"hash/fnv"
 	"time"
@@ -84,6 +85,16 @@ func (d *decision) start(t *v1.Task, attempt, failures int) {
 	if t.Metadata.Annotations[v1.AnnotationCompose] != "" {
 		d.want.KeepFiles, d.want.NeedsImageVolumes = true, true
 	}
+	d.want.Healthcheck = healthcheckOf(t)
+}
+
+// healthcheckOf returns how a task uses the HEALTHCHECK of its image, or nil if it does not.
+func healthcheckOf(t *v1.Task) *v1.Readiness {
+	text, check := t.Metadata.Annotations[v1.AnnotationHealthcheck], new(v1.Readiness)
+	if text == "" || json.Unmarshal([]byte(text), check) != nil || !check.Image {
+		return nil
+	}
+	return check
 }
 
 var phaseOrder = map[v1.TaskPhase]int{

@@ -149,7 +149,9 @@ func (j *Judge) Examine(svc *v1.Service, t *v1.Task, hasRun bool) Evidence {
 	}
 	hangs := r.readyAttempt == st.Restarts+1 && st.Reason == v1.ReasonNotReady
 	staysUnready := hangs && unreadyFor >= min(maxHang, cmp.Or(monitor, maxHang)) || hasRun && unreadyFor >= deadline
-	staysUnready = staysUnready && !policy.IsMigrating(t) // it may have the check of its application's image
+	// Under the check of its image a task is NotReady when Docker would call it unhealthy, and its update failed.
+	isUnhealthy := st.Reason == v1.ReasonNotReady && r.readyAttempt == 0 && t.Metadata.Annotations[v1.AnnotationHealthcheck] != ""
+	staysUnready = (staysUnready || isUnhealthy && !hasRun) && !policy.IsMigrating(t) // it may have the check of its application's image
 	ownFailures := st.Failures - r.shortageFailures
 	failsInARow := ownFailures >= MaxFailures && st.Failures > r.excusedFailures
 	if cannotStart && now.Sub(r.created) < diskNoticeTime && !hasFailed(svc) {

@@ -170,6 +170,7 @@ func (w *worker) prepare(ctx context.Context, want host.Task, img *images.Image)
 		return nil, nil, nil, err
 	}
 	want.Template = env.Template
+	want.Template.Readiness = cmp.Or(want.Template.Readiness, w.life.Readiness) // the image's check needs init, too
 	if limits := &want.Template.Resources.Limits; limits.Pids == 0 {
 		limits.Pids = w.h.short.DefaultPIDLimit()
 	}

@@ -65,6 +65,7 @@ func (b *container) setUp() error {
 	}
 	b.began, b.UID, b.isStarting, b.life.Boot = t, t.UID, true, m.boot()
 	b.hasReadiness, b.process.hasLiveness = t.Template.Readiness != nil, t.Template.Liveness != nil
+	b.hasReadiness = b.hasReadiness || t.Healthcheck != nil && b.behavior.Healthcheck
 	b.volumes, b.tenancy, b.identity = mountsOf(t), tenancyOf(t), m.identityOf(t)
 	m.inheritEviction(b, t)
 	return nil

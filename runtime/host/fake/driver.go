@@ -15,6 +15,7 @@ type Behavior struct {
 	Rejected     bool          // it can never run
 	StartFails   bool          // its process cannot be started
 	Unready      bool          // it never passes its readiness check, if it has one
+	Healthcheck  bool          // its image has a HEALTHCHECK
 	ImageVolume  bool          // its image declares a volume at which nothing is mounted
 	ChangesFiles bool          // it has data in a writable Secret or Config
 	SavesAtStop  bool          // it writes there when it is asked to stop

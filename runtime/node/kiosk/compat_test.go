@@ -42,6 +42,7 @@ func TestUpgradeChangesNoRevision(t *testing.T) {
 
 	earlier, resources := read()
 	resources.CPUSet = "" // as release 0.2.3 read it
+	earlier.Documents[0].Object.Meta().Annotate(v1.AnnotationHealthcheck, "")
 	before := submit(earlier)
 	if again, _ := read(); submit(again) != before {
 		t.Error("files that nobody has touched became a new revision")

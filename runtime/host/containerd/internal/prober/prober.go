@@ -55,6 +55,24 @@ func Resolve(c *v1.Readiness, h *images.Healthcheck, start time.Duration) (*v1.R
 	return &out, nil
 }
 
+// OfImage returns the image's HEALTHCHECK with the timing that c sets, or nil if c is nil or the image has no check
+// that can be run. As in Docker, a task counts as starting until its retries are used up after the start period.
+func OfImage(c *v1.Readiness, h *images.Healthcheck) *v1.Readiness {
+	if c == nil {
+		return nil
+	}
+	timing := *c
+	if c.Interval != nil {
+		timing.Interval = new(*c.Interval) // Resolve may raise it
+	}
+	check, err := Resolve(&timing, h, 0)
+	if err != nil {
+		return nil
+	}
+	check.StartPeriod = new(*check.StartPeriod + meta.Duration(check.Retries)**check.Interval)
+	return check
+}
+
 // WithDefaults returns a copy, since tasks with the same template share their probes.
 func WithDefaults(probe *v1.Readiness) *v1.Readiness {
 	if probe == nil {
