@@ -38,7 +38,10 @@ const (
 	waysIn      = "WaysIn$"
 	outlasts    = "ProbationOutlastsNextRevision$"
 	everyAction = "LifecycleFaults$"
+	content     = "ContentChangesOnlyWhenAsked$"
 )
+
+const choice, targetImages = "runtime/internal/imagechoice/", "controllers/reconciler/target_images.go"
 
 const lifecycle = "runtime/host/internal/lifecycle/"
 
@@ -95,9 +98,19 @@ var mutants = []mutant{
 		`(p.reason == "" || valid)`, "IngressCertificates$"},
 	{"ingresses: ready before the nodes serve", "controllers/ingresses/nodes.go", "case report.Turn < st.Turn:", "case report.Turn < 0:",
 		"IngressIsReadyOnlyWhenServed$"},
-	{"reconciler: the image is not pinned", "controllers/reconciler/task.go", "t.Spec.ImageDigest = digest", `t.Spec.ImageDigest = ""`, seeds},
-	{"reconciler: a registry wins over a pushed image", "controllers/reconciler/task.go", "digest = b.importedDigest(tag.Image)", "",
-		"TagMeansOneThing$"},
+	{"reconciler: the image is not pinned", targetImages, "t.Spec.ImageDigest = digest", `t.Spec.ImageDigest = ""`, seeds},
+	{"reconciler: a registry wins over a pushed image", choice + "history.go", "if !record.Imported {", "if true {", "TagMeansOneThing$"},
+	{"content: a changed Secret resolves the tag", choice + "imagechoice.go", "if c.changesOnlySources() || c.mayKeep(image) {",
+		"if c.mayKeep(image) {", content},
+	{"content: any earlier template gets its old content", choice + "imagechoice.go", "case c.IsTakenBack, c.Running == nil:", "case true:", content},
+	{"content: an undo is an edit", choice + "imagechoice.go", "case annotations[v1.AnnotationUndone] == rollout.Name():", "case false:", content},
+	{"content: Compose resolves at each edit", "apis/v1/image.go", `policy == "" && m.Annotations[AnnotationCompose] != ""`, "false", content},
+	{"content: a pull outlasts a pin", choice + "history.go", "record.Spec.Pulled && !h.isSuperseded(record)", "record.Spec.Pulled", content},
+	{"content: a change is no event", targetImages, `p.event(v1.ReasonImageChanged, "%s", strings.Join(news, "; "))`, "", content},
+	{"content: a change is not in the history", targetImages, "p.newContent = news", "", content},
+	{"content: an old task answers for the registry", "controllers/reconciler/target.go", " || want.predatesReturn(t)", "", "UnpinDuringUpdate$"},
+	{"content: a drain adds the image's check", targetImages, "v1.AnnotationHealthcheck, b.image.Healthcheck)",
+		"v1.AnnotationHealthcheck, b.svc.Metadata.Annotations[v1.AnnotationHealthcheck])", "ImageHealthcheck$"},
 	{"images: a pulled tag does not follow the registry", "controllers/images/images.go", "i.Spec.Digest = digest", "", "TagMeansOneThing$"},
 	{"images: an older task overrules a pull", "controllers/images/images.go", "t.Metadata.UID <= newest", "newest == 0", "PullOutlastsOlderTasks$"},
 	{"reconciler: the image before is forgotten", "controllers/reconciler/status.go", "return append([]string{left}, rest...)", "return rest", seeds},
