@@ -63,6 +63,7 @@ var featureSince = map[Feature]string{
 	FeatureOverrides:        "0.2.5",
 	FeatureExclusiveLAN:     "0.2.5",
 	FeatureFilesSavedAtStop: "0.2.5",
+	FeatureImageRoom:        "0.2.5",
 	FeatureEvictionSetting:  "0.2.5",
 	FeaturePlatforms:        "0.2.5",
 	FeatureRegistryLogins:   "0.2.5",

@@ -71,6 +71,7 @@ const (
 	FeatureRegistryLogins   Feature = "RegistryLogins"   // registry-login is among the settings from the cluster
 	FeatureBundleDeltas     Feature = "BundleDeltas"     // it applies bundles that have deltas
 	FeatureImageChanges     Feature = "ImageChanges"     // before, supersededPulls and healthcheck in status.image of a service
+	FeatureImageRoom        Feature = "ImageRoom"        // status.roomNeeded of a task, and the node and room that a retry awaits
 )
 
 // Supports reports whether a node is known to have a feature. A node that has not reported yet supports none.

@@ -166,6 +166,10 @@ type Retry struct {
 	Images []string `json:"images,omitempty"`
 	// ImageCredentials is the Secret with which they are pulled.
 	ImageCredentials string `json:"imageCredentials,omitempty"`
+	// Node is the one on which they did not fit. Since 0.2.5.
+	Node string `json:"node,omitempty"`
+	// RoomNeeded is how much free disk space that node needs for the next attempt. Since 0.2.5.
+	RoomNeeded meta.Bytes `json:"roomNeeded,omitempty"`
 }
 
 // Name identifies a rollout of a service, even if an earlier one had the same template.

@@ -120,6 +120,8 @@ type TaskStatus struct {
 	ContainerImages PinnedImages `json:"containerImages,omitempty"`
 	// ImageFallback says why a tag was resolved from the cache of the cluster, and not by its registry. Since 0.2.1.
 	ImageFallback string `json:"imageFallback,omitempty"`
+	// RoomNeeded is how much free disk space the node needs, while an image of the task does not fit. Since 0.2.5.
+	RoomNeeded meta.Bytes `json:"roomNeeded,omitempty"`
 	// Warning is what impairs the running task now, although it may be ready. Since 0.2.2.
 	Warning TaskWarning `json:"warning,omitzero"`
 	// Address is the IP address of the task.

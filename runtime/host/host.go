@@ -165,6 +165,7 @@ type State struct {
 	OOMKilled         bool
 	Cold              bool      // the machine was restarted since this attempt began
 	RetryAt           time.Time // of the next pull, zero unless backing off
+	RoomNeeded        int64     // the free bytes that the disk needs, while the image does not fit
 	Devices           []string  // that it has exclusively now, by their files or their full CDI names
 
 	// After an end in a shortage, the next attempt waits for Hold from the exit on.

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/policy"
 )
 
 // ImageSource is where the image of a task comes from.
@@ -75,12 +74,6 @@ func (s *explainer) addMissingImage(t *v1.Task) {
 		s.addAbsentHolders(t)
 		s.addCommand("warrenctl image import FILE.tar   # one node passes it on to the others")
 	}
-}
-
-// roomSizes returns what the image of a task needs that does not fit, and what is free.
-func roomSizes(t *v1.Task) string {
-	_, sizes, _ := strings.Cut(t.Status.Message, policy.NoRoom)
-	return sizes
 }
 
 // addWaysToRoom adds the commands for an image that does not fit on a node.

@@ -10,7 +10,6 @@ import (
 const (
 	AnnotationReturnsTo                      = policy.AnnotationReturnsTo
 	ConditionMigrating, ConditionInterrupted = policy.ConditionMigrating, policy.ConditionInterrupted
-	RoomAwaited                              = policy.RoomAwaited
 	Untied, TieFollows, TieHolds             = ties.None, ties.Follows, ties.Holds
 )
 
@@ -28,8 +27,6 @@ var (
 	IsOneShot       = policy.IsOneShot
 	IsPreempted     = policy.IsPreempted
 	LacksRoom       = policy.LacksRoom
-	RoomForImage    = policy.RoomForImage
-	AwaitedRoom     = policy.AwaitedRoom
 	ReturnsTo       = policy.ReturnsTo
 	TiesOf          = ties.Of
 	UpdateOptions   = policy.UpdateOptions

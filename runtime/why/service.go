@@ -134,14 +134,11 @@ func (s *explainer) addServiceDetails(svc *v1.Service, tasks, ill []*v1.Task) {
 
 // DescribeRetry says when or why Warren tries a revision again that it has rolled back, or returns "".
 func DescribeRetry(svc *v1.Service) string {
-	r := svc.Status.Rollout
-	if r == nil || r.Retry == nil {
+	switch r := svc.Status.Rollout; {
+	case r == nil || r.Retry == nil:
 		return ""
-	}
-	node, free, awaitsRoom := AwaitedRoom(r.Retry)
-	switch {
-	case r.Phase == v1.RolledBack && awaitsRoom:
-		return fmt.Sprintf("revision %d is tried again once node %s has %d MiB of free disk space", r.Revision, node, free>>20)
+	case r.Phase == v1.RolledBack && r.Retry.RoomNeeded > 0:
+		return fmt.Sprintf("revision %d is tried again once node %s has %d MiB of free disk space", r.Revision, r.Retry.Node, r.Retry.RoomNeeded>>20)
 	case r.Phase == v1.RolledBack && len(r.Retry.Images) > 0:
 		return fmt.Sprintf("revision %d is tried again once %s can be pulled", r.Revision, strings.Join(r.Retry.Images, " and "))
 	default:

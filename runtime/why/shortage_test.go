@@ -94,7 +94,7 @@ func TestImageThatDoesNotFitIsItsOwnCause(t *testing.T) {
 	in := site(t, shortNode(`{"resource": "disk", "acute": true, "message": "the machine is out of disk space"}`)+
 		`Service/web "status": {"desired": 1, "updated": 1}`+"\n"+
 		`Task/web-1-1 "spec": {"service": "web", "node": "n1", "image": "web:2"}, "status": {"phase": "Preparing", `+
-		`"reason": "ImagePull", "message": "no space left on device for the image: `+sizes+`"}`)
+		`"reason": "ImagePull", "roomNeeded": "1028Mi", "message": "no space left on device for the image: `+sizes+`"}`)
 	for _, key := range []meta.Key{serviceKey("web"), taskKey("web-1-1")} {
 		a, _ := Explain(in, key)
 		got := strings.Join(a.Lines(), "\n")

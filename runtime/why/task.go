@@ -231,7 +231,7 @@ func (s *explainer) describeNotRunning(t *v1.Task) string {
 	case st.Reason == imagePull && aboutContainer(st.Message):
 		return "is not running: the image of its " + st.Message
 	case LacksRoom(t):
-		return fmt.Sprintf("is not running: its image %s does not fit on node %s: %s", t.Spec.Image, t.Spec.Node, roomSizes(t))
+		return fmt.Sprintf("is not running: its image %s does not fit on node %s: %s", t.Spec.Image, t.Spec.Node, pullError(t))
 	case st.Reason == imagePull:
 		return fmt.Sprintf("is not running: its image %s cannot be fetched: %s", t.Spec.Image, pullError(t))
 	case st.Reason == v1.ReasonPrepared && saysWhatItAwaits(t):

@@ -63,7 +63,7 @@ func (c *Controller) Contract() control.Contract {
 			{Kind: "Delivery"}, {Kind: "Trial"}, {Kind: "Volume", Same: control.Same(sameVolume)},
 			{Kind: "Ingress", Items: control.NoItems}},
 		Writes: []string{"Task.status.{phase,ready,restarts,failures,initialized,reason,message,imageDigest,platforms,address,pid," +
-			"startedAt,finishedAt,exitCode,exitReason,devices,unmounted,containerImages,imageFallback,warning,changedFiles,updateLock}"},
+			"startedAt,finishedAt,exitCode,exitReason,devices,unmounted,containerImages,imageFallback,roomNeeded,warning,changedFiles,updateLock}"},
 		Finalizer: []string{"Task"},
 	}
 }
@@ -127,6 +127,7 @@ func (c *Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (c
 		ended.add(given[i], t, &d)
 		d.status.Devices = devicesOf(t, s, states)
 		d.status.Warning = c.warningOf(tx, t, s, states)
+		d.status.RoomNeeded = c.roomNeeded(tx, t, s, states)
 		if d.wanted {
 			own = append(own, d.want)
 		}
@@ -209,6 +210,7 @@ func same(a, b *v1.TaskStatus) bool {
 		a.ExitReason == b.ExitReason && a.StartedAt.Equal(b.StartedAt) && a.FinishedAt.Equal(b.FinishedAt) &&
 		slices.Equal(a.Platforms, b.Platforms) && slices.Equal(a.Pending, b.Pending) && slices.Equal(a.Devices, b.Devices) &&
 		slices.Equal(a.Unmounted, b.Unmounted) && slices.Equal(a.ContainerImages, b.ContainerImages) && a.ImageFallback == b.ImageFallback &&
+		a.RoomNeeded == b.RoomNeeded &&
 		a.Announced == b.Announced && a.DisplacedBy == b.DisplacedBy && a.Warning == b.Warning &&
 		a.ChangedFiles == b.ChangedFiles && a.UpdateLock == b.UpdateLock && a.StopRequest == b.StopRequest &&
 		(a.ExitCode == b.ExitCode || a.ExitCode != nil && b.ExitCode != nil && *a.ExitCode == *b.ExitCode)

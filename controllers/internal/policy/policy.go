@@ -12,7 +12,6 @@ const (
 	AnnotationReturnsTo                      = why.AnnotationReturnsTo
 	ConditionMigrating, ConditionInterrupted = why.ConditionMigrating, why.ConditionInterrupted
 	ReasonExited                             = "Exited"
-	RoomAwaited                              = why.RoomAwaited
 	Untied, TieFollows, TieHolds             = why.Untied, why.TieFollows, why.TieHolds
 )
 
@@ -30,8 +29,6 @@ var (
 	IsOneShot       = why.IsOneShot
 	IsPreempted     = why.IsPreempted
 	LacksRoom       = why.LacksRoom
-	RoomForImage    = why.RoomForImage
-	AwaitedRoom     = why.AwaitedRoom
 	ReturnsTo       = why.ReturnsTo
 	TiesOf          = why.TiesOf
 	UpdateOptions   = why.UpdateOptions

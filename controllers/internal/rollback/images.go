@@ -23,8 +23,9 @@ func AwaitImages(was *v1.Retry, tasks []*v1.Task) *v1.Retry {
 	retry := *cmp.Or(was, &v1.Retry{})
 	retry.Images = tasks[i].Spec.AllImages()
 	retry.ImageCredentials = tasks[i].Spec.ImageCredentials
-	if free := policy.RoomForImage(tasks[i]); free > 0 {
-		retry.Message = fmt.Sprintf(policy.RoomAwaited, tasks[i].Spec.Node, free>>20)
+	retry.Node, retry.RoomNeeded = "", 0
+	if policy.LacksRoom(tasks[i]) { // no node says so while a manager would drop these fields
+		retry.Node, retry.RoomNeeded = tasks[i].Spec.Node, tasks[i].Status.RoomNeeded
 	}
 	return &retry
 }
@@ -47,8 +48,8 @@ func ImagesArrived(tx *control.Tx, retry *v1.Retry, find FindImage) bool {
 	if !AwaitsImages(retry) {
 		return false
 	}
-	if node, free, ok := policy.AwaitedRoom(retry); ok {
-		return hasRoom(tx, node, free, retry.Images)
+	if retry.RoomNeeded > 0 {
+		return hasRoom(tx, retry)
 	}
 	arrived := true
 	for _, image := range slices.Compact(slices.Sorted(slices.Values(retry.Images))) {

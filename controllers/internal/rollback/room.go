@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/policy"
 	"warren.io/warren/runtime/control"
@@ -49,14 +48,14 @@ func (j *Judge) examineRoom(r *record, t *v1.Task, hasRun bool) Evidence {
 	}
 }
 
-// hasRoom reports whether a node has so much free space, or a user has pulled the images to it that did not fit.
-func hasRoom(tx *control.Tx, node string, free meta.Bytes, images []string) bool {
-	n, ok := control.Get[v1.Node](tx, node)
+// hasRoom reports whether the node on which images did not fit has the room now, or a user has pulled them to it.
+func hasRoom(tx *control.Tx, retry *v1.Retry) bool {
+	n, ok := control.Get[v1.Node](tx, retry.Node)
 	isMissing := func(image string) bool {
 		c, ok := control.Get[v1.ImageCopy](tx, v1.ImageCopyKey(v1.FullImageName(image)).Name)
 		return !ok || !c.Spec.Pulled || !slices.Contains(n.Status.Images, c.Spec.Digest)
 	}
-	return !ok || n.Status.DiskFree >= free || !slices.ContainsFunc(images, isMissing)
+	return !ok || n.Status.DiskFree >= retry.RoomNeeded || !slices.ContainsFunc(retry.Images, isMissing)
 }
 
 // GainsNoRoom reports whether a change of a node is of no use to a revision that waits for room.

@@ -35,6 +35,7 @@ func newTooLarge() *tooLarge {
 	c.task.Spec = v1.TaskSpec{Service: "web", Node: "n1", TaskTemplate: v1.TaskTemplate{Image: "web:2"}}
 	c.task.SetDefaults()
 	c.task.Status = v1.TaskStatus{Phase: v1.TaskPreparing, Reason: v1.ReasonImagePull, Message: "no space left on device for the image: " + sizes}
+	c.task.Status.RoomNeeded = 1028 << 20
 	return c
 }
 

@@ -13,6 +13,7 @@ import (
 	"warren.io/warren/runtime/host/containerd/internal/prober"
 	"warren.io/warren/runtime/host/containerd/internal/pulls"
 	"warren.io/warren/runtime/host/containerd/internal/retries"
+	"warren.io/warren/runtime/host/containerd/internal/room"
 	"warren.io/warren/runtime/host/containerd/registry"
 	"warren.io/warren/runtime/host/internal/lifecycle"
 	"warren.io/warren/runtime/internal/delay"
@@ -44,16 +45,25 @@ func (w *worker) acquireImage() error {
 	return cmp.Or(errs[:]...)
 }
 
-func (w *worker) publishPulling(message string, retry time.Time, reason string) {
-	w.life.Report(lifecycle.Wait{Phase: host.Pulling, Reason: reason, Message: message, RetryAt: retry})
-	w.publish(w.life.State())
+// publishPulling reports a pull. failure is that of the last try, or nil.
+func (w *worker) publishPulling(message string, retry time.Time, failure error) {
+	wait := lifecycle.Wait{Phase: host.Pulling, Message: message, RetryAt: retry}
+	if failure != nil {
+		wait.Reason = pulls.Reason(failure)
+	}
+	w.life.Report(wait)
+	state := w.life.State()
+	if lack, ok := errors.AsType[*room.Error](failure); ok {
+		state.RoomNeeded = lack.Total()
+	}
+	w.publish(state)
 }
 
 // ensureImage finds the task's image here or pulls it, until ctx ends or it turns out that the image can never run here.
 func (w *worker) ensureImage(ctx context.Context, want host.Task) (*images.Image, error) {
 	// A failure stays published until the registry answers: each change is written to the store of a cluster that is idle.
 	given := want.ImageDigest
-	begins, failed := func() { w.publishPulling("pulling "+want.Template.Image, time.Time{}, "") }, false
+	begins, failed := func() { w.publishPulling("pulling "+want.Template.Image, time.Time{}, nil) }, false
 	news := func(known *images.Image) {
 		if known != nil { // all further tries are for the same image, whatever its tag means then, since other tasks use it now
 			want.ImageDigest, w.life.Digest, w.life.Platforms = known.Digest, known.Digest, known.Platforms
@@ -87,7 +97,7 @@ func (w *worker) ensureImage(ctx context.Context, want host.Task) (*images.Image
 			want.ImageDigest, w.life.Digest, w.life.Platforms = given, moved.Now, nil
 		}
 		failed = true
-		w.publishPulling(message, time.Now().Add(wait), pulls.Reason(err))
+		w.publishPulling(message, time.Now().Add(wait), err)
 		select {
 		case <-ctx.Done():
 			return nil, ctx.Err()

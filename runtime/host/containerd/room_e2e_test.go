@@ -27,7 +27,6 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/host/containerd/registry/registrytest"
-	"warren.io/warren/runtime/internal/policy"
 )
 
 // tightDisk is a host on a disk of 1 GiB, of which images may take 40 MiB more, and a registry.
@@ -40,6 +39,8 @@ type tightDisk struct {
 
 // share is what images leave free on that disk.
 const share = 128 << 20
+
+const noRoom = "no space left on device for the image: "
 
 func newTightDisk(t *testing.T, gc images.GC) *tightDisk {
 	t.Helper()
@@ -97,6 +98,9 @@ func (w *harness) awaitPullFailure(words string) (message string) {
 		if fails {
 			message = all[0].Message
 		}
+		if fails && (all[0].RoomNeeded > share) != (words == noRoom) {
+			w.t.Errorf("with %q, the task needs %d bytes", message, all[0].RoomNeeded)
+		}
 		return fails
 	})
 	return message
@@ -104,9 +108,9 @@ func (w *harness) awaitPullFailure(words string) (message string) {
 
 func (w *tightDisk) checkNeed(message string, least, most int) {
 	w.t.Helper()
-	_, sizes, _ := strings.Cut(message, policy.NoRoom)
+	_, sizes, _ := strings.Cut(message, noRoom)
 	var need, kept int
-	if _, err := fmt.Sscanf(sizes, policy.RoomNeeded, &need, &kept); err != nil || need < least || need > most || kept != share>>20 {
+	if _, err := fmt.Sscanf(sizes, "it needs at least %d MiB and has to leave %d MiB", &need, &kept); err != nil || need < least || need > most || kept != share>>20 {
 		w.t.Errorf("got %q, want a need of %d to %d MiB", message, least, most)
 	}
 }
@@ -143,7 +147,7 @@ func TestImageThatDoesNotFit(t *testing.T) {
 
 	w.spares(func() {
 		w.set(w.registry.task("a", "large:1", "sleep"))
-		w.checkNeed(w.awaitPullFailure(policy.NoRoom), 90, 110)
+		w.checkNeed(w.awaitPullFailure(noRoom), 90, 110)
 	})
 	if sent := w.count.Sent(largeLayer); sent > 0 {
 		t.Errorf("%d bytes were downloaded of a layer that cannot fit", sent)
@@ -175,12 +179,12 @@ func TestImageThatDoesNotFit(t *testing.T) {
 
 	w.spares(func() {
 		w.set(w.registry.task("b", "growing:1", "sleep"))
-		w.checkNeed(w.awaitPullFailure(policy.NoRoom), 200, 220)
+		w.checkNeed(w.awaitPullFailure(noRoom), 200, 220)
 		w.close()
 		w.open()
 		w.set(w.registry.task("c", "growing:1", "sleep"))
 		w.protect("prog:1")
-		w.checkNeed(w.awaitPullFailure(policy.NoRoom), 200, 220)
+		w.checkNeed(w.awaitPullFailure(noRoom), 200, 220)
 	})
 	if sent := w.count.Sent(growingLayer); sent != growingSize {
 		t.Errorf("%d bytes were downloaded of a layer of %d", sent, growingSize)

@@ -12,7 +12,6 @@ import (
 	"warren.io/warren/runtime/host/internal/gauge"
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/internal/machine/shortage"
-	"warren.io/warren/runtime/internal/policy"
 )
 
 // Size is what something takes of a disk.
@@ -97,15 +96,21 @@ func (e *Error) AfterCleanup() *Error {
 	return &Error{Need: e.Need.Plus(freed), disk: e.disk, free: e.free.Plus(freed), kept: e.kept}
 }
 
-const mebibyte = 1 << 20
+// Total returns how many bytes have to be free, in whole mebibytes.
+func (e *Error) Total() int64 { return (max(mebibytes(e.Need.Bytes), 1) + mebibytes(e.kept.Bytes)) * mebibyte }
+
+const (
+	mebibyte = 1 << 20
+	noRoom   = "no space left on device for the image: "
+)
 
 // Error implements error.
 func (e *Error) Error() string {
 	if e.Missing().Bytes == 0 {
-		return fmt.Sprintf(policy.NoRoom+"it needs at least %d inodes and has to leave %d for tasks, but about %d are free at %s",
+		return fmt.Sprintf(noRoom+"it needs at least %d inodes and has to leave %d for tasks, but about %d are free at %s",
 			max(e.Need.Inodes, 1), e.kept.Inodes, roughly(e.free.Inodes), e.disk.Dir)
 	}
-	return fmt.Sprintf(policy.NoRoom+policy.RoomNeeded+", but about %d MiB are free at %s",
+	return fmt.Sprintf(noRoom+"it needs at least %d MiB and has to leave %d MiB for tasks, but about %d MiB are free at %s",
 		max(mebibytes(e.Need.Bytes), 1), mebibytes(e.kept.Bytes), roughly(e.free.Bytes/mebibyte), e.disk.Dir)
 }
 
