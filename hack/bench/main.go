@@ -6,7 +6,7 @@
 //	              incremental, ingress, pool, pause, relay, metered, fullsize, ui, sim;
 //	              and, only if they are named, ageing, its short form wear, fullstart, which is the beginning of fullsize,
 //	              fullupdate, which is its update and takeover, also of another build,
-//	              standby, standbyload, against, which compares with another build, and peers, which compares with Docker Swarm
+//	              standby, standbyload, deltas, against, which compares with another build, and peers, which compares with Docker Swarm
 //	-baseline     the other build
 //	-agents N     the size of the cluster in fullupdate; each agent has 100 tasks
 //	-quick        fewer rounds and shorter windows
@@ -44,10 +44,10 @@ var measures = []measure{
 }
 
 // onRequest run only if they are named: ageing takes an hour, wear repeats a part of it, against needs a second build,
-// and peers downloads Debian's packages of Docker. The pools of the standbys take over 20 GB.
+// peers downloads Debian's packages of Docker, and deltas those of Debian and npm. The pools of the standbys take over 20 GB.
 var onRequest = []measure{
 	{"ageing", measureAgeing}, {"wear", measureWear}, {"fullstart", measureFullStart}, {"against", measureAgainst}, {"peers", measurePeers},
-	{"standby", measureStandby}, {"standbyload", measureStandbyLoad}, {"fullupdate", measureFullUpdate},
+	{"standby", measureStandby}, {"standbyload", measureStandbyLoad}, {"fullupdate", measureFullUpdate}, {"deltas", measureDeltas},
 }
 
 // bench is a run of the program.
