@@ -31,8 +31,8 @@ import (
 	"warren.io/warren/e2e/testrelease"
 )
 
-// The layer of an app has appSize bytes of noise, and each version adds appChange more.
-const appSize, appChange = 8 << 20, 400 << 10
+// The layer of an app has uploadSize bytes of noise, and each version adds uploadChange more.
+const uploadSize, uploadChange = 8 << 20, 400 << 10
 
 // appVersions makes archives of the image app, whose versions share most of their last layer.
 type appVersions struct{ t *testing.T }
@@ -45,9 +45,9 @@ func (a appVersions) must(err error) {
 }
 
 func (appVersions) data(version int) []byte {
-	noise := make([]byte, appSize+version*appChange)
+	noise := make([]byte, uploadSize+version*uploadChange)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
-	return slices.Concat(noise[:appSize/2], noise[appSize:], noise[appSize/2:appSize])
+	return slices.Concat(noise[:uploadSize/2], noise[uploadSize:], noise[uploadSize/2:uploadSize])
 }
 
 func (a appVersions) tar(files map[string][]byte) []byte {
@@ -129,7 +129,7 @@ func (a appVersions) bundle(m *machine, at func(string) string, manifest string,
 // checkSendsDelta runs a command that has to send at most so many bytes, and to report them.
 func (m *machine) checkSendsDelta(t *testing.T, most int64, stdin string, command ...string) {
 	t.Helper()
-	socket, sent := m.limitedLink(t, 4*appSize)
+	socket, sent := m.limitedLink(t, 4*uploadSize)
 	out, errs, err := m.Run(stdin, m.Binary("warrenctl"), append([]string{"--server", "unix://" + socket}, command...)...)
 	t.Logf("sent %d bytes: %s%s", sent.Load(), out, errs)
 	var sentKi, savedMi float64
@@ -137,7 +137,7 @@ func (m *machine) checkSendsDelta(t *testing.T, most int64, stdin string, comman
 	if err != nil || unreadable != nil || sent.Load() > most {
 		t.Fatalf("%q sent %d bytes, want at most %d: %v", command, sent.Load(), most, errors.Join(err, unreadable))
 	}
-	if overhead := sent.Load() - int64(sentKi*1024); overhead < -1024 || overhead > 32<<10 || savedMi < appSize>>20 {
+	if overhead := sent.Load() - int64(sentKi*1024); overhead < -1024 || overhead > 32<<10 || savedMi < uploadSize>>20 {
 		t.Errorf("%q reports %q for %d bytes", command, out, sent.Load())
 	}
 }
@@ -150,7 +150,7 @@ func TestImportSendsDeltas(t *testing.T) {
 		m.Await("the node has its images", func() bool { _, _, err := m.Try("image", "list"); return err == nil })
 	}
 	start()
-	const most = appChange * 3 / 2
+	const most = uploadChange * 3 / 2
 	saved := filepath.Join(t.TempDir(), "saved.tar")
 	app.must(os.WriteFile(saved, app.saved(5), 0o600))
 	m.Ctl("image", "import", saved)
@@ -164,13 +164,13 @@ func TestImportSendsDeltas(t *testing.T) {
 	}
 
 	// A cut and a crash of the node lose nothing of a delta.
-	socket, _ := m.limitedLink(t, appChange*9/10)
+	socket, _ := m.limitedLink(t, uploadChange*9/10)
 	if _, errs, err := m.Try("--server", "unix://"+socket, "image", "import", second, "--from", first); err == nil || strings.Contains(errs, "without a delta") {
 		t.Fatalf("over a link that is cut: %v, %s", err, errs)
 	}
 	m.KillWarren()
 	start()
-	m.checkSendsDelta(t, appChange*9/10, "", "image", "import", second, "--from", first)
+	m.checkSendsDelta(t, uploadChange*9/10, "", "image", "import", second, "--from", first)
 
 	m.checkSendsDelta(t, most, "", "image", "import", app.dir(3), "--from", first, "--from", app.archive(2, "-z"))
 	m.checkSendsDelta(t, most, "", "image", "import", app.archive(4, "-z"), "--from", app.dir(3))
@@ -204,7 +204,7 @@ func TestBundleWithDeltas(t *testing.T) {
 		r := app.release(version)
 		out := m.Ctl(app.bundle(m, at, r.upgrade("")+manifest, append(flags, "--image", app.archive(version), "--image", r.file())...)...)
 		info, err := os.Stat(at("site.bundle"))
-		if len(flags) > 0 && (err != nil || info.Size() > 3*appChange || !strings.Contains(out, "deltas saved 1")) {
+		if len(flags) > 0 && (err != nil || info.Size() > 3*uploadChange || !strings.Contains(out, "deltas saved 1")) {
 			t.Fatalf("the bundle is not made of deltas: %v, %s", err, out)
 		}
 	}
