@@ -127,7 +127,7 @@ func TestDeltas(t *testing.T) {
 	}
 	<-pulled
 	count.Set(registrytest.Rules{})
-	a.Start(mirror...)
+	a.Start(append([]string{"run"}, mirror...)...)
 	var notes string
 	m.Await("the node pulls again", func() bool {
 		var err error

@@ -43,7 +43,7 @@ var externalImports = []struct {
 	only   []string
 }{
 	{"go.etcd.io/", []string{"runtime/store/etcdstore", "runtime/etcd", "runtime/boltfile", "runtime/host/containerd"}},
-	{"github.com/containerd/", []string{"runtime/host/containerd"}},
+	{"github.com/containerd/", []string{"runtime/host/containerd", "runtime/internal/machine/processor"}},
 	{"github.com/opencontainers/runc", nil},
 	{"golang.zx2c4.com/", []string{"runtime/check", "runtime/host/wireguard"}},
 	{"github.com/google/nftables", []string{"runtime/check", "runtime/host/firewall", "runtime/host/nftables", "runtime/host/network",

@@ -69,7 +69,7 @@ func (x *deltaFinder) find(ctx context.Context, f fetcher, b *blob) []publishedD
 		}
 		// The index can be larger than the whole budget of the layer that happens to ask for it.
 		ctx := metered.With(WithoutPeers(ctx), func(int) int64 { return maxDeltaIndex })
-		_, target, err := x.resolver.resolveOutside(ctx, repository+":"+deltaTag(x.image))
+		target, err := x.resolver.resolveBeside(ctx, repository+":"+deltaTag(x.image))
 		if err != nil {
 			return
 		}

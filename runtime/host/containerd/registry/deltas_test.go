@@ -369,3 +369,24 @@ func TestFirstVersionIsRemembered(t *testing.T) {
 		t.Error(got, err)
 	}
 }
+
+func TestOnlyTheServerOfTheImageIsAskedForDeltas(t *testing.T) {
+	s := newDeltaSite(t)
+	s.pushImage("2", 2)
+	mirror := httptest.NewServer(s.count)
+	defer mirror.Close()
+	upstream := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		t.Errorf("the registry behind the mirror is asked for %s", r.URL)
+		w.WriteHeader(http.StatusNotFound)
+	}))
+	defer upstream.Close()
+	address := strings.TrimPrefix(upstream.URL, "http://")
+	m, err := ParseMirror(address + "=" + mirror.URL)
+	s.check(err)
+	s.node.Configure(Config{Mirrors: []Mirror{m}})
+	s.pusher.repository = address + "/shop/app"
+	s.node.Local.Images = named{image: images.Image{Name: s.pusher.repository + ":1"}}
+	if _, sent := s.pullSecond(); sent == 0 {
+		t.Error("the mirror has not sent the layer")
+	}
+}

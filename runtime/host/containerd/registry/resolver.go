@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -29,6 +31,7 @@ type resolver struct {
 	// peersAreRemote says that the peers are beyond the link of this node's site, like the registry.
 	peersAreRemote bool
 	deltas         *deltaFinder // for the image that was resolved
+	servedBy       int          // the server of outside that has resolved it, from 1; 0 if none has
 
 	mu          sync.Mutex
 	unreachable map[string]bool // nodes that were named and took no connection, as people know them
@@ -72,7 +75,9 @@ func (r *resolver) resolveOutside(ctx context.Context, ref string) (string, ocis
 	var heard answers
 	name, target, err := docker.NewResolver(docker.ResolverOptions{Hosts: heard.record(r.outside)}).Resolve(limited, ref)
 	switch {
-	case err == nil, ctx.Err() != nil:
+	case err == nil:
+		r.servedBy = 1 + slices.IndexFunc(heard, func(a *lastAnswer) bool { return a.status == http.StatusOK })
+	case ctx.Err() != nil:
 	case heard.differ():
 		err = heard.explain(err)
 	case limited.Err() != nil:
@@ -82,6 +87,22 @@ func (r *resolver) resolveOutside(ctx context.Context, ref string) (string, ocis
 		err = r.authorizer.explain(err)
 	}
 	return name, target, err
+}
+
+// resolveBeside resolves another name in the repository of an image that has been resolved. It asks only the
+// server that had the image: at a site with a mirror, the registry itself may be out of reach.
+func (r *resolver) resolveBeside(ctx context.Context, ref string) (ocispec.Descriptor, error) {
+	ctx, cancel := context.WithTimeout(ctx, resolvePatience)
+	defer cancel()
+	hosts := func(name string) ([]docker.RegistryHost, error) {
+		all, err := r.outside(name)
+		if r.servedBy > 0 && r.servedBy <= len(all) {
+			all = all[r.servedBy-1 : r.servedBy]
+		}
+		return all, err
+	}
+	_, target, err := docker.NewResolver(docker.ResolverOptions{Hosts: hosts}).Resolve(ctx, ref)
+	return target, err
 }
 
 func fixed(hosts []docker.RegistryHost) docker.RegistryHosts {

@@ -97,7 +97,9 @@ func (e *Error) AfterCleanup() *Error {
 }
 
 // Total returns how many bytes have to be free, in whole mebibytes.
-func (e *Error) Total() int64 { return (max(mebibytes(e.Need.Bytes), 1) + mebibytes(e.kept.Bytes)) * mebibyte }
+func (e *Error) Total() int64 {
+	return (max(mebibytes(e.Need.Bytes), 1) + mebibytes(e.kept.Bytes)) * mebibyte
+}
 
 const (
 	mebibyte = 1 << 20
