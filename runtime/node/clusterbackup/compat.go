@@ -23,10 +23,16 @@ func downgrade(objects []meta.Object) (map[meta.Key][]byte, error) {
 			o.Status = v1.AuthorityStatus{}
 		case *v1.Node:
 			o.Status.Settings = v1.NodeSettingsStatus{}
-			o.Status.ImageOrders, o.Status.ImageReports = nil, nil
+			o.Status.ImageOrders, o.Status.ImageReports, o.Status.Platforms = nil, nil, nil
 			o.Status.FullVolumes, o.Status.CannotRestart, o.Status.Upgrade.Reason = nil, false, ""
+		case *v1.Service:
+			downgradeImage(&o.Status.Image)
+			downgradeRetry(o.Status.Rollout.Retry)
+		case *v1.Revision:
+			downgradeImage(&o.Status.Image)
 		case *v1.Task:
 			reconciler.Downgrade(o)
+			o.Status.RoomNeeded = 0
 			o.Status.StopRequest, o.Status.UpdateLock, o.Status.ChangedFiles = v1.StopRequest{}, "", false
 		case *v1.VIP:
 			o.Spec.SourceNAT, o.Spec.DefaultPort, o.Spec.LAN = nil, 0, nil
@@ -36,6 +42,7 @@ func downgrade(objects []meta.Object) (map[meta.Key][]byte, error) {
 			o.Status.WaitsFor, o.Status.Restarted = "", time.Time{}
 		case *v1.Set:
 			sets.Downgrade(o)
+			downgradeRetry(o.Status.Retry)
 		case *v1.GitSource:
 			o.Status.Services = nil
 		case *v1.Bundle:
@@ -50,4 +57,14 @@ func downgrade(objects []meta.Object) (map[meta.Key][]byte, error) {
 		downgraded[o.Key()] = text
 	}
 	return downgraded, nil
+}
+
+func downgradeImage(image *v1.ServiceImage) {
+	image.Before, image.SupersededPulls, image.Healthcheck = nil, nil, ""
+}
+
+func downgradeRetry(retry *v1.Retry) {
+	if retry != nil {
+		retry.Node, retry.RoomNeeded = "", 0
+	}
 }
