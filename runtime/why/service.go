@@ -138,7 +138,9 @@ func DescribeRetry(svc *v1.Service) string {
 	case r == nil || r.Retry == nil:
 		return ""
 	case r.Phase == v1.RolledBack && r.Retry.RoomNeeded > 0:
-		return fmt.Sprintf("revision %d is tried again once node %s has %d MiB of free disk space", r.Revision, r.Retry.Node, r.Retry.RoomNeeded>>20)
+		// The retry follows status.diskFree, which may be a tenth or 64 MiB below the truth.
+		enough := max(r.Retry.RoomNeeded/9*10, r.Retry.RoomNeeded+64<<20)
+		return fmt.Sprintf("revision %d is tried again by the time node %s has %d MiB of free disk space", r.Revision, r.Retry.Node, enough>>20+1)
 	case r.Phase == v1.RolledBack && len(r.Retry.Images) > 0:
 		return fmt.Sprintf("revision %d is tried again once %s can be pulled", r.Revision, strings.Join(r.Retry.Images, " and "))
 	default:

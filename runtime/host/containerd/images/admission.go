@@ -263,7 +263,8 @@ func (a *arrival) refuse(ctx context.Context, cause error) error {
 		lack, ok = stopped.AfterCleanup(), true
 	}
 	if !ok {
-		return a.attempt.FailToFit(errors.New(cause.Error()), room.Size{}, true)
+		// A repair gets no pause: its service has run, and must be back soon after somebody has freed space.
+		return a.attempt.FailToFit(errors.New(cause.Error()), room.Size{}, !room.IsRestoring(ctx))
 	}
 	return a.attempt.FailToFit(lack, lack.Need, a.hasWritten)
 }

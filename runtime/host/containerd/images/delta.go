@@ -44,32 +44,26 @@ func (c *catalog) releaseContent(ctx context.Context, sum digest.Digest) {
 	}
 }
 
-// applyDelta stores the layer that a delta gives, under the lease of ctx. An error is a layerdelta.ErrInvalid if the
-// delta is wrong, or if its base is not here. wrote, which may be nil, hears of the progress.
-func (c *catalog) applyDelta(ctx context.Context, delta io.Reader, layer ocispec.Descriptor, wrote func(n int)) error {
-	cs := c.client.ContentStore()
-	r, err := layerdelta.OpenLayer(ctx, cs, delta, layer)
+// ApplyDelta implements host.DeltaApplier.
+func (s *Store) ApplyDelta(ctx context.Context, delta io.Reader, layer string, size int64) error {
+	ctx, release, err := s.pushes.hold(ctx, host.ArchiveRepository)
+	if err != nil {
+		return err
+	}
+	defer release()
+	cs, target, ref := s.client.ContentStore(), ocispec.Descriptor{Digest: digest.Digest(layer), Size: size}, "patched-"+layer
+	// Resuming would compute the same bytes again, and a power cut may have spoiled those that were written.
+	abort := func() error { return ignoreNotFound(cs.Abort(context.WithoutCancel(ctx), ref)) }
+	if err := abort(); err != nil {
+		return err
+	}
+	r, err := layerdelta.OpenLayer(ctx, cs, delta, target)
 	if err != nil {
 		return err
 	}
 	defer r.Close()
-	from := io.Reader(r)
-	if wrote != nil {
-		from = io.TeeReader(r, progressWriter(wrote))
-	}
-	ref := "patched-" + layer.Digest.String()
-	if err := content.WriteBlob(ctx, cs, ref, from, layer); err != nil {
-		// Applying the delta again is as fast as resuming, which has to compute the same bytes.
-		aborted := ignoreNotFound(cs.Abort(context.WithoutCancel(ctx), ref))
-		return errors.Join(fmt.Errorf("apply the delta for layer %s: %w", layer.Digest, err), aborted)
+	if err := content.WriteBlob(ctx, cs, ref, r, target); err != nil {
+		return errors.Join(fmt.Errorf("apply the delta for layer %s: %w", layer, err), abort())
 	}
 	return nil
-}
-
-type progressWriter func(n int)
-
-// Write implements io.Writer.
-func (w progressWriter) Write(p []byte) (int, error) {
-	w(len(p))
-	return len(p), nil
 }

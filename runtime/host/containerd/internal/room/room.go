@@ -34,9 +34,15 @@ func Restoring(ctx context.Context, is bool) context.Context {
 	return context.WithValue(ctx, restoringKey{}, is)
 }
 
+// IsRestoring returns what Restoring has put into a context.
+func IsRestoring(ctx context.Context) bool {
+	is, _ := ctx.Value(restoringKey{}).(bool)
+	return is
+}
+
 // For returns the disk as it limits the writes of a context.
 func (d Disk) For(ctx context.Context) Disk {
-	if is, _ := ctx.Value(restoringKey{}).(bool); is {
+	if IsRestoring(ctx) {
 		return Disk{}
 	}
 	return d
