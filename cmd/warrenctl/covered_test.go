@@ -26,6 +26,11 @@ var proven = map[string]string{
 	"image tag --node":    farAway,
 	"image rm --node":     farAway,
 
+	"image delta": published, "image delta --versions": published, "image delta --from": published,
+	"image delta --registry-ca": published, "image delta --plain-http": published,
+	"cluster upgrade --from": "e2e/cluster/uploaddeltas_e2e_test.go:TestImportSendsDeltas",
+	"bundle create --from":   "e2e/cluster/uploaddeltas_e2e_test.go:TestBundleWithDeltas",
+
 	"logs --all": keptLogs, "logs --revision": keptLogs,
 
 	"site": threeSites, "site add": threeSites, "site list": threeSites, "site ls": threeSites,
@@ -85,6 +90,9 @@ const (
 	twoShops   = "e2e/sites/shops_test.go:TestTwoShops"
 	colleagues = "e2e/sites/sites_test.go:TestColleagues"
 )
+
+// published needs a registry.
+const published = "cmd/warrenctl/imagedelta_test.go:TestImageDelta"
 
 const keptLogs = "e2e/node/keptlogs_test.go:TestKeptLogs"
 
