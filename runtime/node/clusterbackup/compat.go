@@ -27,7 +27,9 @@ func downgrade(objects []meta.Object) (map[meta.Key][]byte, error) {
 			o.Status.FullVolumes, o.Status.CannotRestart, o.Status.Upgrade.Reason = nil, false, ""
 		case *v1.Service:
 			downgradeImage(&o.Status.Image)
-			downgradeRetry(o.Status.Rollout.Retry)
+			if o.Status.Rollout != nil {
+				downgradeRetry(o.Status.Rollout.Retry)
+			}
 		case *v1.Revision:
 			downgradeImage(&o.Status.Image)
 		case *v1.Task:
