@@ -7,6 +7,7 @@ import (
 	"io"
 	"runtime"
 	"strings"
+	"syscall"
 
 	"github.com/opencontainers/go-digest"
 
@@ -72,12 +73,16 @@ func (f Fetcher) fetchImage(ctx context.Context, version, image string) (string,
 	switch {
 	case err == nil:
 		remove(true)
-	case durable.IsDiskError(err):
+	case durable.IsDiskError(err), lacksRoom(err):
 		remove(true)
 		return f.Images.FetchRelease(ctx, image)
 	}
 	return target, err
 }
+
+// lacksRoom reports whether an image was refused for its size. FetchRelease returns only the text of that error, which
+// has the sizes after the cause.
+func lacksRoom(err error) bool { return strings.Contains(err.Error(), syscall.ENOSPC.Error()) }
 
 func (f Fetcher) blobsOf(ctx context.Context, image string) blobs {
 	return func(part digest.Digest) (io.ReadCloser, error) {

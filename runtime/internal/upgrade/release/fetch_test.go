@@ -200,6 +200,7 @@ func TestBaseOfDeltaIsRemovedLast(t *testing.T) {
 		"a download":        {nil, "base, removed"},
 		"a broken link":     {io.ErrUnexpectedEOF, "base, base"},
 		"a disk that fills": {fmt.Errorf("write: %w", syscall.ENOSPC), "base, removed, removed"},
+		"a lack of room":    {errors.New("pull: no space left on device for the image: it needs at least 9 MiB"), "base, removed, removed"},
 	} {
 		n := newNode(t, newRelease(t, script, owner))
 		n.Confirmed = Build{Version: "0.2.2"}
