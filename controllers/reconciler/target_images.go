@@ -44,7 +44,8 @@ func (want *target) imageChange() *why.ImageChange {
 func (want *target) firstImage(c *why.ImageChange) v1.ServiceImage {
 	image := v1.ServiceImage{Template: want.hash, SupersededPulls: c.SupersededPulls()}
 	image.Healthcheck = want.svc.Metadata.Annotations[v1.AnnotationHealthcheck]
-	if back := c.WayBack(); back != nil {
+	// A revision that has never served, such as one that is tried again, has no record of its check.
+	if back := c.WayBack(); back != nil && back.Status.Image.Template != "" {
 		image.Healthcheck = back.Status.Image.Healthcheck
 	}
 	for _, x := range why.ImagesOf(&want.svc.Spec.TaskTemplate) {
