@@ -23,7 +23,7 @@ linters:
           deny:
             - {pkg: "go.etcd.io", desc: "only runtime/store/etcdstore and runtime/etcd use etcd, and the repair of databases uses bbolt"}
         containerd:
-          files: ["**/*.go", "!**/runtime/host/containerd/**", "!**/e2e/**", "!**/hack/**"]
+          files: ["**/*.go", "!**/runtime/host/containerd/**", "!**/runtime/internal/machine/processor/*.go", "!**/e2e/**", "!**/hack/**"]
           deny:
             - {pkg: "github.com/containerd", desc: "only runtime/host/containerd uses containerd"}
     errcheck:
