@@ -129,6 +129,9 @@ func (p *plan) requestStops(tx *control.Tx, o *observed) bool {
 		want, isHeld := requests[t]
 		if !isHeld && o.isAboutToBeReplaced(t) {
 			want.Deadline = o.gate().deadline(t)
+			if has.Deadline.IsZero() { // a closed window or an error has withdrawn the request, but not restarted the timeout
+				want.Deadline = want.Deadline.Add(-lockwait.Earlier(tx, t))
+			}
 		}
 		isCurrent := has.Deadline.Equal(want.Deadline) && has.Remaining == want.Remaining
 		if isCurrent || p.removes(t) {

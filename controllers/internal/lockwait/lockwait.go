@@ -54,6 +54,16 @@ func AskedFor(tx *control.Tx, service string) (tasks []string) {
 	return tasks
 }
 
+// Earlier returns how long the sets that ask for the lock of a task had waited before their wait was interrupted.
+func Earlier(tx *control.Tx, t *v1.Task) (longest time.Duration) {
+	for _, set := range control.List[v1.Set](tx) {
+		if w := Of(set); w.Has(t) {
+			longest = max(longest, time.Duration(w.Earlier))
+		}
+	}
+	return longest
+}
+
 // Services returns the services that a change of a set's wait concerns.
 func Services(old, new *v1.Set) []string {
 	if old != nil && new != nil && old.Metadata.Annotations[Annotation] == new.Metadata.Annotations[Annotation] {
