@@ -22,15 +22,23 @@ var fieldAnnotations = []string{
 	manifest.AnnotationIngresses,
 }
 
-func standsInForField(annotation string) bool {
+// standsInForField reports whether the clients of a release would remove an annotation that stands in for a field.
+func standsInForField(annotation, release string) bool {
+	// As a field of the template, the image's health check would have replaced the tasks of every Compose service.
+	if annotation == v1.AnnotationHealthcheck {
+		return !meta.Supports(release, "Since 0.2.5.")
+	}
 	isOfContainer := strings.HasPrefix(annotation, v1.AnnotationPullPolicy+".")
-	return isOfContainer || slices.Contains(fieldAnnotations, annotation)
+	return (isOfContainer || slices.Contains(fieldAnnotations, annotation)) && !meta.Supports(release, "Since 0.2.1.")
 }
 
 // knowsAllAnnotations reports whether keepAnnotations has nothing to keep for a release.
 func knowsAllAnnotations(release, kind string) bool {
-	if release == meta.Release || meta.Supports(release, "Since 0.2.1.") {
+	if release == meta.Release || meta.Supports(release, "Since 0.2.5.") {
 		return true
+	}
+	if meta.Supports(release, "Since 0.2.1.") {
+		return kind != v1.ServiceKind.Name
 	}
 	k, ok := v1.Kinds.ByName(kind)
 	return !ok || !k.UserWrites
@@ -42,7 +50,7 @@ func keepAnnotations(old, written meta.Object, release string) {
 		return
 	}
 	for name, value := range old.Meta().Annotations {
-		if _, isSet := written.Meta().Annotations[name]; !isSet && standsInForField(name) {
+		if _, isSet := written.Meta().Annotations[name]; !isSet && standsInForField(name, release) {
 			written.Meta().Annotate(name, value)
 		}
 	}

@@ -52,8 +52,6 @@ func TestNoFurtherAnnotationStandsInForAField(t *testing.T) {
 		v1.AnnotationJobResume, v1.AnnotationRestoredSources, "images.warren.io/pinned",
 		// It is read from the stored manifests of bundles, never from the service.
 		"images.warren.io/imported",
-		// Without it the next update of a service is not checked, as the older client expects. No task is replaced.
-		v1.AnnotationHealthcheck,
 		// Users write this label themselves.
 		"images.warren.io/site",
 		// It is read from the files that are being applied, never from the store.
@@ -71,7 +69,7 @@ func TestNoFurtherAnnotationStandsInForAField(t *testing.T) {
 			return err
 		}
 		for _, match := range names.FindAllStringSubmatch(string(source), -1) {
-			if name := match[1]; !standsInForField(name) && !slices.Contains(harmless, name) {
+			if name := match[1]; !standsInForField(name, "0.1") && !slices.Contains(harmless, name) {
 				t.Errorf("%s: the apply of an older client would remove %s: make it a field", path, name)
 			}
 		}
