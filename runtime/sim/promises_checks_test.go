@@ -247,7 +247,8 @@ func (s *story) checkData(p *instance) {
 	// A swarm moves such tasks. node drain warns of what a StartFirst task saves last, and volume move of uploads.
 	isAsked := fs.has("compose for a swarm") || fs.has("start first") && fs.has("saves at its stop") ||
 		s.appOf(p.edition).wasMoved && !fs.has("host path")
-	if keepsFiles && before.on != p.on && !isAsked && !s.wasTold(p.name, "does not follow the volume") {
+	isUnknowable := !fs.has("host path") && s.savedOutOfReach(before)
+	if keepsFiles && before.on != p.on && !isAsked && !isUnknowable && !s.wasTold(p.name, "does not follow the volume") {
 		s.violated(dataStays, "%s starts without the files of %s", p, before)
 	}
 	hasOwnName := fs.hasOneOf("volume") && slices.Equal(before.features, fs) && !fs.has("namespaces of another service")
@@ -257,6 +258,14 @@ func (s *story) checkData(p *instance) {
 	if p.version < before.version && !s.mayGoBack(before.edition) {
 		s.violated(safeUndo, "%s starts on the data of %s, which has not failed", p, before)
 	}
+}
+
+// savedOutOfReach reports whether the node of a process was lost before it could report the first change of its uploaded
+// files. Only a wait for every lost node would keep those, and most tasks never write theirs.
+func (s *story) savedOutOfReach(p *instance) bool {
+	t, hasTask := storedObject[v1.Task](s, p.task.Name)
+	n, hasNode := storedObject[v1.Node](s, p.on.name)
+	return hasTask && hasNode && !t.Status.ChangedFiles && n.Status.State == v1.NodeDown
 }
 
 // wasTold reports whether the user has had a warning about the volume of an application, with some words.
