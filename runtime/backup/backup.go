@@ -50,7 +50,7 @@ type Backup struct {
 	Header
 	Files   []File
 	Objects []store.RawObject
-	// Downgraded has a second form of some objects, which releases up to 0.2.3 read in their place.
+	// Downgraded has a second form of some objects, which releases that would refuse them read in their place.
 	Downgraded map[meta.Key][]byte
 }
 
@@ -59,7 +59,8 @@ type line struct {
 	Name   string          `json:"file,omitempty"`
 	Data   []byte          `json:"data,omitempty"`
 	Object json.RawMessage `json:"object,omitempty"`
-	Whole  json.RawMessage `json:"whole,omitempty"` // set if Object is downgraded
+	Whole  json.RawMessage `json:"whole,omitempty"`  // set if Object is downgraded
+	Latest json.RawMessage `json:"latest,omitempty"` // in place of Whole, if release 0.2.4 would refuse that
 	End    *end            `json:"end,omitempty"`
 }
 

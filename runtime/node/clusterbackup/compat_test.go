@@ -86,6 +86,11 @@ func TestAutomaticFieldsAreBackedUpForBothReleases(t *testing.T) {
 		if fields := v1.UnreadableFields(earlier.Object, "0.2.3"); len(fields) > 0 {
 			t.Errorf("release 0.2.3 finds %v in %s", fields, o.Key())
 		}
+		last := struct{ Whole meta.Object }{kind.New()}
+		check(json.Unmarshal(bytes.Split(text.Bytes(), []byte("\n"))[1], &last))
+		if fields := v1.UnreadableFields(last.Whole, "0.2.4"); len(fields) > 0 {
+			t.Errorf("release 0.2.4 finds %v in %s", fields, o.Key())
+		}
 		got, err := backup.Read(&text)
 		check(err)
 		if !reflect.DeepEqual(got.Objects, b.Objects) || !maps.EqualFunc(got.Downgraded, b.Downgraded, bytes.Equal) {
