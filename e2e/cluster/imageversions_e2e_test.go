@@ -42,8 +42,9 @@ func TestOldVersionsMakeRoom(t *testing.T) {
 
 	var disk unix.Statfs_t
 	err := unix.Statfs(m.DataDir, &disk)
-	if err == nil { // room for two more
-		err = unix.Mount("", m.DataDir, "", unix.MS_REMOUNT, fmt.Sprint("size=", int64(disk.Blocks-disk.Bfree)*disk.Bsize+115<<20))
+	if err == nil { // room for two more, and the eighth of a small disk that images leave to tasks
+		size := (int64(disk.Blocks-disk.Bfree)*disk.Bsize + 100<<20) * 8 / 7
+		err = unix.Mount("", m.DataDir, "", unix.MS_REMOUNT, fmt.Sprint("size=", size))
 	}
 	if err != nil {
 		t.Fatal(err)
