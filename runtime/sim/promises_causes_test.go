@@ -40,7 +40,9 @@ var (
 	withHostPath = []string{"host path", "host path to read", "host path on all nodes"}
 )
 
-var causes = []*cause{
+var causes = slices.Concat(commonCauses, overrideCauses)
+
+var commonCauses = []*cause{
 	{"update", nil, func(s *story, a *application) { s.release(s.withOthers(s.next(a, ""))...) }},
 	{"bad update", nil, func(s *story, a *application) { s.release(s.withOthers(s.next(a, s.someBug(a)))...) }},
 	{"bad neighbour in the release", nil, (*story).releaseWithBadNeighbour},
@@ -57,8 +59,6 @@ var causes = []*cause{
 		s.tryRelease(a, []v1.TrialDecision{v1.TrialKeep, v1.TrialUndo}[s.rng.IntN(2)])
 	}},
 	{"trial expired", []string{"by apply"}, func(s *story, a *application) { s.tryRelease(a, "") }},
-	{"override", bySource, (*story).override},
-	{"hotfix", []string{"by git"}, (*story).shipHotfix},
 	{"sync", bySource, (*story).sync},
 	{"suspension", []string{"by git"}, (*story).suspendSource},
 
@@ -332,70 +332,6 @@ func (s *story) tryRelease(a *application, decision v1.TrialDecision) {
 		})
 	})
 	s.lasts("the trial may last", within+10*time.Second, nil)
-}
-
-// takeOver overrides an object of the source for a time, and reports whether that is possible.
-func (s *story) takeOver(key meta.Key, d time.Duration) bool {
-	if s.overridden[key] != nil || !s.command(func(ctx context.Context, to store.Store) error { return manifest.Override(ctx, to, "", key) }) {
-		return false
-	}
-	s.lasts(key.String()+" is overridden", d, func() {
-		delete(s.overridden, key)
-		s.command(func(ctx context.Context, to store.Store) error { return manifest.ReleaseOverride(ctx, to, key) })
-	})
-	return true
-}
-
-// keepAsItIs records that nobody but the admin may change an object now.
-func (s *story) keepAsItIs(key meta.Key) {
-	s.overridden[key], _ = s.store.Get(context.Background(), key)
-}
-
-// override replaces a stolen Secret or gives a service another variable, while its source goes on.
-func (s *story) override(a *application) {
-	d, svc := 2*time.Minute+s.upTo(4*time.Minute), s.serviceOf(a)
-	key := meta.Key{Kind: v1.SecretKind.Name, Name: "shared"}
-	if svc != nil && s.chance(500) {
-		key = svc.Key()
-	}
-	if !s.takeOver(key, d) {
-		return
-	}
-	if key.Kind == v1.SecretKind.Name {
-		s.replaceSession()
-	} else {
-		editObject(s, key.Name, func(svc *v1.Service) { svc.Spec.Env = append(svc.Spec.Env, v1.EnvVar{Name: "HOTFIX"}) })
-	}
-	s.keepAsItIs(key)
-	s.pass(s.upTo(30 * time.Second))
-	if s.managers.quorate() {
-		s.sync(a)
-		s.maybeUpdate(a)
-	}
-}
-
-// shipHotfix ships a release while the window is closed. The admin opens it as the manual says.
-func (s *story) shipHotfix(a *application) {
-	const closedFor = 2 * quietTime
-	s.windows = nil
-	s.addWindow(-5*time.Minute, time.Minute)
-	s.addWindow(closedFor, 12*time.Hour)
-	s.lasts(windowCloses, closedFor, nil)
-	s.release()
-	s.pass(2 * time.Minute)
-	s.await(3*time.Minute, s.managers.quorate)
-	s.release(s.next(a, ""))
-	key := meta.Key{Kind: v1.GitSourceKind.Name, Name: sourceName}
-	if !s.uses("source in its repository") {
-		s.windows = nil
-	} else if !s.takeOver(key, closedFor) {
-		return
-	}
-	editObject(s, sourceName, func(g *v1.GitSource) { g.Spec.Windows, g.Spec.TimeZone = nil, "" })
-	if s.uses("source in its repository") {
-		s.keepAsItIs(key)
-	}
-	s.hotfix = s.releases
 }
 
 // sync asks a source for its revision again. A kiosk does that at each start of warren.
