@@ -171,7 +171,7 @@ func (m *machine) switchRelease(binDir, release string, flags ...string) {
 // TestDocumentedDowngrade follows the help, and then upgrades again to see what the older release could not show.
 func TestDocumentedDowngrade(t *testing.T) {
 	t.Parallel()
-	for _, release := range []string{"0.2.4", "0.2.3", "0.2.2", "0.2.1", "0.2"} {
+	for _, release := range []string{"0.2.5", "0.2.4", "0.2.3", "0.2.2", "0.2.1", "0.2"} {
 		t.Run(release, func(t *testing.T) { testDocumentedDowngrade(t, release) })
 	}
 }

@@ -24,6 +24,9 @@ import (
 // stored objects and the data of a volume stay, secrets reach a worker of the other release, and either warrenctl works with either node.
 func TestUpgrade(t *testing.T) { testUpgrade(t, release.Last) }
 
+// TestUpgradeFromSixthRelease is TestUpgrade for 0.2.4.
+func TestUpgradeFromSixthRelease(t *testing.T) { testUpgrade(t, "0.2.4") }
+
 // TestUpgradeFromFifthRelease is TestUpgrade for 0.2.3.
 func TestUpgradeFromFifthRelease(t *testing.T) { testUpgrade(t, "0.2.3") }
 

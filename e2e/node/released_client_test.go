@@ -76,7 +76,7 @@ func TestReleasedClients(t *testing.T) {
 	const newer = "update: {forwardOnly: true}, dependsOn: [{job: a}, {service: b}, {job: c}]"
 	w.Apply(strings.Replace(plain, "replicas: 0", "replicas: 0, "+newer, 1))
 	want = w.service("db").Spec
-	for _, release := range []string{"0.2.1", "0.2.2", "0.2.3", "0.2.4"} {
+	for _, release := range []string{"0.2.1", "0.2.2", "0.2.3", "0.2.4", "0.2.5"} {
 		run("", releasedClient(t, release), "label", "service/db", "by-"+release+"=true")
 		check("label by " + release)
 	}
@@ -114,7 +114,7 @@ func TestReleasedClientsApplyUnchangedFiles(t *testing.T) {
 		if name == "shop-web" && strings.TrimSpace(wantAddresses) == "" {
 			t.Fatal("the Compose service has no virtual IP")
 		}
-		for _, release := range []string{"0.2", "0.2.1", "0.2.2", "0.2.3", "0.2.4"} {
+		for _, release := range []string{"0.2", "0.2.1", "0.2.2", "0.2.3", "0.2.4", "0.2.5"} {
 			if out, errs, err := w.Run("", releasedClient(t, release), "apply", "-f", path); err != nil {
 				t.Fatalf("apply of %s by %s: %v\n%s%s", file, release, err, out, errs)
 			}
