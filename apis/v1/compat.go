@@ -72,6 +72,9 @@ var featureSince = map[Feature]string{
 	FeatureCredentials:      "0.2.5",
 	FeatureHTTPSBackends:    "0.2.5",
 	FeatureReboots:          "0.2.5",
+
+	FeatureClosedPorts:      "0.2.6",
+	FeatureRevisionSettings: "0.2.6",
 }
 
 // versionHas reports whether the release of a version came with a feature.

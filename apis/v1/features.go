@@ -75,6 +75,9 @@ const (
 	FeatureCredentials      Feature = "Credentials"      // it accepts the credentials of programs
 	FeatureHTTPSBackends    Feature = "HTTPSBackends"    // the protocol HTTPS, and status.ingress.wrongProtocols
 	FeatureReboots          Feature = "Reboots"          // the setting reboot-window, and status.reboot and rebootOrder of a node
+
+	FeatureClosedPorts      Feature = "ClosedPorts"      // status.ingress.closedPorts of a node
+	FeatureRevisionSettings Feature = "RevisionSettings" // spec.settings of a revision
 )
 
 // Supports reports whether a node is known to have a feature. A node that has not reported yet supports none.

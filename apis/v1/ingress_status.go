@@ -47,12 +47,13 @@ type ServedCertificate struct {
 // Reasons of the condition Ready of an Ingress.
 const (
 	IngressServing            = "Serving"
-	IngressPending            = "Pending"            // the leader or a node has yet to see the latest change
+	IngressPending            = "Pending"            // the leader or a node has yet to see the latest change, or a task to listen
 	IngressIssuing            = "Issuing"            // the cluster has yet to get a certificate
 	IngressConflict           = "Conflict"           // an older Ingress, written at the same moment, has one of the routes
 	IngressServiceMissing     = "ServiceMissing"     // the rule answers 503
 	IngressPortMissing        = "PortMissing"        // likewise
 	IngressWrongProtocol      = "WrongProtocol"      // the tasks expect TLS and the rule has none, or the reverse
+	IngressNotListening       = "NotListening"       // the tasks have refused connections at the rule's port for a while
 	IngressNoReadyTasks       = "NoReadyTasks"       // the rule answers 503; all else is well
 	IngressPasswordsUnusable  = "PasswordsUnusable"  // the Secret of basicAuth is missing, or has a bad line
 	IngressCertificateMissing = "CertificateMissing" // its Secret does not exist, or cannot be read
@@ -120,12 +121,23 @@ type NodeIngress struct {
 	// WrongProtocols says what tasks do instead of speaking the protocol of their rule, by keys such as
 	// http://unifi:8443. Since 0.2.5.
 	WrongProtocols map[string]string `json:"wrongProtocols,omitempty"`
+	// ClosedPorts has the ports at which no task of a service accepts connections, with the same keys. Since 0.2.6.
+	ClosedPorts map[string]ClosedPort `json:"closedPorts,omitempty"`
 }
+
+// ClosedPort says for how long the tasks of a service have refused connections.
+type ClosedPort string
+
+// The values of ClosedPort.
+const (
+	ClosedRecently ClosedPort = "Recently" // for less than a minute, as while a task starts
+	ClosedLong     ClosedPort = "Long"     // for a minute or more
+)
 
 // BackendLacksTLS is the value in NodeIngress.WrongProtocols for tasks that speak plain HTTP in place of HTTPS.
 const BackendLacksTLS = "does not speak TLS"
 
-// BackendURL returns the key in NodeIngress.WrongProtocols for a port of the tasks of a service.
+// BackendURL returns the key in NodeIngress.WrongProtocols and ClosedPorts for a port of the tasks of a service.
 func BackendURL(service string, targetPort int, https bool) string {
 	if https {
 		return fmt.Sprintf("https://%s:%d", service, targetPort)

@@ -35,6 +35,10 @@ type RevisionSpec struct {
 	Inputs string `json:"inputs,omitempty"`
 	// Template is the template of the tasks.
 	Template TaskTemplate `json:"template"`
+	// Settings has the labels of the service and its fields outside the template, as they were when the revision was
+	// last numbered. The keys are paths, and the values JSON. An undo does not restore them, but warns if they have
+	// changed. Since 0.2.6.
+	Settings map[string]string `json:"settings,omitempty"`
 }
 
 // RevisionStatus is written by the reconciler.
@@ -75,6 +79,26 @@ func (r *RevisionSpec) Restore(s *Service) {
 	}
 	s.Metadata.Annotations = maps.Clone(s.Metadata.Annotations)
 	s.Metadata.Annotate(AnnotationRestartedAt, r.RestartedAt)
+}
+
+// RevisionSettings returns spec.settings for a new revision of a service.
+func RevisionSettings(s *Service) map[string]string {
+	fieldsOf := func(spec ServiceSpec) (fields map[string]json.RawMessage) {
+		data, _ := json.Marshal(spec) // plain data can always be encoded
+		_ = json.Unmarshal(data, &fields)
+		return fields
+	}
+	settings, template := map[string]string{}, fieldsOf(ServiceSpec{TaskTemplate: s.Spec.TaskTemplate})
+	for name, value := range fieldsOf(s.Spec) {
+		if template[name] == nil {
+			settings["spec."+name] = string(value)
+		}
+	}
+	if len(s.Metadata.Labels) > 0 {
+		labels, _ := json.Marshal(s.Metadata.Labels)
+		settings["metadata.labels"] = string(labels)
+	}
+	return settings
 }
 
 // ChangedSince returns the Secrets and Configs of a revision that have changed since, like secret/db. get returns an object, or nil if it does not exist.

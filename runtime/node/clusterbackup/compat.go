@@ -27,7 +27,7 @@ func downgrade(objects []meta.Object) (map[meta.Key][]byte, error) {
 			o.Status.ImageOrders, o.Status.ImageReports, o.Status.Platforms = nil, nil, nil
 			o.Status.FullVolumes, o.Status.CannotRestart, o.Status.Upgrade.Reason = nil, false, ""
 			if o.Status.Ingress != nil {
-				o.Status.Ingress.WrongProtocols = nil
+				o.Status.Ingress.WrongProtocols, o.Status.Ingress.ClosedPorts = nil, nil
 			}
 		case *v1.Service:
 			downgradeImage(&o.Status.Image)
@@ -35,6 +35,7 @@ func downgrade(objects []meta.Object) (map[meta.Key][]byte, error) {
 				downgradeRetry(o.Status.Rollout.Retry)
 			}
 		case *v1.Revision:
+			o.Spec.Settings = nil
 			downgradeImage(&o.Status.Image)
 		case *v1.Task:
 			reconciler.Downgrade(o)
