@@ -13,13 +13,14 @@ import (
 type RebootReport struct {
 	// Boot identifies the boot of the machine that the report is about.
 	Boot string `json:"boot,omitempty"`
-	// RequiredSince is when /run/reboot-required appeared. It is set while that file exists.
+	// RequiredSince is when the operating system asked for a reboot, as with /run/reboot-required. It is set while it asks.
 	RequiredSince time.Time `json:"requiredSince,omitzero"`
 	// State is Refused, Locked, Rebooting or Requested. It is empty while the node waits for its turn, or needs none.
 	State RebootState `json:"state,omitempty"`
 	// Message is the cause of Refused, or names the tasks whose update locks are held.
 	Message string `json:"message,omitempty"`
-	// Since is when the state began. Until is when a wait for update locks ends at the latest.
+	// Since is when the state began. Until is when a wait ends at the latest: for update locks or, with Refused, for the
+	// package manager or an inhibitor.
 	Since time.Time `json:"since,omitzero"`
 	Until time.Time `json:"until,omitzero"`
 	// LockWait is how long earlier turns have waited for update locks. It counts towards their timeouts.
@@ -34,7 +35,7 @@ type RebootState string
 
 // The values of RebootState.
 const (
-	RebootRefused   RebootState = "Refused"   // it cannot reboot, or might not come back; it gets no turn
+	RebootRefused   RebootState = "Refused"   // it cannot reboot now, or might not come back; it gets no turn
 	RebootLocked    RebootState = "Locked"    // it has the turn, and waits for update locks
 	RebootRebooting RebootState = "Rebooting" // it has taken the turn, which the leader can no longer withdraw
 	RebootRequested RebootState = "Requested" // an administrator has asked for a reboot, which needs no turn
