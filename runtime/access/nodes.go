@@ -11,6 +11,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/internal/listwatch"
+	"warren.io/warren/runtime/internal/trust/removal"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 )
@@ -35,7 +36,8 @@ type Nodes struct {
 	keys      map[string]string // by node; "" for the first manager, whose key only the authority has certified
 	machines  map[string]string // by node, where several machines have its key
 	addresses map[string]string // by node, the last of those that are to be managers
-	feed      *feed             // nil until a worker calls
+	record    removal.Record
+	feed      *feed // nil until a worker calls
 }
 
 // Managers returns the nodes that are to be managers, with the last HOST:PORT of each.
@@ -82,8 +84,9 @@ func (n *Nodes) state(ctx context.Context, cert *x509.Certificate, machine strin
 func (n *Nodes) contains(ctx context.Context, cert *x509.Certificate) (bool, error) {
 	n.mu.RLock()
 	key, known := n.keys[cert.Subject.CommonName]
+	record := n.record
 	n.mu.RUnlock()
-	if known && keyMatches(key, cert) {
+	if known && n.accepts(record, key, cert) {
 		return true, nil
 	}
 	o, err := n.Store.Get(ctx, meta.Key{Kind: v1.NodeKind.Name, Name: cert.Subject.CommonName})
@@ -93,25 +96,45 @@ func (n *Nodes) contains(ctx context.Context, cert *x509.Certificate) (bool, err
 	if err != nil {
 		return false, err
 	}
-	return keyMatches(o.(*v1.Node).Status.Identity, cert), nil
+	if record, err = removal.Read(ctx, n.Store); err != nil {
+		return false, err
+	}
+	return n.accepts(record, o.(*v1.Node).Status.Identity, cert), nil
 }
 
-// KeyMismatch reports whether the node that a certificate names has another key. It looks into memory only, since the store itself depends on it.
+// accepts reports whether a certificate is that of the node which it names, and which has nodeKey in its status. The first manager has none
+// for a moment, since it did not join. Its proof is that it keeps the store.
+func (n *Nodes) accepts(record removal.Record, nodeKey string, cert *x509.Certificate) bool {
+	name := cert.Subject.CommonName
+	if !record.Accepts(name, nodeKey, pki.KeyFingerprint(cert)) {
+		return false
+	}
+	return nodeKey != "" || IsManagerCert(cert) && n.IsManager(name)
+}
+
+// KeyMismatch reports whether the store has to refuse a certificate as that of a member: its node has another key, or its key was removed.
+// It looks into memory only, since the store itself depends on it. A removed manager passes until it is no longer a member, because the
+// others may need its vote for that.
 func (n *Nodes) KeyMismatch(cert *x509.Certificate) bool {
+	name, key := cert.Subject.CommonName, pki.KeyFingerprint(cert)
 	n.mu.RLock()
-	defer n.mu.RUnlock()
-	key, known := n.keys[cert.Subject.CommonName]
-	return known && !keyMatches(key, cert)
-}
-
-// keyMatches compares a certificate with the key that its node joined with. The first manager did not join: only the authority vouches for it.
-func keyMatches(key string, cert *x509.Certificate) bool {
-	return key == pki.KeyFingerprint(cert) || key == "" && IsManagerCert(cert)
+	nodeKey, isRemoved := n.keys[name], n.record.HasKey(key)
+	n.mu.RUnlock()
+	return nodeKey != "" && nodeKey != key || isRemoved && !n.IsManager(name)
 }
 
 // Follow keeps n as the store is until ctx ends.
 func (n *Nodes) Follow(ctx context.Context) {
-	listwatch.Follow(ctx, n.Store, v1.NodeKind.Name, retryInterval, n.set, func() {})
+	listwatch.FollowKinds(ctx, n.Store, []string{v1.AuthorityKind.Name, v1.NodeKind.Name}, retryInterval, func(key meta.Key, o meta.Object) {
+		if key.Kind == v1.NodeKind.Name {
+			n.set(key.Name, o)
+			return
+		}
+		a, _ := o.(*v1.Authority)
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.record = removal.RecordOf(a)
+	}, func() {})
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	if n.feed != nil {

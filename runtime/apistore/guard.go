@@ -20,6 +20,8 @@ type Guard struct {
 	// IsManager reports whether a node keeps the store, and CheckRemove whether the others can go on without it.
 	IsManager   func(node string) bool
 	CheckRemove func(ctx context.Context, node string) error
+	// AwaitLeft, if set, returns when a manager whose Node was deleted no longer keeps the store.
+	AwaitLeft func(ctx context.Context, node string) error
 	// OpenSecrets makes sure that the secrets in the store can be read before one is written: otherwise nobody could tell what changes.
 	OpenSecrets func(ctx context.Context, o meta.Object) error
 }
@@ -50,7 +52,20 @@ func (g Guard) Commit(ctx context.Context, ops ...store.Op) (store.Revision, err
 	if err := g.checkNewStandbys(ctx, ops); err != nil {
 		return 0, err
 	}
-	return g.Store.Commit(ctx, ops...)
+	var managers []string // that are being removed
+	for _, op := range ops {
+		deletesNode := op.Key.Kind == v1.NodeKind.Name && op.Verb == store.Delete
+		if deletesNode && g.AwaitLeft != nil && g.IsManager(op.Key.Name) {
+			managers = append(managers, op.Key.Name)
+		}
+	}
+	rev, err := g.Store.Commit(ctx, ops...)
+	for _, node := range managers {
+		if err == nil {
+			err = g.AwaitLeft(ctx, node)
+		}
+	}
+	return rev, err
 }
 
 func (g Guard) check(ctx context.Context, op store.Op) error {

@@ -57,6 +57,25 @@ func (ms *Members) CheckRemove(ctx context.Context, name string) error {
 	return nil
 }
 
+// CheckRemoveAll fails if Remove would for one of several members, in this order.
+func (ms *Members) CheckRemoveAll(ctx context.Context, names []string) error {
+	members, err := ms.List(ctx)
+	if err != nil {
+		return err
+	}
+	return checkRemovable(members, names)
+}
+
+func checkRemovable(members []Member, names []string) error {
+	for _, name := range names {
+		if _, err := findRemovable(members, name); err != nil && !errors.Is(err, store.ErrNotFound) {
+			return fmt.Errorf("remove manager %q: %w", name, err)
+		}
+		members = slices.DeleteFunc(members, func(m Member) bool { return m.Name == name })
+	}
+	return nil
+}
+
 // Add adds a member that is reached at HOST:PORT. A learner has no vote until it has received everything and asks for one. If there
 // is a learner of this name, a new one replaces it. If there is a voting member, it fails with ErrMemberExists.
 func (ms *Members) Add(ctx context.Context, name, address string) (JoinInfo, error) {

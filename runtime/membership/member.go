@@ -47,6 +47,8 @@ type Member struct {
 	modes   modes
 	key     string // the fingerprint of the key that other managers know
 	trusted string // the trust bundle that etcd has read at its start
+
+	registered atomic.Bool // this process has found its Node
 }
 
 // readTimeout is how long a read waits for a majority before it asks whether there is a leader at all.
@@ -91,12 +93,12 @@ func (m *Member) Open(ctx context.Context) (store.Store, error) {
 	}
 	m.Etcd.Store(s)
 	if !m.HasPeers() {
-		return s.Store(), nil
+		return m.GuardRemovals(s.Store()), nil
 	}
 	stale := func(cause error) store.Stale {
 		return store.Stale{Node: m.Name, Age: s.Leadership.LeaderlessFor(), Reason: cause}
 	}
-	return &store.Fallback{Store: s.Store(), Local: s.Local(), Stale: stale, CheckLeader: s.Leadership.CheckLeader, Patience: readTimeout}, nil
+	return &store.Fallback{Store: m.GuardRemovals(s.Store()), Local: s.Local(), Stale: stale, CheckLeader: s.Leadership.CheckLeader, Patience: readTimeout}, nil
 }
 
 // start starts the member that is there, or adds one to the managers that this node knows. If its files are damaged and the others can go on
@@ -306,6 +308,7 @@ func (m *Member) RenewCertificate(ctx context.Context) {
 func (m *Member) RegisterKey(ctx context.Context, s store.Store) {
 	for m.key != "" && updateNode(ctx, s, m.Name, func(n *v1.NodeStatus) { n.Identity = m.key }) != nil && delay.Sleep(ctx, retryInterval) {
 	}
+	m.registered.Store(m.key != "")
 }
 
 // updateNode changes the status of a node, also while others change it.

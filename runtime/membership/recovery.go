@@ -23,6 +23,7 @@ import (
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/internal/backup/site"
 	"warren.io/warren/runtime/internal/trust/former"
+	"warren.io/warren/runtime/internal/trust/removal"
 	"warren.io/warren/runtime/internal/volume/pool"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
@@ -383,7 +384,7 @@ func (r Recovery) restore(ctx context.Context, id Identity, all []meta.Object) e
 	if err := os.RemoveAll(r.newStoreDir()); err != nil {
 		return err
 	}
-	all = site.Recovered(all, id.BackupEpoch())
+	all = removal.Recovered(site.Recovered(all, id.BackupEpoch()), id.Name)
 	if slices.ContainsFunc(all, func(o meta.Object) bool { return isStandbyManager(o, id.Name) }) {
 		all = withOnlyVoter(all, id.Name)
 	}

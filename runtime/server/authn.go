@@ -133,7 +133,7 @@ func (p peerRoute) serve(h http.Handler) http.Handler {
 				state.VerifiedChains = [][]*x509.Certificate{certs} // the listener has verified it
 			}
 			if n := p.nodes; n != nil && n.KeyMismatch(certs[0]) {
-				err := fmt.Errorf("%w: %s has a different key because it was removed and rejoined", store.ErrForbidden, certs[0].Subject.CommonName)
+				err := fmt.Errorf("%w: %s was removed, or has rejoined with a different key", store.ErrForbidden, certs[0].Subject.CommonName)
 				p.refusals.denied(access.Caller{Address: r.RemoteAddr}, err)
 				writeError(w, err)
 				return
@@ -141,6 +141,9 @@ func (p peerRoute) serve(h http.Handler) http.Handler {
 		}
 		r.TLS = &state // net/http does not see it behind connMux
 		if peers := p.Handler(); peers != nil {
+			conn := connOf(r).(*sniffedConn)
+			conn.servesPeer.Store(true)
+			defer conn.servesPeer.Store(false)
 			peers.ServeHTTP(w, r)
 			return
 		}

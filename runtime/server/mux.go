@@ -136,11 +136,12 @@ func (s *connMux) track(g *sniffedConn) {
 }
 
 // closeConns cuts the connections with a common name, except those that may stay. Nothing more may pass, not even a farewell.
+// The store ends the streams of its members itself: it may need the vote of a removed manager, which has to learn of its removal.
 func (s *connMux) closeConns(name string, stays func(*x509.Certificate) bool) (ended int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for g, is := range s.conns {
-		if is == name && !stays(g.certificate()) {
+		if is == name && !g.servesPeer.Load() && !stays(g.certificate()) {
 			_ = g.Conn.(*tls.Conn).NetConn().Close()
 			ended++
 		}
@@ -187,6 +188,7 @@ type sniffedConn struct {
 	onClose func() // may be nil, and may be called more than once
 
 	hasStreamed atomic.Bool // see dismiss
+	servesPeer  atomic.Bool // it carries a request between members of the store
 
 	mu       sync.Mutex
 	closed   bool

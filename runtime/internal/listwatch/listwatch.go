@@ -3,6 +3,7 @@ package listwatch
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"warren.io/warren/apis/meta"
@@ -27,42 +28,47 @@ func List[T meta.Object](ctx context.Context, s store.Store, kinds ...string) (a
 // Follow calls set for all objects of a kind, and again for each that changes, with nil for one that was deleted. It calls synced after
 // each list. When the store fails, it pauses and lists again. It returns when ctx ends.
 func Follow(ctx context.Context, s store.Store, kind string, pause time.Duration, set func(name string, o meta.Object), synced func()) {
-	known := map[string]bool{}
-	update := func(name string, o meta.Object) {
-		if known[name] = o != nil; o == nil {
-			delete(known, name)
+	FollowKinds(ctx, s, []string{kind}, pause, func(key meta.Key, o meta.Object) { set(key.Name, o) }, synced)
+}
+
+// FollowKinds is like Follow for several kinds, with one watch.
+func FollowKinds(ctx context.Context, s store.Store, kinds []string, pause time.Duration, set func(meta.Key, meta.Object), synced func()) {
+	known := map[meta.Key]bool{}
+	update := func(key meta.Key, o meta.Object) {
+		if known[key] = o != nil; o == nil {
+			delete(known, key)
 		}
-		set(name, o)
+		set(key, o)
 	}
 	for ; ctx.Err() == nil; delay.Sleep(ctx, pause) {
-		all, rev, err := store.ListRaw(ctx, s, kind)
+		all, rev, err := store.ListRaw(ctx, s, kinds...)
 		if err != nil {
 			continue
 		}
-		listed := map[string]bool{}
+		listed := map[meta.Key]bool{}
 		for _, raw := range all {
 			if o, err := v1.Kinds.Decode(raw.JSON); err == nil {
-				listed[raw.Key.Name] = true
-				update(raw.Key.Name, o)
+				listed[raw.Key] = true
+				update(raw.Key, o)
 			}
 		}
-		for name := range known {
-			if !listed[name] {
-				update(name, nil)
+		for key := range known {
+			if !listed[key] {
+				update(key, nil)
 			}
 		}
 		synced()
-		watch(ctx, s, rev, kind, update)
+		watch(ctx, s, rev, kinds, update)
 	}
 }
 
-func watch(ctx context.Context, s store.Store, after store.Revision, kind string, update func(name string, o meta.Object)) {
+func watch(ctx context.Context, s store.Store, after store.Revision, kinds []string, update func(meta.Key, meta.Object)) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	for b := range s.Watch(ctx, after) {
 		for _, c := range b.Changes {
-			if c.Key.Kind == kind {
-				update(c.Key.Name, c.Object)
+			if slices.Contains(kinds, c.Key.Kind) {
+				update(c.Key, c.Object)
 			}
 		}
 		if b.Err != nil {

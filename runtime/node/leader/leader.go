@@ -123,7 +123,7 @@ func (l *Leader) Run(ctx context.Context) error {
 // control runs the controllers until ctx ends, this manager loses the lead, or the lock of its secrets changes.
 func (l *Leader) control(ctx context.Context, s store.Store, lockChange <-chan struct{}) error {
 	m, keyring := l.Membership, &l.Membership.Secrets.Keyring
-	engine := &control.Engine{Name: "leader", Store: store.Encrypt(s, keyring), Kinds: v1.Kinds, Log: l.Log.WithName("leader"), Record: events.Record, Trace: &l.Trace,
+	engine := &control.Engine{Name: "leader", Store: store.Encrypt(m.GuardRemovals(s), keyring), Kinds: v1.Kinds, Log: l.Log.WithName("leader"), Record: events.Record, Trace: &l.Trace,
 		OnReconcile: l.Metrics.Reconciled, BatchInterval: batchInterval}
 	node := func(name string) { engine.Enqueue("nodes", name) }
 	heartbeats, applied := nodes.NewHeartbeats(time.Now(), node), vip.NewAppliedRevisions(func(service string) { engine.Enqueue("vip", service) })

@@ -61,9 +61,9 @@ func (m *ControlPlane) Open(ctx context.Context) error {
 			membership.ErrWrongCluster, m.Name, epoch, m.DataDir, rev))
 	}
 	// Without a majority a worker asks another manager: it must not get an old answer.
-	m.Service.SetStore(m.Service.Secrets.Encrypt(m.etcd().Store()), m.recorder())
+	m.Service.SetStore(m.Service.Secrets.Encrypt(m.Service.GuardRemovals(m.etcd().Store())), m.recorder())
 	open := func() {
-		m.API.Open(m.Admit(s))
+		m.API.Open(m.admit(s, m.Service.AwaitLeft))
 		m.SetHealth("store", nil)
 	}
 	if !booted {
@@ -87,11 +87,14 @@ func (m *ControlPlane) RecordExposure(ctx context.Context, target string) error 
 }
 
 // Admit returns the store as the API serves it. All its wrappers pass raw lists on without decoding them.
-func (m *ControlPlane) Admit(s store.Store) store.Store {
+func (m *ControlPlane) Admit(s store.Store) store.Store { return m.admit(s, nil) }
+
+// admit takes awaitLeft only for the API, since the leader's controllers would wait for themselves.
+func (m *ControlPlane) admit(s store.Store, awaitLeft func(context.Context, string) error) store.Store {
 	s = former.Recorder{Store: s, Sealed: m.Link.Store, Log: m.Log}
 	people := store.Admit(customkinds.Guard(m.recorder().Wrap(s)), v1.Kinds, time.Now)
 	return store.Redact(apistore.Guard{
-		Store: people, Node: m.Name, IsManager: m.Service.IsManager, OpenSecrets: m.Service.Secrets.Prepare,
+		Store: people, Node: m.Name, IsManager: m.Service.IsManager, OpenSecrets: m.Service.Secrets.Prepare, AwaitLeft: awaitLeft,
 		CheckRemove: func(ctx context.Context, node string) error { return m.etcd().Members.CheckRemove(ctx, node) },
 	}, v1.Kinds)
 }
