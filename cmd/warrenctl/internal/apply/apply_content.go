@@ -17,33 +17,6 @@ import (
 	"warren.io/warren/runtime/why"
 )
 
-// clusterImages are the ImageCopies of a cluster before an apply, by canonical name.
-type clusterImages map[string]*v1.ImageCopy
-
-// readClusterImages finds none on a worker, and on a manager of release 0.1.
-func readClusterImages(ctx context.Context, s *client.Store) clusterImages {
-	all, _, _ := s.Only(v1.ImageCopyKind.Name).List(ctx)
-	records := clusterImages{}
-	for _, record := range resource.All[*v1.ImageCopy](all) {
-		records[v1.ImageName(record.Spec.Name)] = record
-	}
-	return records
-}
-
-func (c clusterImages) record(name string) v1.ImageCopySpec {
-	return cmp.Or(c[name], &v1.ImageCopy{}).Spec
-}
-
-// history returns what the cluster knows about the tags of a service, including the pulls of this apply.
-func (a *appliedImages) history(svc *v1.Service) *why.ImageHistory {
-	return &why.ImageHistory{Service: svc, Record: func(name string) *v1.ImageCopy {
-		if digest := a.resolved[v1.ImageName(name)]; digest != "" {
-			return &v1.ImageCopy{Spec: v1.ImageCopySpec{Name: name, Digest: digest, Pulled: true}}
-		}
-		return a.before[v1.ImageName(name)]
-	}}
-}
-
 // contentChange is a tag under which a service gets other content, or may get it.
 type contentChange struct {
 	image  v1.Tag
@@ -75,8 +48,8 @@ func (a *appliedImages) newContent(ctx context.Context, plan manifest.Plan, rest
 	found := contentChanges{}
 	var deadline time.Time
 	resolve := func(image v1.Tag) string {
-		if name := why.TagOf(image); a.resolved[name] != "" || a.connect(ctx) != nil {
-			return a.resolved[name]
+		if name := why.TagOf(image); a.tags.Resolved[name] != "" || a.connect(ctx) != nil {
+			return a.tags.Resolved[name]
 		}
 		deadline = cmp.Or(deadline, time.Now().Add(resolveTimeout))
 		limited, cancel := context.WithDeadline(ctx, deadline)
@@ -127,7 +100,7 @@ func (a *appliedImages) contentOf(ctx context.Context, was, svc *v1.Service, res
 func (a *appliedImages) changeOf(ctx context.Context, was, svc *v1.Service) *why.ImageChange {
 	a.readState(ctx)
 	svc.Status = was.Status
-	change := &why.ImageChange{History: *a.history(svc)}
+	change := &why.ImageChange{History: *a.tags.History(svc)}
 	change.Revisions = manifest.RevisionsOf(svc.Metadata.Name, a.state)
 	for _, t := range resource.All[*v1.Task](a.state) {
 		if t.Metadata.Owner.UID == was.Metadata.UID && t.Metadata.Deleted.IsZero() {

@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -19,6 +17,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/rollout"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/policy/rollouts"
 )
 
 func pullFlag() cli.Flag {
@@ -35,31 +34,33 @@ func checkPullFlag(c *cli.Context) error {
 
 // appliedImages finds the services of an apply whose tags mean something else than they run.
 type appliedImages struct {
-	p      *ctl.Program
-	s      *client.Store
-	pull   bool // --pull
-	trial  bool
-	dryRun bool // tags are resolved, and nothing is pulled
-	before clusterImages
-	state  []meta.Object // see readState
-	// resolved has what the registries have said, by canonical name.
-	resolved map[string]string
+	p        *ctl.Program
+	s        *client.Store
+	dryRun   bool                  // tags are resolved, and nothing is pulled
+	tags     *rollouts.Tags        // once there is a service
+	state    []meta.Object         // see readState
 	registry *image.RegistryClient // once it was needed
+}
+
+// readTags finds no records on a worker, and on a manager of release 0.1.
+func readTags(ctx context.Context, s *client.Store) *rollouts.Tags {
+	tags, _ := rollouts.ReadTags(ctx, s.Only(v1.ImageCopyKind.Name))
+	return tags
 }
 
 // pullImages asks the registries for the tags that --pull or a policy says, before anything is changed.
 func (x *change) pullImages(c *cli.Context) (*appliedImages, error) {
-	a := &appliedImages{p: x.p, s: x.s, pull: c.Bool("pull"), trial: c.IsSet("confirm"), dryRun: x.mode != realRun,
-		resolved: map[string]string{}}
+	a := &appliedImages{p: x.p, s: x.s, dryRun: x.mode != realRun}
 	for _, o := range x.objects {
 		svc, ok := o.(*v1.Service)
 		if !ok {
 			continue
 		}
-		if a.before == nil {
-			a.before = readClusterImages(c.Context, x.s)
+		if a.tags == nil {
+			a.tags = readTags(c.Context, x.s)
+			a.tags.IsForced, a.tags.IsOnTrial = c.Bool("pull"), c.IsSet("confirm")
 		}
-		if !x.mayWrite() && !a.pull { // nor may this user have a registry asked
+		if !x.mayWrite() && !a.tags.IsForced { // nor may this user have a registry asked
 			continue
 		}
 		for _, tag := range svc.Spec.Tags() {
@@ -71,37 +72,22 @@ func (x *change) pullImages(c *cli.Context) (*appliedImages, error) {
 	return a, nil
 }
 
-// follows reports whether a service is to be restarted when one of its tags has moved.
-func (a *appliedImages) follows(svc *v1.Service, tag v1.Tag) bool {
-	return a.pull || !a.trial && v1.PullPolicyOf(&svc.Metadata, tag.Container) == v1.PullAlways
-}
-
 func (a *appliedImages) pullTag(ctx context.Context, svc *v1.Service, tag v1.Tag) error {
-	name, policy := v1.ImageName(tag.Image), v1.PullPolicyOf(&svc.Metadata, tag.Container)
-	if !a.follows(svc, tag) || policy == v1.PullNever || a.before.record(name).Imported || a.resolved[name] != "" {
-		return nil
-	}
-	running := ""
-	if o, err := a.s.Get(ctx, svc.Key()); err == nil && slices.Contains(o.(*v1.Service).Spec.Tags(), tag) {
-		running = o.(*v1.Service).Status.Image.DigestOfTag(tag)
-	} else if !policy.PrefersCache() {
-		return nil // its first task asks, and has the login of the service
-	}
-	if err := a.connect(ctx); err != nil {
-		return err
-	}
-	if record := a.before.record(name); record.Pulled && record.Digest != running {
-		running = "" // the record has to follow, too
-	}
-	digest, err := a.registry.Pull(ctx, tag.Image, running)
+	var unconnected error
+	err := a.tags.Pull(ctx, a.s, svc, tag, func(have string) (string, error) {
+		if unconnected = a.connect(ctx); unconnected != nil {
+			return "", unconnected
+		}
+		return a.registry.Pull(ctx, tag.Image, have)
+	})
 	switch {
-	case err == nil:
-		a.resolved[name] = digest
-	case a.pull || ctx.Err() != nil:
+	case err == nil, unconnected != nil:
+		return err
+	case a.tags.IsForced || ctx.Err() != nil:
 		return ctl.WithHint(err, "the same without --pull, to use what the cluster has")
-	default: // the same file has to work offline
-		a.p.Note("warning: %s uses what the cluster has: %v", ctl.RefName(svc.Key().Kind, svc.Key().Name), err)
 	}
+	// The same file has to work offline.
+	a.p.Note("warning: %s uses what the cluster has: %v", ctl.RefName(svc.Key().Kind, svc.Key().Name), err)
 	return nil
 }
 
@@ -115,41 +101,17 @@ func (a *appliedImages) connect(ctx context.Context) (err error) {
 	return err
 }
 
-// moved returns what a tag means for the cluster now if a service runs something else, or "".
-func (a *appliedImages) moved(svc *v1.Service, tag v1.Tag) string {
-	name := v1.ImageName(tag.Image)
-	now, running := a.resolved[name], svc.Status.Image.DigestOfTag(tag)
-	if r := a.before.record(name); r.Imported {
-		now = cmp.Or(now, r.Digest)
-	}
-	now = cmp.Or(now, a.history(svc).Pulled(tag))
-	if running == "" || now == running || wasRejected(svc, now) {
-		return ""
-	}
-	return now
-}
-
-// wasRejected reports whether a service was rolled back from an image. That differs from what runs, but is not newer.
-func wasRejected(svc *v1.Service, digest string) bool {
-	tried := slices.Concat(svc.Status.PreviousImages, svc.Status.PreviousContainerImages)
-	isIt := func(image string) bool { return strings.HasSuffix(image, digest) }
-	return manifest.RollbackOf(svc) != nil && slices.ContainsFunc(tried, isIt)
-}
-
 // outdated returns the services that have to restart to follow their tags, and names the others that are behind.
-// One with a new template resolves its tags anyway.
 func (a *appliedImages) outdated(plan manifest.Plan) (keys []meta.Key) {
+	if a.tags == nil {
+		return nil
+	}
 	for _, step := range plan.Steps {
-		was, ok := step.From.(*v1.Service)
-		svc, kept := step.To.(*v1.Service)
-		if !ok || !kept || step.Action == manifest.Deleted || v1.TemplateHash(was) != v1.TemplateHash(svc) {
-			continue
-		}
-		behind := slices.DeleteFunc(svc.Spec.Tags(), func(tag v1.Tag) bool { return a.moved(was, tag) == "" })
-		if slices.ContainsFunc(behind, func(tag v1.Tag) bool { return a.follows(svc, tag) }) {
+		behind, needsRestart := a.tags.Behind(step)
+		if needsRestart {
 			keys = append(keys, step.Key)
 		} else if name := ctl.RefName(step.Key.Kind, step.Key.Name); len(behind) > 0 {
-			verb := ctl.When(manifest.RollbackOf(was) != nil, "rollout ") + "restart"
+			verb := ctl.When(manifest.RollbackOf(step.From.(*v1.Service)) != nil, "rollout ") + "restart"
 			a.p.Note("%s: the cluster has newer content for %s; to run it: warrenctl %s %[1]s", name, behind[0].Image, verb)
 		}
 	}

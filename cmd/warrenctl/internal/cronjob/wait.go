@@ -2,7 +2,6 @@ package cronjob
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"warren.io/warren/apis/meta"
@@ -11,6 +10,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/policy/rollouts"
 	"warren.io/warren/runtime/why"
 )
 
@@ -24,19 +24,7 @@ func Wait(ctx context.Context, p *ctl.Program, s *client.Store, plan manifest.Pl
 		}
 	}
 	assess := func(in why.Input, o meta.Object) why.Assessment {
-		a := why.AssessChange(in, o)
-		if changesSupplies(plan, steps[o.Key()], o.(*v1.CronJob)) {
-			a.Health = min(a.Health, why.Progressing)
-		}
-		return a
+		return rollouts.AssessStep(in, plan, steps[o.Key()], o)
 	}
 	return resource.WaitReady(ctx, p, s.Only(v1.CronJobKind.Name), keys, most, assess)
-}
-
-// changesSupplies reports whether a plan has changed something that a CronJob uses, and not its spec. Its status may be from before.
-func changesSupplies(plan manifest.Plan, own manifest.Step, c *v1.CronJob) bool {
-	uses := c.Spec.References()
-	return own.From != nil && own.From.Meta().Generation == c.Metadata.Generation && slices.ContainsFunc(plan.Steps, func(step manifest.Step) bool {
-		return step.Action != manifest.Unchanged && slices.Contains(uses, step.Key)
-	})
 }

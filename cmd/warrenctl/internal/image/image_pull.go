@@ -2,20 +2,17 @@ package image
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/urfave/cli/v2"
 
-	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/policy/rollouts"
 )
 
 func imagePullCommand(p *ctl.Program) *cli.Command {
@@ -61,16 +58,15 @@ type RegistryClient struct {
 	// DryRun makes Pull only resolve the tag.
 	DryRun bool
 
-	p     *ctl.Program
-	s     *client.Store
-	nodes []string // the connected one first
-	tasks []*v1.Task
+	p        *ctl.Program
+	s        *client.Store
+	gateways rollouts.Gateways
 }
 
 // NewRegistryClient returns a client that uses one node, or any for "".
 func NewRegistryClient(p *ctl.Program, ctx context.Context, s *client.Store, only string) (*RegistryClient, error) {
 	if only != "" {
-		return &RegistryClient{p: p, s: s, nodes: []string{only}}, nil
+		return &RegistryClient{p: p, s: s, gateways: rollouts.Gateways{Nodes: []string{only}}}, nil
 	}
 	here, err := s.Info(ctx)
 	if err != nil {
@@ -80,56 +76,17 @@ func NewRegistryClient(p *ctl.Program, ctx context.Context, s *client.Store, onl
 	if err != nil {
 		return nil, err
 	}
-	r := &RegistryClient{p: p, s: s, nodes: []string{here.Node}}
-	for _, n := range nodes {
-		if n.Node == here.Node && n.Role == v1.RoleWorker { // it does not reach the others
-			r.nodes = r.nodes[:1]
-			break
-		}
-		if n.Err == nil && n.Node != here.Node {
-			r.nodes = append(r.nodes, n.Node)
-		}
-	}
-	r.tasks = resource.All[*v1.Task](objects)
-	return r, nil
-}
-
-// maxPullNodes limits how long a pull takes to fail in a large cluster without a registry.
-const maxPullNodes = 8
-
-// nodesFor returns the nodes to try. Those that run the image come first: they need it next, and have the login of its service.
-func (r *RegistryClient) nodesFor(image string) []string {
-	var first, rest []string
-	for _, node := range r.nodes {
-		if slices.ContainsFunc(r.tasks, func(t *v1.Task) bool { return t.Spec.Node == node && v1.NamesImage(t, image) }) {
-			first = append(first, node)
-		} else {
-			rest = append(rest, node)
-		}
-	}
-	return slices.Concat(first[:min(len(first), maxPullNodes)], rest[:min(len(rest), maxPullNodes)])
+	return &RegistryClient{p: p, s: s, gateways: rollouts.NewGateways(here.Node, nodes, objects)}, nil
 }
 
 // Pull returns what a tag means in its registry, and has a node fetch that unless it is the digest have.
 func (r *RegistryClient) Pull(ctx context.Context, image, have string) (string, error) {
-	var causes []string
-	for _, node := range r.nodesFor(image) {
-		digest, err := r.pullOn(ctx, node, image, have)
-		if err == nil || ctx.Err() != nil {
-			return digest, err
-		}
-		if errors.Is(err, rpc.ErrNotServed) {
-			err = errors.New("it runs a release before 0.2.1")
-		}
-		cause, _, _ := strings.Cut(err.Error(), "\n")
-		causes = append(causes, fmt.Sprintf("node %s: %s", node, cause))
-	}
-	return "", fmt.Errorf("cannot pull %s: %s", image, strings.Join(causes, "; "))
+	return r.gateways.Pull(ctx, image, func(node string) (string, error) { return r.pullOn(ctx, node, image, have) })
 }
 
 // Resolve returns what a tag means in its registry, according to the first node that gets an answer, or "".
 func (r *RegistryClient) Resolve(ctx context.Context, image string) string {
-	for _, node := range r.nodesFor(image) {
+	for _, node := range r.gateways.For(image) {
 		if digest, err := r.s.Host.ResolveImage(client.WithNode(ctx, node), image); err == nil {
 			return digest
 		}

@@ -10,16 +10,9 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/policy/rollouts"
 	"warren.io/warren/runtime/why"
 )
-
-// FatalCrashes is the number of crashes that fails a probation. Each earlier one makes it start over.
-const FatalCrashes = 3
-
-// LongestProbation returns how long the probation of a service can take.
-func LongestProbation(s *v1.Service) time.Duration {
-	return FatalCrashes * time.Duration(*s.Spec.EffectiveUpdate().Monitor)
-}
 
 // ignoredCrashes returns an error if a task keeps crashing, which fails no probation with failureAction Continue.
 func ignoredCrashes(in why.Input, s *v1.Service) (err error) {
@@ -31,7 +24,7 @@ func ignoredCrashes(in why.Input, s *v1.Service) (err error) {
 		t := o.(*v1.Task)
 		st := &t.Status
 		crashedLately := st.ExitCode != nil && *st.ExitCode != 0 && in.Now.Sub(st.StartedAt) < time.Duration(*how.Monitor)
-		if t.Spec.TemplateHash == v1.WantedTemplate(s) && crashedLately && st.Restarts >= FatalCrashes {
+		if t.Spec.TemplateHash == v1.WantedTemplate(s) && crashedLately && st.Restarts >= rollouts.FatalCrashes {
 			err = fmt.Errorf("%s has restarted %d times", t.Metadata.Name, st.Restarts)
 		}
 	})
@@ -76,7 +69,7 @@ func (d *Deployment) services(in why.Input) (all []*v1.Service) {
 func (d *Deployment) longestProbation(in why.Input) (longest time.Duration) {
 	if d.Proven {
 		for _, s := range d.services(in) {
-			longest = max(longest, LongestProbation(s))
+			longest = max(longest, rollouts.LongestProbation(s))
 		}
 	}
 	return longest

@@ -7,6 +7,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/runtime/policy/rollouts"
 	"warren.io/warren/runtime/why"
 )
 
@@ -30,16 +31,6 @@ func WhyHint(key meta.Key) string {
 		return "warrenctl why " + ctl.RefName(key.Kind, key.Name)
 	}
 	return "warrenctl describe " + ctl.RefName(key.Kind, key.Name)
-}
-
-// UnmountedWarning names the volumes of their images at which tasks have no mount, or returns "".
-func UnmountedWarning(tasks ...*v1.Task) string {
-	paths := v1.UnmountedPaths(tasks...)
-	if len(paths) == 0 {
-		return ""
-	}
-	return ctl.Sanitize("nothing is mounted at " + strings.Join(paths, " and ") +
-		", which the image declares as a volume; what is written there is lost at each restart: warrenctl help storage")
 }
 
 // NodeSummary returns the state of one node, which may be deleted or not chosen yet.
@@ -66,4 +57,10 @@ func NodeSummaries(related []meta.Object) []string {
 		out = append(out, word)
 	}
 	return out
+}
+
+// UnmountedWarning names the volumes of their images at which tasks have no mount, or returns "".
+func UnmountedWarning(tasks ...*v1.Task) string {
+	text := rollouts.Unmounted(tasks)
+	return ctl.When(text != "", ctl.Sanitize(text))
 }

@@ -3,11 +3,11 @@ package rollout
 import (
 	"context"
 
-	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/policy/rollouts"
 )
 
 // Await waits until the services of a plan that was committed are up to date.
@@ -16,10 +16,9 @@ func Await(p *ctl.Program, ctx context.Context, s *client.Store, plan manifest.P
 	if err != nil {
 		return err
 	}
-	w.oldTemplates = map[meta.Key]string{}
 	for _, step := range plan.Steps {
 		if from, ok := step.From.(*v1.Service); ok && manifest.ReplacesTasks(from, step.To.(*v1.Service)) {
-			w.expectRestart(from, step.To.(*v1.Service))
+			w.ExpectRestart(from, step.To.(*v1.Service))
 		}
 	}
 	defer WarnCachedImages(p, ctx, s, w.Keys)
@@ -37,6 +36,6 @@ func Undo(ctx context.Context, s *client.Store, svc *v1.Service) (r *v1.Revision
 	if err != nil {
 		return nil, "", undoError(svc, err)
 	}
-	note, err = manifest.RestoreRevision(svc, r, false, newExpectation(ctx, s, v1.ConfigKind.Name, v1.SecretKind.Name, v1.ContentRevisionKind.Name).lookUp)
+	note, err = manifest.RestoreRevision(svc, r, false, rollouts.LookUpIn(ctx, s, v1.ConfigKind.Name, v1.SecretKind.Name, v1.ContentRevisionKind.Name))
 	return r, note, undoError(svc, err)
 }

@@ -2,10 +2,10 @@ package rollout
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -15,6 +15,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/policy/rollouts"
 )
 
 // RestartCommand returns the verb restart.
@@ -72,8 +73,7 @@ func restartSelection(c *cli.Context) (*resource.Selection, error) {
 }
 
 func runRestart(p *ctl.Program, c *cli.Context, s *client.Store, keys []meta.Key, retry bool) error {
-	w := newRolloutWaiter(p, keys)
-	w.oldTemplates, w.expect = map[meta.Key]string{}, newExpectation(c.Context, s)
+	w := newRolloutWaiter(p, keys, nil)
 	notes := map[meta.Key]string{}
 	err := resource.Modify(p, c.Context, s, keys, func(o meta.Object) (_ string, err error) {
 		svc, was := o.(*v1.Service), o.Clone().(*v1.Service)
@@ -82,8 +82,7 @@ func runRestart(p *ctl.Program, c *cli.Context, s *client.Store, keys []meta.Key
 		} else if notes[o.Key()], err = Restart(p, c.Context, s, svc); err != nil {
 			return "", err
 		}
-		w.expect.wrote(was, svc)
-		w.expectRestart(was, svc)
+		w.ExpectRestart(was, svc)
 		return "restarting", nil
 	})
 	if err != nil {
@@ -103,29 +102,22 @@ func runRestart(p *ctl.Program, c *cli.Context, s *client.Store, keys []meta.Key
 
 // Restart changes a service so that what it runs is restarted. The note says so if that is not what its spec says.
 func Restart(p *ctl.Program, ctx context.Context, s *client.Store, svc *v1.Service) (note string, err error) {
+	note, err = rollouts.Restart(ctx, s.Only(v1.NodeKind.Name), svc, p.Now())
 	r, name := manifest.RollbackOf(svc), ctl.RefName(svc.Kind, svc.Metadata.Name)
 	if r == nil {
-		RestartSpec(p, svc)
-		return "", nil
-	}
-	all, _, err := s.Only(v1.NodeKind.Name).List(ctx)
-	if err != nil {
-		return "", err
+		return note, err
 	}
 	retry := fmt.Sprintf("to try revision %d again: warrenctl rollout restart %s", r.Revision, name)
-	if old := v1.ManagerLacking(resource.All[*v1.Node](all), v1.FeatureRollbackPolicy); old != nil {
-		err := fmt.Errorf("%s was rolled back, and manager %s runs a release that would start the rejected revision",
-			name, old.Metadata.Name)
+	if _, ok := errors.AsType[*rollouts.OldReleaseError](err); ok {
 		return "", ctl.WithHint(err, "warrenctl rollout undo %s, and then restart it; or, %s", name, retry)
+	} else if err != nil {
+		return "", err
 	}
-	svc.Metadata.Annotate(v1.AnnotationRestartedTasks, fmt.Sprintf("%s %d", r.Name(), svc.Status.Count))
-	return fmt.Sprintf("%s was rolled back, and stays on revision %d with the same image; %s", name, r.To, retry), nil
+	return note + "; " + retry, nil
 }
 
 // RestartSpec gives a service a new template hash, which starts what its spec says, also after a rollback.
-func RestartSpec(p *ctl.Program, svc *v1.Service) {
-	svc.Metadata.Annotate(v1.AnnotationRestartedAt, p.Now().UTC().Format(time.RFC3339Nano))
-}
+func RestartSpec(p *ctl.Program, svc *v1.Service) { rollouts.RestartSpec(svc, p.Now()) }
 
 // WarnCachedImages names the services that run an image from the cache, since no registry has resolved its tag.
 func WarnCachedImages(p *ctl.Program, ctx context.Context, s *client.Store, keys []meta.Key) {

@@ -21,6 +21,7 @@ import (
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/policy/rollouts"
 	"warren.io/warren/runtime/store"
 )
 
@@ -90,8 +91,7 @@ func rolloutStatus(p *ctl.Program, c *cli.Context) error {
 }
 
 func awaitRollouts(p *ctl.Program, c *cli.Context, s *client.Store, keys []meta.Key) error {
-	w := newRolloutWaiter(p, keys)
-	w.expect = newExpectation(c.Context, s, v1.ConfigKind.Name) // viewers cannot read Secrets
+	w := newRolloutWaiter(p, keys, rollouts.LookUpIn(c.Context, s, v1.ConfigKind.Name)) // viewers cannot read Secrets
 	return w.Proving(c.Bool("proven")).Run(c.Context, WatchServices(s), ctl.TimeoutOf(c))
 }
 
@@ -203,7 +203,7 @@ func (w *Waiter) setPulls(all []host.Pull) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.pulls = all
-	if w.listed {
+	if w.HasListed() {
 		w.draw()
 	}
 	return nil
@@ -212,7 +212,7 @@ func (w *Waiter) setPulls(all []host.Pull) error {
 // pullText returns the images that a service waits for, with numbers on a terminal, where lines can be overwritten.
 func (w *Waiter) pullText(s *v1.Service) string {
 	text, seen := "", map[string]bool{}
-	for _, t := range w.tasksOf(s.Metadata.Name) {
+	for _, t := range w.TasksOf(s.Metadata.Name) {
 		u, ok := image.FindPull(w.pulls, t.Spec.Image)
 		if !ok || t.Status.Phase != v1.TaskPreparing || seen[t.Spec.Image] {
 			continue

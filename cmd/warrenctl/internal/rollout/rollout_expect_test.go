@@ -11,6 +11,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/store/memstore"
 )
 
 // TestWaitIsAboutItsOwnChange changes a Config, and shows the waiter states of a service whose tasks all run.
@@ -45,10 +47,11 @@ func TestWaitIsAboutItsOwnChange(t *testing.T) {
 		"not seen by 0.2": {func(s *v1.Service) { s.Status.Image.Template = v1.TemplateHash(s, v1.DigestOf(old)) }, "<nil>"},
 		"seen by 0.2":     {func(s *v1.Service) { s.Status.Image.Template = v1.TemplateHash(s, v1.DigestOf(changed)) }, resource.ErrDone.Error()},
 	} {
-		w := newRolloutWaiter(&ctl.Program{Err: io.Discard, Now: time.Now}, []meta.Key{web.Key()})
-		w.expect = newExpectation(t.Context(), nil)
-		w.expect.wrote(old, changed)
-		w.expect.wrote(web, web)
+		w := newRolloutWaiter(&ctl.Program{Err: io.Discard, Now: time.Now}, nil, nil)
+		plan := manifest.Plan{Steps: []manifest.Step{{Key: old.Key(), From: old, To: changed}, {Key: web.Key(), From: web, To: web}}}
+		if err := w.ExpectPlan(t.Context(), memstore.New(), plan); err != nil {
+			t.Fatal(err)
+		}
 		s := meta.CloneOf(web)
 		s.Status.ObservedGeneration = 1
 		c.change(s)

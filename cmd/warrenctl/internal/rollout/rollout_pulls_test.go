@@ -31,7 +31,7 @@ func TestWaitsShowHowFarPullsAre(t *testing.T) {
 	} {
 		var out bytes.Buffer
 		p := &ctl.Program{Err: &out, Interactive: live, Now: time.Now}
-		w := newRolloutWaiter(p, []meta.Key{service.Key()})
+		w := newRolloutWaiter(p, []meta.Key{service.Key()}, nil)
 		if err := w.setPulls(steps[0]); err != nil || out.Len() > 0 {
 			t.Errorf("before anything is known of the service: %q %v", out.String(), err)
 		}

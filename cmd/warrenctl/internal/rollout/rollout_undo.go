@@ -13,6 +13,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/policy/rollouts"
 	"warren.io/warren/runtime/store"
 )
 
@@ -28,21 +29,19 @@ func rolloutUndo(p *ctl.Program, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	w := newRolloutWaiter(p, keys)
-	w.expect = newExpectation(c.Context, s, v1.ConfigKind.Name, v1.SecretKind.Name, v1.ContentRevisionKind.Name)
+	lookUp := rollouts.LookUpIn(c.Context, s, v1.ConfigKind.Name, v1.SecretKind.Name, v1.ContentRevisionKind.Name)
+	w := newRolloutWaiter(p, keys, lookUp)
 	note := ""
 	err = resource.Modify(p, c.Context, s, keys, func(o meta.Object) (string, error) {
 		svc, was := o.(*v1.Service), o.Clone().(*v1.Service)
 		r, err := manifest.UndoTarget(svc, all, c.Int64("to"))
 		if err == nil {
-			note, err = manifest.RestoreRevision(svc, r, c.Bool("with-sources"), w.expect.lookUp)
+			note, err = manifest.RestoreRevision(svc, r, c.Bool("with-sources"), lookUp)
 		}
 		if err != nil {
 			return "", undoError(svc, err)
 		}
-		if w.expect.wrote(was, svc); v1.TemplateHash(was) != v1.TemplateHash(svc) {
-			w.oldTemplates = map[meta.Key]string{svc.Key(): v1.WantedTemplate(was)}
-		}
+		w.ExpectChange(was, svc)
 		return fmt.Sprintf("returns to revision %d", r.Spec.Number), nil
 	})
 	if err != nil {

@@ -12,7 +12,6 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/ctltest"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
-	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/store"
 )
 
@@ -20,12 +19,12 @@ import (
 func TestInitContainersAreProgress(t *testing.T) {
 	svc, task := meta.New[v1.Service]("web"), meta.New[v1.Task]("web-1-1")
 	svc.Status.Desired, task.Spec.Service = 1, "web"
-	w := newRolloutWaiter((&ctl.Program{Err: io.Discard, Now: time.Now}), []meta.Key{svc.Key()})
+	w := newRolloutWaiter((&ctl.Program{Err: io.Discard, Now: time.Now}), []meta.Key{svc.Key()}, nil)
 	if err := w.takeAll([]meta.Object{svc, task}); err != nil {
 		t.Fatal(err)
 	}
 	steps := 0
-	w.onProgress = func() { steps++ }
+	w.OnProgress = func() { steps++ }
 	for _, done := range []int{0, 1, 1, 2} {
 		next := meta.CloneOf(task)
 		next.Status.Initialized = done
@@ -49,7 +48,7 @@ func TestScaleToZeroEndsWithTheLastTask(t *testing.T) {
 	down := meta.CloneOf(node)
 	down.Status.State = v1.NodeDown
 	for _, end := range []store.Change{{Key: task.Key()}, {Key: node.Key(), Object: down}} {
-		w := newRolloutWaiter(&ctl.Program{Err: io.Discard, Now: time.Now}, []meta.Key{svc.Key()})
+		w := newRolloutWaiter(&ctl.Program{Err: io.Discard, Now: time.Now}, []meta.Key{svc.Key()}, nil)
 		if err := w.takeAll([]meta.Object{svc, task, node}); err != nil {
 			t.Fatalf("while the task stops: %v, want to wait", err)
 		}
@@ -61,14 +60,15 @@ func TestScaleToZeroEndsWithTheLastTask(t *testing.T) {
 
 func TestCrashLoopIsPrintedOnce(t *testing.T) {
 	svc, running := ctltest.Service("web", 1, 1, 1, 1), ctltest.Task("web-1-1", "web", true)
+	svc.Spec.Update = &v1.Update{MinHealthyTime: new(meta.Duration(0))}
 	running.Status.Restarts = 1
 	crashed := meta.CloneOf(running)
 	crashed.Status.Ready, crashed.Status.Reason = false, v1.ReasonCrashLoop
 	var out strings.Builder
 	later := func() time.Time { return ctltest.Noon.Add(time.Hour) }
-	w := newRolloutWaiter(&ctl.Program{Err: &out, Now: later}, []meta.Key{svc.Key()})
+	w := newRolloutWaiter(&ctl.Program{Err: &out, Now: later}, []meta.Key{svc.Key()}, nil)
 	for _, task := range []*v1.Task{running, crashed, running, crashed, running} {
-		w.snapshot = control.NewSnapshot(v1.Kinds, []meta.Object{svc, task}, 0)
+		w.TakeAll([]meta.Object{svc, task})
 		w.draw()
 	}
 	if err := w.report(); !errors.Is(err, resource.ErrDone) {

@@ -20,6 +20,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/upgrade"
 	"warren.io/warren/cmd/warrenctl/jsonpath"
 	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/policy/rollouts"
 	"warren.io/warren/runtime/why"
 )
 
@@ -41,7 +42,7 @@ func WaitCommand(p *ctl.Program) *cli.Command {
 			if err != nil {
 				return err
 			}
-			w := &conditionWaiter{p: p, done: map[meta.Key]bool{}, uids: map[meta.Key]int64{}, best: bestProgress{}}
+			w := &conditionWaiter{p: p, done: map[meta.Key]bool{}, uids: map[meta.Key]int64{}, best: rollouts.BestProgress{}}
 			if !c.Bool("proven") {
 				w.test, err = parseWaitCondition(c.String("for"), x.Kinds())
 			} else if c.IsSet("for") && !strings.EqualFold(c.String("for"), "condition=Healthy") {
@@ -195,7 +196,7 @@ type conditionWaiter struct {
 	in   why.Input          // without a snapshot until the first list
 	uids map[meta.Key]int64 // UIDs at the start
 	done map[meta.Key]bool
-	best bestProgress
+	best rollouts.BestProgress
 }
 
 func (w *conditionWaiter) run(ctx context.Context, s *client.Store, most ctl.Timeout) error {
@@ -209,7 +210,7 @@ func (w *conditionWaiter) run(ctx context.Context, s *client.Store, most ctl.Tim
 			return w.takeFirst(now)
 		}
 		for _, key := range w.keys {
-			if w.best.improved(w.object(key)) {
+			if w.best.Improved(w.object(key)) {
 				further()
 			}
 		}
@@ -300,25 +301,4 @@ func (w *conditionWaiter) unmetError(after string) error {
 		all = append(all, fmt.Errorf("%s%s: %s", ctl.RefName(key.Kind, key.Name), after, ctl.Sanitize(how)))
 	}
 	return errors.Join(all...)
-}
-
-// bestProgress is the best state of each version of a service, so that a flapping task is not progress.
-type bestProgress map[string]int
-
-// improved reports whether more tasks of a service are up to date or ready than ever before, or more of a job have succeeded.
-func (f bestProgress) improved(o meta.Object) bool {
-	version, now := "", 0
-	switch o := o.(type) {
-	case *v1.Service:
-		version, now = o.Metadata.Name+" "+o.Status.Image.Template, o.Status.Updated+o.Status.Ready
-	case *v1.Job:
-		version, now = o.Key().String(), o.Status.Succeeded
-	case *v1.Upgrade:
-		version, now = o.Status.Attempt, o.Status.Upgraded
-	}
-	if now <= f[version] {
-		return false
-	}
-	f[version] = now
-	return true
 }

@@ -80,7 +80,7 @@ func TestTimeoutCountsFromProgress(t *testing.T) {
 					}
 				}()
 				p, began := &ctl.Program{Err: io.Discard, Now: time.Now}, time.Now()
-				err := newRolloutWaiter(p, []meta.Key{svc.Key()}).Run(ctx, idle{mem}, ctl.Timeout{Limit: most, Total: x.whole})
+				err := newRolloutWaiter(p, []meta.Key{svc.Key()}, nil).Run(ctx, idle{mem}, ctl.Timeout{Limit: most, Total: x.whole})
 				took := time.Since(began)
 				if x.late == 0 {
 					if err != nil || took < tasks*each {

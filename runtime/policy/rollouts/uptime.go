@@ -1,4 +1,4 @@
-package rollout
+package rollouts
 
 import (
 	"slices"
@@ -18,42 +18,42 @@ type uptime struct {
 }
 
 // trackUptime records since when a task is ready. For tasks in the first list it uses the node's time.
-func (w *Waiter) trackUptime(t *v1.Task) {
+func (j *Judge) trackUptime(t *v1.Task) {
 	name, began := t.Metadata.Name, t.Status.StartedAt
-	was, known := w.uptimes[name]
+	was, known := j.uptimes[name]
 	switch {
 	case !t.Status.Ready:
-		delete(w.uptimes, name)
+		delete(j.uptimes, name)
 		return
 	case known && was.process.Equal(began):
 		return
 	}
 	since := time.Now()
-	if !w.listed {
-		since = since.Add(-max(w.p.Now().Sub(began), 0))
+	if !j.listed {
+		since = since.Add(-max(j.now().Sub(began), 0))
 	}
-	w.uptimes[name] = uptime{process: began, since: since}
+	j.uptimes[name] = uptime{process: began, since: since}
 }
 
 // remainingTrial returns how much longer the tasks of a service must stay up.
-func (w *Waiter) remainingTrial(s *v1.Service) (left time.Duration) {
+func (j *Judge) remainingTrial(s *v1.Service) (left time.Duration) {
 	need := minUptime
 	if s.Spec.Update != nil && s.Spec.Update.MinHealthyTime != nil {
 		need = s.Spec.MinHealthyTime()
 	}
-	if w.proof != nil && !w.isJudgedByCluster(s) {
+	if j.proof != nil && !j.isJudgedByCluster(s) {
 		need = max(need, time.Duration(*s.Spec.EffectiveUpdate().Monitor))
 	}
-	if at, ok := w.expect.reloaded[s.Key()]; ok {
+	if at, ok := j.expect.reloaded[s.Key()]; ok {
 		left = need - time.Since(at)
 	}
-	if slices.Contains(w.expect.publishing, s.Key()) { // a new port replaces no task
+	if slices.Contains(j.expect.publishing, s.Key()) { // a new port replaces no task
 		need = max(need, reportTime)
-		left = max(left, reportTime-time.Since(w.began))
+		left = max(left, reportTime-time.Since(j.began))
 	}
-	for _, t := range w.tasksOf(s.Metadata.Name) {
+	for _, t := range j.TasksOf(s.Metadata.Name) {
 		if t.Status.Ready && t.Metadata.Deleted.IsZero() && !t.Status.StartedAt.IsZero() {
-			left = max(left, need-time.Since(w.uptimes[t.Metadata.Name].since))
+			left = max(left, need-time.Since(j.uptimes[t.Metadata.Name].since))
 		}
 	}
 	return left

@@ -1,0 +1,93 @@
+package rollouts
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/why"
+)
+
+// reportTime is how long a node is given to report a port that it cannot open.
+const reportTime = 2 * time.Second
+
+// restartTime is how long a task may stay pending after its node was restarted to allow its host path.
+const restartTime = 15 * time.Second
+
+// publishesMore reports whether a change of a service opens a port on nodes. from may be nil.
+func publishesMore(from, to meta.Object) bool {
+	var had []v1.NodePort
+	if svc, ok := from.(*v1.Service); ok {
+		had = svc.Spec.Published()
+	}
+	svc, ok := to.(*v1.Service)
+	return ok && slices.ContainsFunc(svc.Spec.Published(), func(p v1.NodePort) bool { return !slices.Contains(had, p) })
+}
+
+// lackingHostPath returns a task of a service for which it is pointless to wait, or nil.
+func (j *Judge) lackingHostPath(s *v1.Service) *v1.Task {
+	if time.Since(j.began) < restartTime {
+		return nil
+	}
+	for _, t := range j.TasksOf(s.Metadata.Name) {
+		if why.IsCurrent(s, t) && why.LacksHostPath(t) {
+			return t
+		}
+	}
+	return nil
+}
+
+// Inability returns what keeps tasks from starting on a node that is up, or "".
+func (j *Judge) Inability(node string) string {
+	o, _ := j.snapshot.Get(meta.Key{Kind: v1.NodeKind.Name, Name: node})
+	if n, ok := o.(*v1.Node); ok && n.Status.State != v1.NodeDown && v1.DiskFaultOf(n).PreventsTasks() {
+		return why.Inability(n)
+	}
+	return ""
+}
+
+// Warnings returns what is wrong with the services whatever the verdict is: volumes of their images at which they have no
+// mount, and published ports that other programs hold.
+func (j *Judge) Warnings() (all []string) {
+	for _, key := range j.Keys {
+		if text := Unmounted(j.TasksOf(key.Name)); text != "" {
+			all = append(all, refName(key)+": "+text)
+		}
+	}
+	j.snapshot.Each(v1.NodeKind.Name, func(o meta.Object) bool {
+		n := o.(*v1.Node)
+		for _, b := range n.Status.Blocked {
+			isAwaited := slices.Contains(j.Keys, meta.Key{Kind: v1.ServiceKind.Name, Name: b.Service})
+			if b.Traffic == v1.TrafficPort && isAwaited && n.Status.State != v1.NodeDown {
+				all = append(all, fmt.Sprintf("on node %s %s; stop that program, or publish another port", n.Metadata.Name, b.Message))
+			}
+		}
+		return true
+	})
+	return all
+}
+
+// Unmounted names the volumes of their images at which tasks have no mount, or returns "".
+func Unmounted(tasks []*v1.Task) string {
+	paths := v1.UnmountedPaths(tasks...)
+	if len(paths) == 0 {
+		return ""
+	}
+	return "nothing is mounted at " + strings.Join(paths, " and ") +
+		", which the image declares as a volume; what is written there is lost at each restart: warrenctl help storage"
+}
+
+// Absences names the services of a change that is done which were only seen to run on the nodes that are up.
+func (j *Judge) Absences() (all []string) {
+	for _, key := range j.Keys {
+		if c := why.Census(j.Input(), j.Service(key)); c.Away > 0 {
+			all = append(all, fmt.Sprintf("%s runs %d of %d tasks; the others wait for node %s, which %s",
+				refName(key), c.Running, c.Running+c.Away, c.Node, cmp.Or(j.Inability(c.Node), "is Down")))
+		}
+	}
+	return all
+}
