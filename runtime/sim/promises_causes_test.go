@@ -9,6 +9,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/host/fake"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/store"
 )
@@ -49,7 +50,9 @@ var commonCauses = []*cause{
 	{"late image", nil, (*story).releaseWithLateImage},
 	{"changed features", nil, (*story).changeFeatures},
 	{"scaling", nil, (*story).scale},
-	{"rename", []string{"volume", "host path"}, (*story).rename},
+	{"mode changed", nil, (*story).changeMode},
+	{"rename", nil, (*story).rename},
+	{"owner updated", []string{"namespaces of another service"}, (*story).updateOwner},
 	{"revert", nil, (*story).revert},
 	{"pruning", nil, (*story).prune},
 	{"lock", []string{"update lock"}, (*story).releaseDuringSale},
@@ -75,6 +78,7 @@ var commonCauses = []*cause{
 	{"rebalancing", nil, (*story).unbalance},
 	{"volume move", []string{"volume"}, (*story).moveVolume},
 	{"volume promote", withStandby, (*story).promoteStandby},
+	{"failover turned on", []string{"volume"}, (*story).turnOnFailover},
 	{"volume reset", []string{"volume"}, (*story).resetVolume},
 	{"volume backup", []string{"volume"}, (*story).stopForBackup},
 	{"preemption", nil, (*story).preempt},
@@ -95,7 +99,7 @@ var commonCauses = []*cause{
 	{"networks changed", nil, (*story).renumber},
 
 	{"crash", nil, (*story).crash},
-	{"failed check", nil, func(s *story, a *application) { s.stumble(a); s.FailReadiness(s.nodeOf(a)) }},
+	{"failed check", nil, (*story).failChecks},
 	{"container removed", nil, (*story).removeContainer},
 	nodeFault("warren killed", 20*time.Second, (*Cluster).RestartAgent),
 	nodeFault("warren stopped", 30*time.Second, (*Cluster).StopAgent),
@@ -235,10 +239,44 @@ func (s *story) scale(a *application) {
 	s.lasts("it is scaled to zero", s.upTo(20*time.Second), func() { setReplicas(svc.Spec.Replicas) })
 }
 
+// changeMode makes a service global, or a global one replicated. One with data is only updated: other replicas would
+// have other data.
+func (s *story) changeMode(a *application) {
+	e := s.next(a, "")
+	switch {
+	case e.features.hasData() || e.moreReplicas > 0:
+	case e.features.has("global"):
+		e.features = e.features.without("global")
+	default:
+		e.features, _ = e.features.with("global")
+	}
+	s.tell("%s has: %s", e.image(), e.features)
+	s.release(e)
+}
+
+// rename gives a service another name, unless its data belongs to its name.
 func (s *story) rename(a *application) {
 	e := s.next(a, "")
-	e.renamed = !e.renamed
+	if fs := e.features; !fs.hasData() || fs.has("volume") || fs.has("host path") {
+		e.renamed = !e.renamed
+	}
 	s.release(e)
+}
+
+// updateOwner restarts only the service whose namespaces an application shares.
+func (s *story) updateOwner(a *application) {
+	editObject(s, a.name+"-vpn", func(svc *v1.Service) {
+		svc.Metadata.Annotate(v1.AnnotationRestartedAt, s.now.Format(time.RFC3339Nano))
+	})
+}
+
+// turnOnFailover gives the volume of a running application automatic failover, in its manifest.
+func (s *story) turnOnFailover(a *application) {
+	if a.wanted.features.has("standby") {
+		a.wanted.features = a.wanted.features.without("standby")
+	}
+	a.wanted.features, _ = a.wanted.features.with("automatic failover")
+	s.release()
 }
 
 // revert ships a release, and then the manifests of the one before it.
@@ -401,13 +439,17 @@ func (s *story) steerRollout(a *application) {
 }
 
 func (s *story) deleteObject(kind, name string) bool {
+	if t := s.check.tasks[name]; t != nil && kind == v1.TaskKind.Name {
+		s.deletedTasks[fake.Incarnation(name, t.Metadata.UID)] = true
+	}
 	return s.commit(store.Op{Verb: store.Delete, Key: meta.Key{Kind: kind, Name: name}, Guard: store.Any})
 }
 
 func (s *story) deleteOwnTask(a *application) { s.deleteObject("Task", s.running(a)[0].task.Name) }
 
-// recreateService deletes a service, and brings it back at once.
+// recreateService deletes a service, at times in the middle of an update, and brings it back at once.
 func (s *story) recreateService(a *application) {
+	s.maybeUpdate(a)
 	if svc := s.serviceOf(a); svc != nil {
 		s.deleteObject("Service", svc.Metadata.Name)
 	}
@@ -424,11 +466,7 @@ func (s *story) restrict(i int, spec v1.NodeSpec, d time.Duration) {
 }
 
 func (s *story) drain(a *application, spec v1.NodeSpec) {
-	i := s.nodeOf(a)
-	if a.wanted.features.has("update lock") && s.chance(500) {
-		s.beginSales(a)
-	}
-	s.restrict(i, spec, s.upTo(3*time.Minute))
+	s.restrict(s.nodeOf(a), spec, s.upTo(3*time.Minute))
 }
 
 func (s *story) cordonAndUpdate(a *application) {
@@ -573,6 +611,17 @@ func (s *story) stumble(a *application) {
 	for _, own := range s.running(a) {
 		for _, p := range s.instances {
 			p.history.stumbled = p.history.stumbled || p.on == own.on
+		}
+	}
+}
+
+func (s *story) failChecks(a *application) {
+	s.stumble(a)
+	i := s.nodeOf(a)
+	s.FailReadiness(i)
+	for _, p := range s.instances {
+		if p.on == s.nodes[i] && p.role == mainRole { // the check may pass again before the next look at the status
+			p.excusedAt = s.now
 		}
 	}
 }

@@ -25,6 +25,7 @@ const (
 	trueStatus   = "the status says what runs"
 	startsAgain  = "what runs can start again"
 	wayOut       = "an admin has a way out"
+	noSurprise   = "no stop cuts work short"
 	firstRelease = "the first release runs"
 )
 
@@ -47,6 +48,11 @@ type judgement struct {
 	lastWrite map[string]int64     // by the ID of a volume
 	emptied   map[string]bool      // the volumes that the user has reset
 
+	deletedTasks map[string]bool     // the incarnations that the user has deleted
+	rebootedAt   map[*node]time.Time // in its window
+	// firstLockWait and lastLockWait are the ends of the latest time in which something has waited for locks.
+	firstLockWait, lastLockWait time.Time
+
 	overridden map[meta.Key]meta.Object // as the admin has left them
 	warnedOf   int64                    // the last revision of the set whose warnings the user has read
 	hotfix     int                      // the last release for which the admin has opened the window
@@ -61,6 +67,7 @@ type loss struct {
 func newJudgement() judgement {
 	return judgement{violations: map[string]bool{}, suspected: map[string]time.Time{}, lost: map[*node]loss{},
 		tasks: map[string]bool{}, writers: map[string]*instance{}, lastWrite: map[string]int64{}, emptied: map[string]bool{},
+		deletedTasks: map[string]bool{}, rebootedAt: map[*node]time.Time{},
 		overridden: map[meta.Key]meta.Object{}}
 }
 
@@ -123,6 +130,9 @@ func (s *story) observe() {
 		s.ledSince = s.now
 	}
 	s.noteLosses()
+	for _, p := range s.instances {
+		s.noteExcuses(p)
+	}
 	if s.now.Sub(start)%lookEvery != 0 || len(s.shipped) == 0 {
 		return
 	}
@@ -190,7 +200,7 @@ func (s *story) mayBeReplaced(p *instance) bool {
 // checkAlone checks that a replica that must not overlap has no other process.
 func (s *story) checkAlone(p *instance) {
 	for _, other := range s.instances {
-		if other == p || !other.runs() || other.replica() != p.replica() || !s.mustBeApart(other, p) {
+		if other == p || !other.runs() || !other.isSameReplica(p) || !s.mustBeApart(other, p) {
 			continue
 		}
 		isOfLostNode := other.on != p.on && (s.mayBeReplaced(other) || s.mayBeReplaced(p))
@@ -205,8 +215,8 @@ func (s *story) mustBeApart(a, b *instance) bool {
 	if a.role != mainRole {
 		return a.role == cronRole || a.role == migrationRole && !a.features.has("slow migration")
 	}
-	if a.task.Service != b.task.Service { // after a rename, only the storage ties the two together
-		return a.features.has("volume") || a.features.has("host path")
+	if a.task.Service != b.task.Service && (a.features.has("volume") || a.features.has("host path")) {
+		return true // after a rename, the storage ties the two together in any order of update
 	}
 	return !slices.ContainsFunc(s.appOf(a.edition).editions, func(e *edition) bool { return !e.features.runsAlone() })
 }
@@ -279,7 +289,6 @@ func (s *story) checkServes(a *application) {
 
 // checkBeginOfRelease checks that a source does not begin to switch while a process that it replaces holds its lock.
 func (s *story) checkBeginOfRelease(p *instance) {
-	const lockTimeout = 4 * time.Minute
 	r := s.shipped[len(s.shipped)-1]
 	isFirst := !slices.ContainsFunc(r.changed, func(e *edition) bool { return e.history.started })
 	if s.way == byApply || !isFirst || !slices.Contains(r.changed, p.edition) || s.now.Sub(r.at) > lockTimeout-time.Minute {
@@ -292,6 +301,28 @@ func (s *story) checkBeginOfRelease(p *instance) {
 			s.violated(wholeRelease, "%s starts while %s holds its lock", p, old)
 		}
 	}
+}
+
+// checkNoChangeUnderWay checks that a node that reboots in its window does so in no migration and no update.
+func (s *story) checkNoChangeUnderWay(n *node) {
+	for _, p := range s.instances {
+		if p.began.IsZero() || !p.runs() || s.now.Sub(p.began) <= decisionLag || p.on.cut {
+			continue
+		}
+		isHalfDone := slices.ContainsFunc(s.running(s.appOf(p.edition)), func(old *instance) bool {
+			t := s.taskOf(old)
+			return old.version < p.version && t != nil && live(t) && !old.on.cut
+		})
+		if p.role == migrationRole && !p.features.has("slow migration") || p.role == mainRole && isHalfDone && !s.isPaused(p) {
+			s.violated(noSurprise, "%s reboots in the middle of the change that has started %s", n.name, p)
+		}
+	}
+}
+
+// isPaused reports whether the update of a process's service waits for the user, which may take for ever.
+func (s *story) isPaused(p *instance) bool {
+	svc := s.check.services[p.task.Service]
+	return svc == nil || svc.Status.Rollout != nil && svc.Status.Rollout.Phase == v1.RolloutPaused
 }
 
 // checkEndOfRelease checks, in a quiet time, that the last release has switched all of its services or none.

@@ -64,6 +64,14 @@ func (fs features) hasOneOf(group string) bool {
 	return slices.ContainsFunc(fs, func(f *feature) bool { return f.Group == group })
 }
 
+func (fs features) hasData() bool {
+	return slices.ContainsFunc(fs, func(f *feature) bool { return f.Data })
+}
+
+func (fs features) without(name string) features {
+	return slices.DeleteFunc(slices.Clone(fs), func(f *feature) bool { return f.Name == name })
+}
+
 func (fs features) String() string {
 	names := make([]string, len(fs))
 	for i, f := range fs {

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -53,6 +54,7 @@ type instance struct {
 	hostname string
 
 	locksSince, locksUntil time.Time // while it holds its update lock
+	signals
 }
 
 func (p *instance) String() string {
@@ -81,6 +83,13 @@ func (p *instance) replica() string {
 		return p.name + " " + string(p.role)
 	}
 	return fmt.Sprint(p.name, " ", p.task.Slot)
+}
+
+// isSameReplica is also true for two processes of an application of which only one is global.
+func (p *instance) isSameReplica(other *instance) bool {
+	areMain := p.role == mainRole && other.role == mainRole
+	hasChangedMode := areMain && p.name == other.name && (p.task.Slot == 0) != (other.task.Slot == 0)
+	return hasChangedMode || p.replica() == other.replica()
 }
 
 // Run implements fake.Program.
@@ -130,6 +139,7 @@ func (s *story) equipMachine(n *node) {
 	m.MemorySize, m.DiskSize = memorySize, diskSize
 	m.Behavior = func(t host.Task) fake.Behavior { return s.behaviorOf(n, t) }
 	m.OnWrite = func(volume string, found int64) int64 { return s.wrote(n, volume, found) }
+	m.OnSignal = func(container, reason string) { s.signalled(n, container, reason) }
 	changed := m.OnChange
 	m.OnChange = func() {
 		s.noteFailures(n)
@@ -257,6 +267,7 @@ func (s *story) tick() {
 			p.on.wake()
 		}
 	}
+	s.sell()
 	s.runControllers()
 	s.observe()
 	s.timers.set(s.now.Add(time.Second), s.tick)
@@ -264,8 +275,8 @@ func (s *story) tick() {
 
 // lock has a process begin work under its update lock, if it gets that.
 func (p *instance) lock(d time.Duration) {
-	if p.task.Template.UpdateLock != nil && p.on.machine.BeginWork(p.task.Name) {
-		p.locksSince, p.locksUntil = p.story.now, p.story.now.Add(d)
+	if p.task.Template.UpdateLock != nil && !p.isSignalled && p.on.machine.BeginWork(p.task.Name) {
+		p.locksSince, p.locksUntil = cmp.Or(p.locksSince, p.story.now), p.story.now.Add(d)
 		p.story.tell("%s holds its lock for %s", p, d)
 	}
 }

@@ -39,7 +39,9 @@ type story struct {
 
 	lasting   map[string]int // the causes whose effect has not ended yet
 	lastEvent time.Time      // when a cause last began or ended
-	drawn     map[pair]bool
+	played    int            // the number of scenes so far
+	underWay  []*cause       // those since the site was last at rest
+	drawn     coverage
 	written   []meta.Object // all that the user has written
 	warnings  string        // all that the user has got
 	lines     []string
@@ -84,7 +86,7 @@ func newStory(p plot) *story {
 		Capacity: v1.ResourceList{CPU: 4000, Memory: memorySize, Pids: 1 << 20}}
 	s := &story{site: &site{Cluster: New(c), way: p.way}, scenes: p.scenes, editions: map[string]*edition{},
 		settings: map[*node]v1.NodeSettings{}, hostData: map[string]bool{}, failedStarts: map[string]bool{},
-		lasting: map[string]int{}, drawn: map[pair]bool{}, judgement: newJudgement()}
+		lasting: map[string]int{}, drawn: newCoverage(), judgement: newJudgement()}
 	for i, fs := range append(p.applications, nil) {
 		e := &edition{name: []string{"till", "store", "sign", "base"}[i], index: i + 1, version: 1, features: fs}
 		s.apps = append(s.apps, &application{name: e.name, editions: []*edition{e}, wanted: e})
@@ -205,6 +207,9 @@ func (s *story) command(run func(context.Context, store.Store) error) bool {
 	clear(s.check.authors)
 	err := run(context.Background(), s.sets(s.store).Admit(s.store))
 	s.publish()
+	for _, p := range s.instances {
+		s.noteExcuses(p)
+	}
 	for key := range s.overridden { // the admin may change them
 		if o, _ := s.store.Get(context.Background(), key); o == nil {
 			delete(s.overridden, key)

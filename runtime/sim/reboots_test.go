@@ -30,7 +30,7 @@ func windowFrom(opens time.Time, d time.Duration) string {
 
 // rebootInWindow is the cause in which all nodes have had updates, and a window opens. Some are slow to come back.
 func (s *story) rebootInWindow(a *application) {
-	const lockTimeout, slowBoot = 4 * time.Minute, 3 * time.Minute
+	const slowBoot = 3 * time.Minute
 	opens, d := s.now.Add(s.upTo(time.Minute)).Truncate(time.Minute), time.Duration(2+s.rng.IntN(8))*time.Minute
 	s.rebootWindow = windowFrom(opens, d)
 	editObject(s, v1.ClusterName, func(c *v1.Cluster) { c.Spec.NodeSettings[0].Set.RebootWindow = s.rebootWindow })
@@ -45,12 +45,8 @@ func (s *story) rebootInWindow(a *application) {
 			if s.now.Before(opens.Add(-time.Second)) || s.now.After(opens.Add(d+time.Second)) {
 				s.violated(trueStatus, "%s reboots outside its window", n.name)
 			}
-			for _, p := range s.instances {
-				isAtWork := p.on == n && p.runs() && !p.locksSince.IsZero() && s.now.Before(p.locksUntil)
-				if isAtWork && s.now.Sub(opens)+time.Duration(s.check.nodes[n.name].Status.Reboot.LockWait) < lockTimeout {
-					s.violated(wholeRelease, "%s reboots while %s holds its lock", n.name, p)
-				}
-			}
+			s.rebootedAt[n] = s.now
+			s.checkNoChangeUnderWay(n)
 		}
 	}
 	s.maybeUpdate(a)

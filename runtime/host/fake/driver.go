@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"time"
 
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/internal/lifecycle"
 )
@@ -85,11 +86,22 @@ func (b *container) Signal() error {
 	if b.life.Message == lifecycle.Dismissed.Message && m.OnStop != nil {
 		m.OnStop(b.Name)
 	}
+	if b.life.Reason == host.ReasonLost { // only its lease or its machine is really lost
+		b.noteSignal(host.ReasonStopped)
+	} else {
+		b.noteSignal(b.life.Reason)
+	}
 	b.isSignalled, b.behavior.ExitCode, b.exitsAt = true, 143, m.after(b.behavior.StopTime)
 	if b.life.Reason == host.ReasonRenumbered { // Configure cannot wait
 		m.exit(b)
 	}
 	return nil
+}
+
+func (b *container) noteSignal(reason string) {
+	if m := b.machine; m.OnSignal != nil && b.PID != 0 && !b.isSignalled {
+		m.OnSignal(b.Name, reason)
+	}
 }
 
 // Kill implements lifecycle.Driver.
@@ -136,6 +148,11 @@ func (m *Machine) exit(b *container) {
 func (m *Machine) kill(b *container, code int, reason string) {
 	if b.PID == 0 {
 		return
+	}
+	if b.isEvicted {
+		b.noteSignal(v1.ReasonEvicted)
+	} else if reason != host.ReasonExited {
+		b.noteSignal(reason)
 	}
 	m.write(b) // it writes until its last moment
 	b.end(code, reason)

@@ -69,6 +69,9 @@ type Hooks struct {
 	// OnStart is called for each attempt that may start a process, OnStop for each task whose process is asked to stop.
 	OnStart func(host.Task)
 	OnStop  func(name string)
+	// OnSignal is called before anything but its own program ends a process. The reason is that of the outcome, and
+	// host.ReasonStopped if the agent has asked for the stop.
+	OnSignal func(name, reason string)
 	// OnChange is called when an observation has changed.
 	OnChange func()
 	// OnEvict is called when the node acts against a process, and OnStarve when one finds nothing left of a resource,
@@ -295,7 +298,9 @@ func (m *Machine) Reboot() {
 	m.Restart()
 	m.Services, m.orphans = nil, nil
 	m.reboots++
-	for _, b := range m.containers {
+	for _, name := range m.Names() {
+		b := m.containers[name]
+		b.noteSignal(host.ReasonLost)
 		b.end(255, host.ReasonLost)
 		b.volatile = volatile{}
 	}
