@@ -18,7 +18,10 @@ func (r *round) permit(t *v1.Task, n *nodeInfo) *v1.PendingReason {
 	if wait := r.waitForPredecessor(t, n); wait != nil {
 		return wait
 	}
-	return r.waitForWriter(t, n)
+	if wait := r.waitForWriter(t, n); wait != nil {
+		return wait
+	}
+	return r.waitForRenamed(t)
 }
 
 // waitForPredecessor holds a task while an earlier one must not overlap with it. The reconciler stops that one when

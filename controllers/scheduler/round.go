@@ -23,6 +23,7 @@ type round struct {
 	replicas     map[string]*replicaCount   // see replicasOf
 	preemptible  map[*nodeInfo]*preemptible // see preemptibleOn
 	departing    map[string][]*v1.Task      // see departingWriters
+	orphaned     []*v1.Task                 // see orphans
 	lowest       *int                       // see lowestPriority
 	managersKnow *bool                      // see mayDisplace
 }
@@ -50,6 +51,7 @@ func (r *round) run(changed changes) {
 			r.postpone(sorted[i:])
 			return
 		case r.cluster.volumes.AwaitsCommit(t): // the next round knows where its volume is
+		case hasLostService(r.tx, t): // it is about to be deleted
 		case isNeedlessStandIn(r.tx, t):
 			r.retrySoon() // it is needed again if the node fails once more
 		default:
