@@ -42,6 +42,10 @@ func (p *plan) writeSteps(tx *control.Tx, svc *v1.Service) {
 		setReason(tx, t, svc, p.causes[t.Metadata.Name])
 		tx.Delete(t)
 	}
+	for _, t := range p.guests {
+		tx.Reason(t, nil, "%s, whose %s it shares, is stopped", t.Spec.NetworkTask, sharedPart(&t.Spec.TaskTemplate))
+		tx.Delete(t)
+	}
 	for _, v := range p.volumes {
 		tx.Reason(v, svc, "service %s has a slot that needs it", svc.Metadata.Name)
 		tx.Create(v)

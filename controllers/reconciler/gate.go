@@ -1,137 +1,147 @@
 package reconciler
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/lockwait"
-	"warren.io/warren/controllers/internal/policy"
+	"warren.io/warren/controllers/internal/migration"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/policy"
 )
-
-// hold is why a task may not be replaced now. The zero value holds nothing.
-type hold struct {
-	reason  string // for the condition Updated
-	message string // begins with a verb: "waits for ..."
-	until   time.Time
-}
-
-// gate decides whether a task may be stopped voluntarily now. It never holds one that is not ready. Nor does it keep a
-// task from getting a successor: the program could not work for as long as that takes to arrive.
-type gate struct {
-	now time.Time
-	// lock is that of the service's current template. A shorter timeout there also applies to older tasks.
-	lock *v1.UpdateLock
-}
-
-// mayStop returns what keeps a task from being stopped, and what its node is to be asked meanwhile.
-func (g gate) mayStop(t *v1.Task) (hold, v1.StopRequest) {
-	if !t.Status.Ready || t.Spec.UpdateLock == nil {
-		return hold{}, v1.StopRequest{}
-	}
-	deadline := g.deadline(t)
-	request := v1.StopRequest{Deadline: deadline}
-	if !deadline.After(g.now) || t.Status.UpdateLock == v1.LockTaken {
-		return hold{}, request
-	}
-	message := fmt.Sprintf("waits for the update lock of %s, until %s at most",
-		t.Metadata.Name, deadline.Format(time.RFC3339))
-	return hold{reason: v1.ReasonUpdateLock, message: message, until: deadline}, request
-}
-
-// deadline returns when the lock of a task ceases to count.
-func (g gate) deadline(t *v1.Task) time.Time {
-	timeout, request := *t.Spec.UpdateLock.Timeout, t.Status.StopRequest
-	if g.lock != nil {
-		timeout = min(timeout, *g.lock.Timeout)
-	}
-	if request.Remaining > 0 { // a leader of release 0.2.4 has waited in an earlier window
-		timeout = min(timeout, request.Remaining)
-	}
-	latest := g.now.Add(time.Duration(timeout)).UTC()
-	if request.Deadline.IsZero() || request.Deadline.After(latest) { // the clock may have been set back
-		return latest
-	}
-	return request.Deadline
-}
 
 // heldTask is a task that would be stopped now if the gate allowed it.
 type heldTask struct {
-	hold
 	task    *v1.Task
-	request v1.StopRequest
+	verdict policy.Verdict
 }
 
-func (o *observed) gate() gate {
-	return gate{now: o.now, lock: o.svc.Spec.UpdateLock}
-}
-
-// passes reports whether a gate lets a task stop now. If not, the plan records the wait.
-func (o *observed) passes(p *plan, g gate, t *v1.Task) bool {
-	if o.lost(t) || o.drain(t.Spec.Node) == v1.DrainForce {
+// mayStop reports whether the gate lets a task stop now. If not, the plan records the wait. The gate keeps no task from
+// getting a successor: the program could not work for as long as that takes to arrive.
+func (p *plan) mayStop(t *v1.Task, why cause) bool {
+	verdict := p.gate.MayStop(t, why.stop)
+	if verdict.Passes() {
 		return true
 	}
-	h, request := g.mayStop(t)
-	if h.reason == "" {
-		if t.Status.Ready && t.Status.UpdateLock == v1.LockHeld {
-			p.warn("UpdateLockExpired", "%s is stopped although it holds its update lock: the timeout is over",
-				t.Metadata.Name)
+	if !p.isHeld(t) {
+		p.holds = append(p.holds, heldTask{t, verdict})
+		if verdict.Job != nil && verdict.Job != t {
+			p.explain(t, "%s; its stop %s", why.text, verdict)
 		}
-		return true
 	}
-	p.holds = append(p.holds, heldTask{hold: h, task: t, request: request})
-	if h.until.After(o.now) {
-		p.requeueAfter(h.until.Sub(o.now))
+	if verdict.Job != nil && verdict.Job != t { // its end triggers no run of this service
+		p.requeueAfter(migration.RecheckInterval)
+	}
+	for _, l := range verdict.Locks {
+		if !l.IsOverdue {
+			p.requeueAfter(l.Deadline.Sub(p.gate.Now))
+		}
 	}
 	return false
 }
 
-// isUnlocked reports whether a task may stop now. If not, the plan records the wait.
-func (o *observed) isUnlocked(p *plan, t *v1.Task) bool { return o.passes(p, o.gate(), t) }
+// removeTask removes a task if the gate and the room in the commit allow that, and reports whether they do. Otherwise a
+// later run comes to the same conclusion. The reconciler has no other way to end a process.
+func (p *plan) removeTask(t *v1.Task, why cause) bool {
+	if !p.mayStop(t, why) {
+		return false
+	}
+	// A guest goes in the same commit, so that its node can tell that the two were deleted with its lock taken.
+	locks := p.gate.MayStop(t, why.stop).Locks
+	var guests []*v1.Task
+	for _, l := range locks {
+		if l.Task != t {
+			guests = append(guests, l.Task)
+		}
+	}
+	if p.writesLeft <= len(guests) {
+		return false
+	}
+	p.writesLeft -= 1 + len(guests)
+	p.remove, p.guests = append(p.remove, t), append(p.guests, guests...)
+	p.causes[t.Metadata.Name] = why
+	for _, l := range locks {
+		if l.Task.Status.UpdateLock == v1.LockHeld {
+			p.warn("UpdateLockExpired", "%s is stopped although it holds its update lock: the timeout is over",
+				l.Task.Metadata.Name)
+		}
+	}
+	return true
+}
 
 // isHeld reports whether the gate holds a task, which may be nil.
 func (p *plan) isHeld(t *v1.Task) bool {
 	return slices.ContainsFunc(p.holds, func(h heldTask) bool { return h.task == t })
 }
 
+// holdsPredecessorOf reports whether the gate holds a task whose place a new one takes, also in another mode.
+func (p *plan) holdsPredecessorOf(t *v1.Task) bool {
+	return slices.ContainsFunc(p.holds, func(h heldTask) bool {
+		hasOtherMode := (h.task.Spec.OnlyNode == "") != (t.Spec.OnlyNode == "")
+		return h.task != t && (hasOtherMode || v1.SameSlot(h.task, t))
+	})
+}
+
 // isGatedOnDownNode reports whether a task that the gate may hold is on a node that is cut off. If it were deleted now,
 // it would be stopped whenever the node is back: in the middle of its work.
 func (o *observed) isGatedOnDownNode(t *v1.Task) bool {
-	mayHold := t.Spec.UpdateLock != nil && t.Status.Ready
-	return mayHold && o.lost(t) && o.named[t.Spec.Node] != nil && !o.mustMove(t)
+	isCutOff := o.lost(t) && o.named[t.Spec.Node] != nil && !o.mustMove(t)
+	return isCutOff && len(o.gate().Lockers(t)) > 0
 }
 
-// holdsUpVolume reports whether a volume that is about to move has to wait for the lock of a task.
-func (o *observed) holdsUpVolume(p *plan, t *v1.Task) bool {
-	moves := func(v *v1.Volume) bool {
-		_, uses := t.Spec.Volumes()[v.Metadata.Name]
-		return uses && v1.MoveStopsTasks(v) && v.Status.Node == t.Spec.Node
+// gate returns the gate, for which the service has the template that it runs now.
+func (o *observed) gate() policy.Gate { return policy.GateOf(o.tx).After(o.svc) }
+
+// whyUnwanted returns why a slot is not wanted any more. Only the user's wish for fewer tasks waits for no lock.
+func (o *observed) whyUnwanted(s slot) cause {
+	why := o.describeUnwanted(s)
+	switch {
+	case o.svc.Spec.Replicas != nil && *o.svc.Spec.Replicas == 0: // the way to end a migration that hangs
+		why.stop = policy.Emergency
+	case s.number > 0 && o.svc.Spec.Mode != v1.Global:
+		why.stop = policy.Dismissal
 	}
-	return slices.ContainsFunc(o.mounted, moves) && !o.isUnlocked(p, t)
+	return why
 }
 
-// holdsUpNode reports whether the task of a global service stays for its lock on a node that it has to leave.
-func (o *observed) holdsUpNode(p *plan, t *v1.Task) bool {
-	return t.Spec.OnlyNode != "" && !policy.IsScaledToZero(o.svc) && !o.isUnlocked(p, t)
+// stopForVolume returns the cause for which a task has to stop for one of its volumes. Its text is "" if there is none.
+func (o *observed) stopForVolume(t *v1.Task) cause {
+	why := cause{text: o.whyVolumeStops(t), asked: true}
+	hasFailedOver := func(v *v1.Volume) bool {
+		_, uses := t.Spec.Volumes()[v.Metadata.Name]
+		return uses && v.Status.Node != "" && v.Status.Node != t.Spec.Node
+	}
+	if why.text != "" && slices.ContainsFunc(o.mounted, hasFailedOver) { // what it still writes is lost
+		return why.atOnce()
+	}
+	return why
 }
 
-// requestStops asks for the locks of the held tasks and of those that a set waits for, and withdraws all other requests.
-// It reports whether the commit had room for that.
+// holdsUpVolume reports whether work on a volume has to wait for a task.
+func (o *observed) holdsUpVolume(p *plan, t *v1.Task) bool {
+	why := o.stopForVolume(t)
+	return why.text != "" && !p.mayStop(t, why)
+}
+
+// requestStops asks for the locks of the held tasks, and of those that a set or the owner of their namespaces waits for.
+// It withdraws all other requests, and reports whether the commit had room for that.
 func (p *plan) requestStops(tx *control.Tx, o *observed) bool {
 	requests := map[*v1.Task]v1.StopRequest{}
 	for _, h := range p.holds {
-		requests[h.task] = h.request
+		requests[h.task] = h.verdict.Request
 	}
 	for _, t := range o.live {
 		has := t.Status.StopRequest
 		want, isHeld := requests[t]
 		if !isHeld && o.isAboutToBeReplaced(t) {
-			want.Deadline = o.gate().deadline(t)
+			want.Deadline = p.gate.LockDeadline(t)
 			if has.Deadline.IsZero() { // a closed window or an error has withdrawn the request, but not restarted the timeout
 				want.Deadline = want.Deadline.Add(-lockwait.Earlier(tx, t))
 			}
+		}
+		if want.Deadline.IsZero() && t.Spec.NetworkTask != "" {
+			want.Deadline = p.deadlineAsGuest(tx, t)
 		}
 		isCurrent := has.Deadline.Equal(want.Deadline) && has.Remaining == want.Remaining
 		if isCurrent || p.removes(t) {
@@ -143,6 +153,20 @@ func (p *plan) requestStops(tx *control.Tx, o *observed) bool {
 		control.Modify(tx, t, func(t *v1.Task) { t.Status.StopRequest = want })
 	}
 	return true
+}
+
+// deadlineAsGuest returns until when the owner of a task's namespaces waits for its lock, or the zero time.
+func (p *plan) deadlineAsGuest(tx *control.Tx, t *v1.Task) time.Time {
+	owner, ok := control.Get[v1.Task](tx, t.Spec.NetworkTask)
+	if !ok || owner.Status.StopRequest.Deadline.IsZero() {
+		return time.Time{}
+	}
+	for _, l := range p.gate.MayStop(owner, policy.Replacement).Locks {
+		if l.Task == t {
+			return l.Deadline
+		}
+	}
+	return time.Time{}
 }
 
 // isAboutToBeReplaced reports whether the lock of a task is wanted before its turn in an update. That is so while a set
@@ -157,4 +181,17 @@ func (o *observed) isAboutToBeReplaced(t *v1.Task) bool {
 		return true
 	}
 	return slices.Contains(lockwait.AskedFor(o.tx, t.Spec.Service), t.Metadata.Name)
+}
+
+// ownerOfLocker returns the service that may wait for the lock of a task that shares its namespaces.
+func ownerOfLocker(old, new *v1.Task) []string {
+	if old == nil || old.Spec.UpdateLock == nil || old.Spec.NamespaceOwner() == "" {
+		return nil
+	}
+	isSame := new != nil && new.Metadata.Deleted.Equal(old.Metadata.Deleted) &&
+		new.Status.UpdateLock == old.Status.UpdateLock && new.Status.Ready == old.Status.Ready
+	if isSame {
+		return nil
+	}
+	return []string{old.Spec.NamespaceOwner()}
 }

@@ -22,6 +22,7 @@ func (Controller) Contract() control.Contract {
 			control.On(awaitedOneShots),
 			{Kind: "Task", Same: control.Same(onlyReleased), Items: trigger.ServiceOf},
 			{Kind: "Task", Dependents: followersOfTask},
+			control.On(ownerOfLocker),
 			{Kind: "Job", Dependents: followersOfJob},
 			{Kind: "Set", Dependents: withFailedUpdates},
 			{Kind: "GitSource", Dependents: withFailedUpdates},

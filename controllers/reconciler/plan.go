@@ -9,6 +9,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/policy"
 )
 
 // decision is all that a reconcile has decided. Nothing of it takes effect before commit.
@@ -20,7 +21,9 @@ type decision struct {
 
 // plan lists the steps of a decision, each with its reason. Stages add steps, and never take one back.
 type plan struct {
+	gate           policy.Gate
 	create, remove []*v1.Task
+	guests         []*v1.Task       // of other services, which go with the tasks whose namespaces they share
 	causes         map[string]cause // by task: why it is created or removed
 	volumes        []*v1.Volume     // for slots without one, created with their first task
 	writesLeft     int              // how many more objects fit into the commit
@@ -38,15 +41,6 @@ func (p *plan) createTask(t *v1.Task, volumes []*v1.Volume, why cause) {
 	p.volumes = append(p.volumes, volumes...)
 	p.create = append(p.create, t)
 	p.causes[t.Metadata.Name] = why
-}
-
-// removeTask removes a task if the commit has room. Otherwise a later run comes to the same conclusion.
-func (p *plan) removeTask(t *v1.Task, why cause) {
-	if p.writesLeft > 0 {
-		p.writesLeft--
-		p.remove = append(p.remove, t)
-		p.causes[t.Metadata.Name] = why
-	}
 }
 
 func (p *plan) removes(t *v1.Task) bool { return slices.Contains(p.remove, t) }
@@ -74,7 +68,7 @@ func (p *plan) requeueAfter(after time.Duration) {
 // writes returns the objects that a plan changes.
 func (p *plan) writes(svc *v1.Service) []meta.Object {
 	all := []meta.Object{svc}
-	for _, t := range slices.Concat(p.create, p.remove) {
+	for _, t := range slices.Concat(p.create, p.remove, p.guests) {
 		all = append(all, t)
 	}
 	for _, v := range p.volumes {
@@ -89,6 +83,13 @@ type cause struct {
 	text      string
 	asked     bool
 	successor *v1.Task // that has taken the place of a removed task
+	stop      policy.StopCause
+}
+
+// atOnce returns the cause as one for which the gate holds nothing.
+func (c cause) atOnce() cause {
+	c.stop = policy.Emergency
+	return c
 }
 
 func asked(format string, args ...any) cause {

@@ -33,8 +33,8 @@
 //  5. When no outdated task is left, the rollout is complete, and its probation begins.
 //
 // If web-1-2 fails instead, stopIfFailed pauses the rollout or marks it as rolled back. Then observe chooses the last
-// good Revision, web-1-2 is the outdated task, and the same steps lead back. Update locks can delay a
-// stop; see gate.
+// good Revision, web-1-2 is the outdated task, and the same steps lead back. Update locks and running
+// jobs can delay any stop; see removeTask.
 //
 // Every other replacement begins in fillSlot:
 //
@@ -94,7 +94,7 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 // decide returns the next step towards the desired state, which creates and removes no more than limit objects.
 // Each stage takes the result of the one before it, and adds its steps to the plan.
 func decide(o *observed, limit int) decision {
-	p := &plan{writesLeft: limit, causes: map[string]cause{}}
+	p := &plan{gate: o.gate(), writesLeft: limit, causes: map[string]cause{}}
 	o.removePreempted(p)
 	o.stopPrunedMigrations(p)
 

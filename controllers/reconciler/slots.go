@@ -73,10 +73,10 @@ func (sl *slots) handOver(p *plan, s slot, t, next *v1.Task) {
 		sl.retire(p, s, t, sl.whySucceeded(t, next))
 	case sl.failsWithDisk(s, t): // it serves nobody meanwhile
 		p.removeTask(t, sl.giveUp(p, t))
-	case sl.holdsUpVolume(p, t): // its volume is to move, but it has its update lock
+	case sl.holdsUpVolume(p, t): // its volume is to be worked on, but it has work of its own
 		sl.leaving[s] = t
 	case sl.whyVolumeStops(t) != "":
-		p.removeTask(t, asked("%s", sl.whyVolumeStops(t)))
+		p.removeTask(t, sl.stopForVolume(t))
 	case sl.drain(t.Spec.Node) == v1.DrainForce: // which waits for no successor
 		p.removeTask(t, asked("node %s is drained", t.Spec.Node))
 	case sl.mustMove(t):
@@ -154,9 +154,9 @@ func asksNode(next, t *v1.Task) bool {
 	return next.Spec.Node == t.Spec.Node && next.Metadata.Annotations[v1.AnnotationFollowsUnlessListening] != ""
 }
 
-// retire removes the second task of a slot, or keeps it until its lock is free.
+// retire removes the second task of a slot, or keeps it until the gate lets it stop.
 func (sl *slots) retire(p *plan, s slot, t *v1.Task, why cause) {
-	if sl.isUnlocked(p, t) {
+	if p.mayStop(t, why) {
 		p.removeTask(t, why)
 	} else {
 		sl.leaving[s] = t

@@ -54,9 +54,9 @@ func (rs *replicas) fillSlot(s slot) {
 	switch {
 	case t == nil:
 		rs.create(s, rs.whyEmpty(s))
-	case rs.holdsUpVolume(rs.plan, t): // its volume is to move, but it has its update lock
+	case rs.holdsUpVolume(rs.plan, t): // its volume is to be worked on, but it has work of its own
 	case rs.whyVolumeStops(t) != "":
-		rs.moveToVolume(s, t, rs.whyVolumeStops(t))
+		rs.moveToVolume(s, t, rs.stopForVolume(t))
 	case rs.lost(t) && s.node == "": // the slot of a global service cannot go elsewhere
 		rs.replaceLost(s, t)
 	case t.Status.Phase == v1.TaskFailed || t.Status.Phase == v1.TaskRejected:
@@ -86,6 +86,9 @@ func (o *observed) whyEmpty(s slot) cause {
 // It reports whether that is possible now.
 func (rs *replicas) replace(s slot, why cause) bool {
 	old := rs.slots.holder[s]
+	if !rs.plan.mayStop(old, why) {
+		return false
+	}
 	if rs.image.Digest == "" && !rs.outdated(old) { // it was the task to resolve the image
 		rs.resolving = false
 	}
@@ -246,10 +249,8 @@ func (sl *slots) removeUnwanted(p *plan, wanted []slot) {
 	slices.SortFunc(gone, func(a, b slot) int { return cmp.Or(cmp.Compare(b.number, a.number), cmp.Compare(a.node, b.node)) })
 	before := len(p.remove)
 	for _, s := range gone {
-		if !sl.letsFinish(sl.holder[s]) && !sl.holdsUpNode(p, sl.holder[s]) {
-			p.removeTask(sl.holder[s], sl.whyUnwanted(s))
-		}
-		if t := sl.leaving[s]; t != nil && !sl.holdsUpNode(p, t) {
+		p.removeTask(sl.holder[s], sl.whyUnwanted(s))
+		if t := sl.leaving[s]; t != nil {
 			p.removeTask(t, sl.whyUnwanted(s))
 		}
 		delete(sl.holder, s)
@@ -258,7 +259,7 @@ func (sl *slots) removeUnwanted(p *plan, wanted []slot) {
 	p.reportScaledDown(p.remove[before:])
 }
 
-func (o *observed) whyUnwanted(s slot) cause {
+func (o *observed) describeUnwanted(s slot) cause {
 	switch {
 	case o.svc.Spec.Mode == v1.Global && policy.IsScaledToZero(o.svc):
 		return asked("service %s is stopped", o.svc.Metadata.Name)
@@ -307,7 +308,7 @@ func (sl *slots) removeDetached(p *plan) {
 		case sl.holder[s] != t && sl.leaving[s] != t, done, p.writesLeft == 0:
 			continue
 		case t.Spec.NetworkTask != "" && !exists(t.Spec.NetworkTask):
-			why = happened("%s, whose %s it shared, is gone", t.Spec.NetworkTask, sharedPart(&t.Spec.TaskTemplate))
+			why = happened("%s, whose %s it shared, is gone", t.Spec.NetworkTask, sharedPart(&t.Spec.TaskTemplate)).atOnce()
 		case awaitsAnchor && pinned != sl.sharedNode(s):
 			why = happened("it no longer needs to run on node %s", pinned)
 		default:
@@ -333,7 +334,7 @@ func (o *observed) removePreempted(p *plan) {
 			continue
 		}
 		p.warn(v1.ReasonPreempted, "%s is stopped to make room for %s on node %s", t.Metadata.Name, by, t.Spec.Node)
-		p.removeTask(t, happened("it has to make room for %s", by))
+		p.removeTask(t, happened("it has to make room for %s", by).atOnce())
 	}
 }
 
@@ -341,7 +342,7 @@ func (o *observed) removePreempted(p *plan) {
 func (o *observed) stopPrunedMigrations(p *plan) {
 	for _, t := range o.all {
 		if policy.IsScaledToZero(o.svc) && policy.IsMigrating(t) && t.Metadata.Owner.UID != o.svc.Metadata.UID {
-			p.removeTask(t, asked("service %s has no replicas", o.svc.Metadata.Name))
+			p.removeTask(t, asked("service %s has no replicas", o.svc.Metadata.Name).atOnce())
 		}
 	}
 }

@@ -30,10 +30,10 @@ func (rs *replicas) move(s slot, t *v1.Task) {
 }
 
 // moveToVolume replaces a task whose volume moves. The task stops even if no successor can be created yet.
-func (rs *replicas) moveToVolume(s slot, t *v1.Task, why string) {
-	rs.plan.event("Moving", "%s is replaced: %s", t.Metadata.Name, why)
-	if !rs.replace(s, asked("%s", why)) {
-		rs.plan.removeTask(t, asked("%s", why))
+func (rs *replicas) moveToVolume(s slot, t *v1.Task, why cause) {
+	rs.plan.event("Moving", "%s is replaced: %s", t.Metadata.Name, why.text)
+	if !rs.replace(s, why) {
+		rs.plan.removeTask(t, why)
 	}
 }
 
@@ -141,7 +141,7 @@ func (rs *replicas) standInOrReplace(s slot, t *v1.Task) {
 	staysWithPredecessor := rs.slots.leaving[s] != nil && rs.lost(rs.slots.leaving[s]) && !rs.hasOtherNode(t)
 	if staysWithPredecessor || rs.slots.mayAwaitNode(s, t) {
 		rs.standIn(s, t)
-	} else if rs.replace(s, happened("%s", rs.nodeTrouble(t))) {
+	} else if rs.replace(s, happened("%s", rs.nodeTrouble(t)).atOnce()) {
 		rs.giveUp(rs.plan, t)
 	}
 }
@@ -168,7 +168,7 @@ func (o *observed) giveUp(p *plan, t *v1.Task) cause {
 	} else {
 		p.warn("TaskReplaced", "%s is replaced: %s", t.Metadata.Name, o.nodeTrouble(t))
 	}
-	return happened("%s", o.nodeTrouble(t))
+	return happened("%s", o.nodeTrouble(t)).atOnce()
 }
 
 // failsWithDisk reports whether a task does not run on a node that cannot write, and may run on another one.
@@ -294,11 +294,10 @@ func (sl *slots) followRebalance(p *plan, s slot, t, next *v1.Task) bool {
 		p.requeueAfter(wait)
 		return true
 	}
-	if !sl.isUnlocked(p, t) {
-		return true
+	why := happened("%s has taken its place on node %s, so that the tasks are spread evenly", next.Metadata.Name, to)
+	if p.mayStop(t, why) {
+		sl.holder[s] = next
+		p.removeTask(t, why)
 	}
-	sl.holder[s] = next
-	p.removeTask(t, happened("%s has taken its place on node %s, so that the tasks are spread evenly",
-		next.Metadata.Name, to))
 	return true
 }

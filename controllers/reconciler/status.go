@@ -231,10 +231,16 @@ func (sl *slots) blockedBy(wanted []slot) string {
 	return ""
 }
 
-// withHold returns the condition Updated with the first hold as the reason why it is false.
+// withHold returns the condition Updated with the first awaited lock as the reason why it is false.
 func (p *plan) withHold(updated meta.Condition) meta.Condition {
-	if updated.Status == meta.False && len(p.holds) > 0 {
-		updated.Reason, updated.Message = p.holds[0].reason, p.holds[0].message
+	if updated.Status != meta.False {
+		return updated
+	}
+	for _, h := range p.holds {
+		if h.verdict.Job == nil {
+			updated.Reason, updated.Message = v1.ReasonUpdateLock, h.verdict.String()
+			break
+		}
 	}
 	return updated
 }

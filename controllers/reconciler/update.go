@@ -170,7 +170,7 @@ func (u *update) replaceOutdated(s slot) {
 		u.plan.removeTask(t, why)
 	case t.Status.Ready && u.plan.isHeld(u.slots.leaving[s]): // the slot has two tasks that serve
 	case !worthKeeping(t) || u.slots.leaving[s] != nil: // both in one commit
-		if !u.passes(u.plan, u.gate(), t) {
+		if !u.plan.mayStop(t, why) {
 			return
 		}
 		u.plan.event("Updating", "%s is replaced: the service changed", t.Metadata.Name)

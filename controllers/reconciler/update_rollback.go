@@ -86,7 +86,7 @@ func (u *update) missedDeadline() string {
 	awaitsStop := slices.ContainsFunc(waits, policy.AwaitsTurn) && why.AwaitedStop(why.InputOf(u.tx), waits...) != nil
 	for _, t := range waits {
 		far += startProgress(t)
-		isDeferred := u.plan.isHeld(u.slots.leaving[slotOf(t)])
+		isDeferred := u.plan.holdsPredecessorOf(t)
 		suspends := suspendsDeadline(t) || policy.IsMigrating(t) || isDeferred || awaitsStop && policy.AwaitsTurn(t)
 		suspended = suspended || suspends
 		if own := u.up.stuckFor(t, is, suspends, u.now); last == nil || own > still {

@@ -226,13 +226,11 @@ func (rs *replicas) waitForJobs() progress {
 }
 
 func (rs *replicas) stopForJob(holders map[slot]*v1.Task, s slot) {
-	t := holders[s]
-	if rs.plan.writesLeft <= 0 || !slices.Contains(rs.jobs.inTheWay, t) || !rs.isUnlocked(rs.plan, t) {
-		return
+	t, why := holders[s], asked("job %s can write its volume only when it has stopped", rs.jobs.stoppedFor)
+	if slices.Contains(rs.jobs.inTheWay, t) && rs.plan.removeTask(t, why) {
+		rs.plan.event("StoppedForJob", "%s is stopped: job %s needs its volume", t.Metadata.Name, rs.jobs.stoppedFor)
+		delete(holders, s)
 	}
-	rs.plan.event("StoppedForJob", "%s is stopped: job %s needs its volume", t.Metadata.Name, rs.jobs.stoppedFor)
-	rs.plan.removeTask(t, asked("job %s can write its volume only when it has stopped", rs.jobs.stoppedFor))
-	delete(holders, s)
 }
 
 // announceRollout begins the rollout that waits for a job, or the result of the last one would be taken for its own.

@@ -213,7 +213,7 @@ func (a Agent) Controllers() []control.Controller {
 		&backups.Controller{Node: node, Host: a.Backups},
 		&backupseries.Controller{Node: node, Host: a.BackupSeries},
 		upgrade.Controller{Node: node, Machine: a.Node.Machine, Host: a.Upgrader},
-		reboot.Controller{Node: node, Host: a.Rebooter, Disconnected: a.Disconnected},
+		reboot.Controller{Node: node, Host: a.Rebooter, Disconnected: a.Disconnected, Local: bound.Local().Tasks},
 	}
 	if a.Node.Role != v1.RoleWorker {
 		all = append(all, imagecopies.Controller{Node: node, Host: a.Copies}, cmp.Or(a.Collected, &images.Collected{}))

@@ -12,6 +12,7 @@ import (
 	"warren.io/warren/controllers/internal/download"
 	"warren.io/warren/controllers/internal/lockwait"
 	"warren.io/warren/runtime/control"
+	gate "warren.io/warren/runtime/policy"
 )
 
 // maySwitch decides whether the wanted revision may be applied now, given how far its downloads are. It needs its images
@@ -151,27 +152,33 @@ func (t lockedTask) isTaken() bool {
 // lockedTasks returns the tasks of some services that may be at work: those whose timeout outlasts a wait, and the others.
 // The services are given as they will be, since a shorter timeout there also applies to their present tasks.
 func (r *run) lockedTasks(services []*v1.Service, waited time.Duration) (awaited, overdue []lockedTask) {
-	for _, svc := range services {
-		for _, t := range control.Where[v1.Task](r.tx, v1.ByService, svc.Metadata.Name) {
-			isAtWork := t.Status.Ready && t.Metadata.Deleted.IsZero() && t.Status.DisplacedBy == ""
-			if t.Spec.UpdateLock == nil || !isAtWork {
-				continue
-			}
-			if n, ok := control.Get[v1.Node](r.tx, t.Spec.Node); !ok || download.IsOff(n) {
-				continue // its update waits for the lock when the node is back
-			}
-			timeout := *t.Spec.UpdateLock.Timeout
-			if next := svc.Spec.UpdateLock; next != nil {
-				timeout = min(timeout, *next.Timeout)
-			}
-			if left := time.Duration(timeout) - waited; left > 0 {
-				awaited = append(awaited, lockedTask{t, left})
-			} else {
-				overdue = append(overdue, lockedTask{Task: t})
-			}
+	g := gate.GateOf(r.tx).After(services...)
+	for _, t := range lockersOf(r.tx, g, services) {
+		if n := g.Node(t.Spec.Node); n == nil || download.IsOff(n) {
+			continue // its update waits for the lock when the node is back
+		}
+		if left := g.LockTimeout(t) - waited; left > 0 {
+			awaited = append(awaited, lockedTask{t, left})
+		} else {
+			overdue = append(overdue, lockedTask{Task: t})
 		}
 	}
 	return awaited, overdue
+}
+
+// lockersOf returns the tasks whose work the replacement of some services could interrupt.
+func lockersOf(tx *control.Tx, g gate.Gate, services []*v1.Service) (all []*v1.Task) {
+	seen := map[*v1.Task]bool{} // a guest may be replaced for its own sake, too
+	for _, svc := range services {
+		for _, t := range control.Where[v1.Task](tx, v1.ByService, svc.Metadata.Name) {
+			for _, locker := range g.Lockers(t) {
+				if !seen[locker] && locker.Status.DisplacedBy == "" {
+					seen[locker], all = true, append(all, locker)
+				}
+			}
+		}
+	}
+	return all
 }
 
 func byService(tasks []lockedTask) map[string][]string {

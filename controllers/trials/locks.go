@@ -26,15 +26,22 @@ func lockHolder(tx *control.Tx, trial *v1.Trial) string {
 		if !defersStop(t) {
 			continue
 		}
-		svc, ok := control.Get[v1.Service](tx, t.Spec.Service)
-		if !ok || t.Spec.TemplateHash == svc.Status.Image.Template {
-			continue
-		}
-		if of, _ := v1.TrialOf([]*v1.Trial{trial}, svc); of != nil {
+		owner, isGuest := control.Get[v1.Task](tx, t.Spec.NetworkTask)
+		if isReplacedFor(tx, t, trial) || isGuest && isReplacedFor(tx, owner, trial) {
 			return t.Metadata.Name
 		}
 	}
 	return ""
+}
+
+// isReplacedFor reports whether a task is outdated, and its service is on a trial.
+func isReplacedFor(tx *control.Tx, t *v1.Task, trial *v1.Trial) bool {
+	svc, ok := control.Get[v1.Service](tx, t.Spec.Service)
+	if !ok || t.Spec.TemplateHash == svc.Status.Image.Template {
+		return false
+	}
+	of, _ := v1.TrialOf([]*v1.Trial{trial}, svc)
+	return of != nil
 }
 
 // recordWait stops the time of a trial for a holder, or starts it anew without one.

@@ -23,8 +23,7 @@ var layers = []struct {
 		runtime/host/volumes`},
 	{"core", `runtime/control/... runtime/store/... runtime/etcd/... runtime/pki/... runtime/backup/...
 		runtime/manifest/... runtime/compose/... runtime/kubernetes/... runtime/loader/... runtime/sops/...
-		runtime/bundle/... runtime/git/... runtime/why/... runtime/internal/trust/former
-		runtime/policy/rollouts`},
+		runtime/bundle/... runtime/git/... runtime/why/... runtime/policy/... runtime/internal/trust/former`},
 	{"API", `runtime/access/... runtime/apistore/... runtime/client/... runtime/server/... runtime/uplink/...`},
 	{"controllers", `controllers/...`},
 	// What the controllers decide, these carry out.
@@ -50,7 +49,7 @@ var bans = []struct {
 		importers: "controllers/...",
 		exempt:    "controllers/agent/... controllers/registry",
 		banned:    "runtime/...",
-		allowed:   "runtime/control runtime/nodesettings runtime/why",
+		allowed:   "runtime/control runtime/nodesettings runtime/policy runtime/why",
 		reason:    "a controller works on resources only",
 	},
 	{
@@ -65,7 +64,7 @@ var bans = []struct {
 	{
 		importers: "controllers/agent/... controllers/registry",
 		banned:    "runtime/...",
-		allowed:   "runtime/control runtime/nodesettings runtime/host",
+		allowed:   "runtime/control runtime/nodesettings runtime/policy runtime/host",
 		reason:    "an agent reaches the machine only through the interface of the host",
 	},
 	{

@@ -61,19 +61,23 @@ func (s Store) needsOf(ctx context.Context, j sets.Job, to revision) (needs sets
 }
 
 // replaced returns the services whose tasks a plan replaces, as they will be. It leaves out those that it deletes or
-// scales to zero, since that waits for no lock.
+// scales to zero, since that waits for no lock. But a service that goes while another comes may only be renamed.
 func (s Store) replaced(ctx context.Context, plan manifest.Plan) (replaced []*v1.Service, err error) {
-	steps := map[meta.Key]manifest.Step{}
+	steps, addsService := map[meta.Key]manifest.Step{}, false
 	for _, step := range plan.Steps {
 		if step.Action != manifest.Unchanged {
 			steps[step.Key] = step
 		}
+		addsService = addsService || step.Key.Kind == v1.ServiceKind.Name && step.From == nil
 	}
 	services, _, err := list[v1.Service](ctx, s.Store)
 	for _, from := range services {
 		to := from
 		if step, ok := steps[from.Key()]; ok {
 			to, _ = step.To.(*v1.Service)
+		}
+		if to == nil && addsService {
+			replaced = append(replaced, from)
 		}
 		if to == nil || to.Spec.Replicas != nil && *to.Spec.Replicas == 0 {
 			continue
@@ -82,7 +86,8 @@ func (s Store) replaced(ctx context.Context, plan manifest.Plan) (replaced []*v1
 			step := steps[key]
 			return step.To != nil && (step.From == nil || v1.DigestOf(to.Spec.UsedPart(step.From)) != v1.DigestOf(to.Spec.UsedPart(step.To)))
 		}
-		if _, pinned := to.Spec.Sources(); manifest.ReplacesTasks(from, to) || slices.ContainsFunc(pinned, differs) {
+		_, pinned := to.Spec.Sources()
+		if manifest.ReplacesTasks(from, to) || from.Spec.Mode != to.Spec.Mode || slices.ContainsFunc(pinned, differs) {
 			replaced = append(replaced, to)
 		}
 	}

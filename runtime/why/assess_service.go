@@ -369,7 +369,7 @@ func (v *Input) withAwaitedStop(progress Assessment, svc *v1.Service, current []
 	case old == nil:
 		return progress
 	case defersStop(old):
-		progress.Message = describeLockWait(old)
+		progress.Message = describeLockWait(v.awaitedLocker(old))
 	case policy.IsMigrating(old):
 		progress.Message = DescribeMigrationWait(old)
 	}

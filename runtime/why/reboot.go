@@ -8,6 +8,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/policy"
 )
 
 // minRebootInterval keeps a machine that asks for a reboot after each boot from rebooting throughout its window.
@@ -43,6 +44,9 @@ func ObstacleToReboot(v Input, n *v1.Node) string {
 	}
 	if change := v.changeUnderWay(); change != "" {
 		return change
+	}
+	if job := v.jobNeeding(n); job != nil {
+		return refOf(job.Key()) + " has not ended"
 	}
 	if key, found := ObstacleToRestart(v); found {
 		return refOf(key) + " is not healthy"
@@ -93,7 +97,29 @@ func (v *Input) changeUnderWay() string {
 			return refOf(t.Key()) + " has not ended"
 		}
 	}
+	for _, t := range objectsOf[v1.Task](v) {
+		if policy.IsMigrating(t) && !v.isAway(meta.Key{Kind: v1.NodeKind.Name, Name: t.Spec.Node}) { // its data may be anywhere
+			return "migration " + t.Metadata.Name + " has not ended"
+		}
+	}
+	for _, svc := range objectsOf[v1.Service](v) {
+		if v.isHalfUpdated(svc) {
+			return refOf(svc.Key()) + " is being updated"
+		}
+	}
 	return ""
+}
+
+// isHalfUpdated reports whether an update or a rollback of a service goes on by itself. One that is paused may stay so.
+func (v *Input) isHalfUpdated(svc *v1.Service) bool {
+	r := svc.Status.Rollout
+	if svc.Status.ObservedGeneration < svc.Metadata.Generation || r != nil && r.Phase == v1.RolloutProgressing {
+		return true
+	}
+	goesBack := func(t *v1.Task) bool {
+		return !policy.IsCurrent(svc, t) && !v.isAway(meta.Key{Kind: v1.NodeKind.Name, Name: t.Spec.Node})
+	}
+	return r != nil && r.Phase == v1.RolledBack && slices.ContainsFunc(v.tasks(v1.ByService, svc.Metadata.Name), goesBack)
 }
 
 // IsNodeGivenUp reports whether an administrator has accepted that a node stays away.

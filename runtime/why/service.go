@@ -27,7 +27,7 @@ func (s *explainer) service(svc *v1.Service) {
 	case v1.AwaitedUpdates(svc) != "":
 		s.setCauseUpTo(Degraded, "has not been updated yet: it %s", v1.AwaitedUpdates(svc))
 	case firstDeferring(tasks) != nil && s.assessment.Health <= Progressing:
-		s.setCause("%s", describeLockWait(firstDeferring(tasks)))
+		s.setCause("%s", describeLockWait(s.awaitedLocker(firstDeferring(tasks))))
 	case st.Conditions.Find(v1.ConditionUpdated).Reason == v1.ReasonWindow && s.assessment.Health <= Progressing:
 		s.setCause("is not up to date: the update %s", st.Conditions.Find(v1.ConditionUpdated).Message)
 	case waits != nil:

@@ -39,6 +39,9 @@ func describeLockWait(holder *v1.Task) string {
 // addUpdateLocks says which tasks make something wait, and how to override that.
 func (s *explainer) addUpdateLocks(tasks ...*v1.Task) {
 	for _, t := range tasks {
+		if defersStop(t) {
+			t = s.awaitedLocker(t)
+		}
 		holds := t.Status.UpdateLock == v1.LockHeld && t.Status.Ready && t.Spec.UpdateLock != nil
 		switch name := t.Metadata.Name; {
 		case !holds, s.lost(t), !t.Metadata.Deleted.IsZero():

@@ -37,13 +37,16 @@ type Controller struct {
 	Host host.Rebooter // may be nil
 	// Disconnected reports whether the node hears no manager. It may be nil.
 	Disconnected func() bool
+	// Local returns the tasks that this node has started by itself. It may be nil.
+	Local func() []*v1.Task
 }
 
 // Contract implements control.Controller.
 func (c Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: Name, Runs: control.OnEveryNode,
-		Reads:  []control.Input{control.On(c.nodeChanged), {Kind: "Cluster"}},
+		Reads:  []control.Input{control.On(c.nodeChanged), {Kind: "Cluster"},
+			{Kind: "Task", Items: control.NoItems}, {Kind: "Service", Items: control.NoItems}},
 		Writes: []string{"Node.status.reboot"},
 	}
 }
@@ -146,6 +149,9 @@ func (r *run) takeTurn() (v1.RebootState, string) {
 		return v1.RebootRefused, wrongClock
 	case late >= 0:
 		r.tx.RequeueAfter(clockTolerance)
+		return "", ""
+	case r.hasRunningJob():
+		r.tx.RequeueAfter(lockInterval)
 		return "", ""
 	}
 	if holders := r.Host.LockHolders(r.waited()); len(holders) > 0 {

@@ -59,7 +59,7 @@ func (c *Controller) Contract() control.Contract {
 		Name: Name, Runs: control.OnEveryNode,
 		Reads: []control.Input{{Kind: "Task", Same: control.Same(sameTask)}, {Kind: "Cluster"}, control.On(c.vipChanged),
 			control.On(c.nodeChanged), {Kind: "Node", Items: c.labelsChanged},
-			control.On(featuresChanged), {Kind: "Service", Same: control.Same(sameService)},
+			control.On(c.beganReboot), control.On(featuresChanged), {Kind: "Service", Same: control.Same(sameService)},
 			{Kind: "Delivery"}, {Kind: "Trial"}, {Kind: "Volume", Same: control.Same(sameVolume)},
 			{Kind: "Ingress", Items: control.NoItems}},
 		Writes: []string{"Task.status.{phase,ready,restarts,failures,initialized,reason,message,imageDigest,platforms,address,pid," +
@@ -110,13 +110,14 @@ func (c *Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (c
 			d = c.endings.decide(given[i], t, s, tx.Now())
 			c.waitForRoom(tx, t, all, s, &d)
 		}
-		c.followUpdateLock(t, s, &d, tx.Now())
+		c.followUpdateLock(t, s, partners{all, states}, &d, tx.Now())
 		d.switchTemplate(given[i], t, s)
 		c.addVolumes(tx, t, s, all, running, &d)
 		d.waitForWriters(t, s, all, running)
 		d.addSources(t, s, delivered)
 		c.checkDependencies(tx, t, s, all, states, &d)
 		d.waitForNamespaceOwner(t, s, all, states)
+		c.waitForReboot(tx, t, s, &d)
 		c.checkDevices(tx, t, s, all, &d)
 		c.checkPermissions(tx, t, s, &d)
 		c.addNodeLabels(tx, t, s, &d)

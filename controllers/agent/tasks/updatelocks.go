@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -38,14 +39,15 @@ func (w lockWaits) retain(all []*v1.Task) lockWaits {
 }
 
 // followUpdateLock takes the update lock of a task that the leader wants to stop, and reports who has it.
-func (c *Controller) followUpdateLock(t *v1.Task, s *host.State, d *decision, now time.Time) {
-	switch runs := s != nil && s.Phase == host.Running; {
+func (c *Controller) followUpdateLock(t *v1.Task, s *host.State, others partners, d *decision, now time.Time) {
+	runs := s != nil && s.Phase == host.Running
+	switch {
+	case runs && !t.Metadata.Deleted.IsZero():
+		c.lockWaits.finishWork(t, s, others, d, now)
+		d.want.TakeUpdateLock = t.Spec.UpdateLock != nil
 	case t.Spec.UpdateLock == nil || !runs:
 		d.status.UpdateLock = ""
-	case !t.Metadata.Deleted.IsZero():
-		c.lockWaits.finishWork(t, s, d, now)
-		d.want.TakeUpdateLock = true
-	case t.Status.StopRequest.Deadline.IsZero():
+	case t.Status.StopRequest.Deadline.IsZero(), s.UpdateLock != v1.LockHeld && others.isAtWorkWith(t, now):
 		delete(c.lockWaits, t.Metadata.Name)
 		d.status.UpdateLock = s.UpdateLock // a reboot may be waiting
 	default:
@@ -68,20 +70,63 @@ func (w lockWaits) mayTake(t *v1.Task, s *host.State, now time.Time) bool {
 }
 
 // finishWork keeps a task running that was deleted in the belief that its node has the lock, until that is true again.
-// The node may have given it back since its report, or the process may be a new one.
-func (w lockWaits) finishWork(t *v1.Task, s *host.State, d *decision, now time.Time) {
-	wait := w[t.Metadata.Name]
-	if wait.deleted.IsZero() {
-		wait.deleted = now
+// The node may have given it back since its report, or the process may be a new one. The same goes for the locks of its guests.
+func (w lockWaits) finishWork(t *v1.Task, s *host.State, others partners, d *decision, now time.Time) {
+	left := w.timeToFinish(t, s, now)
+	for _, guest := range others.all {
+		if guest.Spec.NetworkTask == t.Metadata.Name && !guest.Metadata.Deleted.IsZero() {
+			left = max(left, w.timeToFinish(guest, stateOf(guest, others.states), now))
+		}
 	}
-	left := time.Duration(*t.Spec.UpdateLock.Timeout) - now.Sub(wait.deleted).Abs()
-	isReady := s.Reason == "" || s.Reason == host.ReasonUnchecked
-	lostLock := t.Status.UpdateLock == v1.LockTaken && s.UpdateLock != v1.LockTaken
-	if mayWork := lostLock && isReady && !wait.stopping; mayWork && left > 0 {
+	wait := w[t.Metadata.Name]
+	if left > 0 && !wait.stopping {
 		d.status = t.Status
 		d.start(t, s.Attempt, s.Failures)
 		d.after = trigger.Sooner(d.after, left)
 	}
-	wait.stopping = !d.wanted
-	w[t.Metadata.Name] = wait
+	if t.Spec.UpdateLock != nil || left > 0 {
+		wait.stopping = !d.wanted
+		w[t.Metadata.Name] = wait
+	}
+}
+
+// timeToFinish returns how long a deleted task may still work under a lock that its node has lost, or 0.
+func (w lockWaits) timeToFinish(t *v1.Task, s *host.State, now time.Time) time.Duration {
+	if t.Spec.UpdateLock == nil || s == nil || s.Phase != host.Running {
+		return 0
+	}
+	wait := w[t.Metadata.Name]
+	if wait.deleted.IsZero() {
+		wait.deleted = now
+		w[t.Metadata.Name] = wait
+	}
+	isReady := s.Reason == "" || s.Reason == host.ReasonUnchecked
+	lostLock := t.Status.UpdateLock == v1.LockTaken && s.UpdateLock != v1.LockTaken
+	if !lostLock || !isReady || wait.stopping {
+		return 0
+	}
+	return max(time.Duration(*t.Spec.UpdateLock.Timeout)-now.Sub(wait.deleted).Abs(), 0)
+}
+
+// partners finds the tasks of this node that have to stop together, since they share namespaces.
+type partners struct {
+	all    []*v1.Task
+	states []host.State
+}
+
+// isAtWorkWith reports whether the stop of a task has to wait for the lock of a partner anyway. The task keeps its own
+// lock meanwhile, and so can go on working.
+func (p partners) isAtWorkWith(t *v1.Task, now time.Time) bool {
+	owner := cmp.Or(namespaceOwner(t, p.all), t)
+	if owner.Status.StopRequest.Deadline.IsZero() {
+		return false
+	}
+	return slices.ContainsFunc(p.all, func(other *v1.Task) bool {
+		isPartner := other != t && (other == owner || other.Spec.NetworkTask == owner.Metadata.Name)
+		if !isPartner || !other.Status.StopRequest.Deadline.After(now) {
+			return false
+		}
+		s := stateOf(other, p.states)
+		return s != nil && s.UpdateLock == v1.LockHeld
+	})
 }

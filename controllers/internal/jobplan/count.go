@@ -157,8 +157,11 @@ func (p *planner) evicted(t *v1.Task) string {
 			reason, cause = v1.StopDisplaced, "the work on volume "+name
 		}
 	}
-	if reason != "" && t.Status.PID != 0 {
-		p.note("%s waits until %s has ended", cause, t.Metadata.Name)
+	if reason == "" {
+		return ""
+	}
+	if verdict := p.mayStop(t); !verdict.Passes() {
+		p.note("%s %s", cause, verdict)
 		return ""
 	}
 	return reason

@@ -7,8 +7,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/internal/policy"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/policy"
 )
 
 // margin is what a node may need beyond a grace period to learn of a deletion, kill the task and report that.
@@ -28,7 +28,7 @@ func Delay(tx *control.Tx, orphan meta.Object) time.Duration {
 // taskDelay keeps a running migration, and a task while a client of its service is on its way out. Clients that stay do not count. A task that
 // has completed is kept, too: it may be the link between a client and a database.
 func taskDelay(tx *control.Tx, t *v1.Task) time.Duration {
-	if policy.IsMigrating(t) && mayFinishOn(tx, t.Spec.Node) {
+	if !policy.GateOf(tx).MayStop(t, policy.Dismissal).Passes() {
 		return margin
 	}
 	if t.Status.StartedAt.IsZero() && !t.Status.Phase.Terminal() {
@@ -46,12 +46,6 @@ func taskDelay(tx *control.Tx, t *v1.Task) time.Duration {
 		}
 	}
 	return 0
-}
-
-// mayFinishOn reports whether a migration can go on on its node. One that is down may only be disconnected.
-func mayFinishOn(tx *control.Tx, node string) bool {
-	n, ok := control.Get[v1.Node](tx, node)
-	return ok && n.Spec.Drain != v1.DrainForce
 }
 
 // vipDelay keeps a VIP for the tasks that are kept. It also stays for those that are stopping, since it makes them

@@ -176,6 +176,7 @@ func (o *Operations) weighReboot(ctx context.Context, inWindow bool) (nodeops.Pl
 		facts.Voters, _ = nodeops.Within(ctx, 5*lookTimeout, o.voters)
 	}
 	plan.Risks = append(plan.Risks, facts.RebootRisks()...)
+	plan.Risks = append(plan.Risks, o.migrationRisks(ctx, facts.Node)...)
 	return plan, nil
 }
 
