@@ -85,7 +85,7 @@ func (sl *slots) handOver(p *plan, s slot, t, next *v1.Task) {
 	case sl.outdated(t) && !sl.outdated(next): // the usual update
 		sl.keepOrStop(p, s, t, next, "the template of service "+sl.svc.Metadata.Name+" changed")
 	case worksBetter(next, t): // the replacement is off, but to go back would be worse
-		p.removeTask(t, replacedBy(next, "runs in its place"))
+		sl.retire(p, s, t, replacedBy(next, "runs in its place"))
 	default: // a rollback, a further change, or a drain that was canceled
 		sl.holder[s] = t
 		sl.retire(p, s, next, sl.whyUndone(t, next))

@@ -122,13 +122,13 @@ func (sl *slots) followStandIn(p *plan, s slot, t, next *v1.Task) bool {
 	switch {
 	case !standin.Needed(t, sl.named[t.Spec.Node]):
 		sl.holder[s] = t
-		p.removeTask(next, happened("node %s can run %s again", t.Spec.Node, t.Metadata.Name))
+		sl.retire(p, s, next, happened("node %s can run %s again", t.Spec.Node, t.Metadata.Name))
 	case hasRoom || !sl.mayAwaitNode(s, t):
 		sl.holder[s] = next
 		p.removeTask(t, sl.giveUp(p, t))
 	case sl.outdated(next):
 		sl.holder[s] = t
-		p.removeTask(next, asked("the template of service %s changed", sl.svc.Metadata.Name))
+		sl.retire(p, s, next, asked("the template of service %s changed", sl.svc.Metadata.Name))
 	default:
 		sl.holder[s] = t
 		sl.standIns[s] = next
@@ -280,7 +280,7 @@ func (sl *slots) followRebalance(p *plan, s slot, t, next *v1.Task) bool {
 	sl.holder[s] = t
 	to := sl.destination(t)
 	if to == "" || to != next.Metadata.Annotations[v1.AnnotationFollowsOn] {
-		p.removeTask(next, happened("the move of %s was canceled", t.Metadata.Name))
+		sl.retire(p, s, next, happened("the move of %s was canceled", t.Metadata.Name))
 		return true
 	}
 	sl.rebalancing = true
