@@ -185,6 +185,8 @@ func (s *story) isDeleted(p *instance) bool {
 	switch {
 	case s.deletedTasks[fake.Incarnation(p.task.Name, p.task.UID)]:
 		return true
+	case p.role == cronRole && !s.hasCronJob(p): // the tasks that a node starts by itself have no owner
+		return true
 	case t == nil || s.hasOwner(t):
 		return false
 	case p.role != migrationRole:
@@ -208,6 +210,11 @@ func (s *story) hasOwner(t *v1.Task) bool {
 		owner = o.Meta().Owner
 	}
 	return true
+}
+
+func (s *story) hasCronJob(p *instance) bool {
+	o, exists := s.input().Snapshot.Get(meta.Key{Kind: v1.CronJobKind.Name, Name: p.name + "-cron"})
+	return exists && o.Meta().Deleted.IsZero()
 }
 
 func (s *story) isScaledAway(p *instance) bool {
