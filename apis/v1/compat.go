@@ -75,6 +75,7 @@ var featureSince = map[Feature]string{
 
 	FeatureClosedPorts:      "0.2.6",
 	FeatureRevisionSettings: "0.2.6",
+	FeatureDataRecords:      "0.2.6",
 }
 
 // versionHas reports whether the release of a version came with a feature.

@@ -16,6 +16,8 @@ type KeptData struct {
 	Since time.Time `json:"since,omitzero"`
 	// Form is Stray for data that was never put aside, and Snapshots if only those are left. Since 0.2.1.
 	Form KeptForm `json:"form,omitempty"`
+	// Records has the host names and versions of the services that have written the data, in an internal format. Since 0.2.6.
+	Records string `json:"records,omitempty"`
 }
 
 // KeptForm tells data that the node has merely found from data that it has put aside, which has no form.
