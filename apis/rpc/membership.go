@@ -11,6 +11,10 @@ const MachineHeader = "warren-machine"
 // StaleTrailer is the metadata after an answer that may be outdated, with the reason.
 const StaleTrailer = "warren-stale"
 
+// MajorityHeader is the metadata of a call that wants an error in place of an answer that may be outdated. Its value
+// is "true". Nodes before 0.2.6 ignore it.
+const MajorityHeader = "warren-majority"
+
 // TokenParams are the parameters of a new token.
 type TokenParams struct {
 	Role string

@@ -74,7 +74,7 @@ func execute(p *ctl.Program, ctx context.Context, args []string) (code int) {
 	case line.help:
 		p.Printf("%s", usageText(app, line))
 	default:
-		err = app.RunContext(ctx, line.args(app.Name))
+		err = app.RunContext(store.WithMajority(ctx, line.needsMajority()), line.args(app.Name))
 	}
 	return p.Finish(ctx, err)
 }

@@ -83,7 +83,7 @@ func TestSites(t *testing.T) {
 	south.StartManager()
 	d.sees("h1", "^Nothing is wrong$")
 
-	// Without a majority the watch stays open, and is only quiet.
+	// Without a majority the manager ends the watch, but still answers.
 	d.follow("/north/", "north")
 	second.Start("join", north.APIAddress(), "--token", strings.TrimSpace(north.Ctl("token", "create", "--role", "manager")), "--node-name", "second",
 		"--listen", second.APIAddress(), "--allow-host-path", repo.Work)

@@ -19,7 +19,6 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
-	"google.golang.org/grpc/metadata"
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
@@ -93,15 +92,6 @@ func (c *Conn) over(t transport) *Store {
 func (c *Conn) setUnhurried(is bool) {
 	if was := c.unhurried.Swap(is); was && !is {
 		chans.Notify(c.hurry)
-	}
-}
-
-// reportStale reports that an answer may be outdated.
-func (c *Conn) reportStale(trailer metadata.MD) {
-	for _, text := range trailer.Get(rpc.StaleTrailer) {
-		if c.stale != nil {
-			c.stale(text)
-		}
 	}
 }
 

@@ -2,3 +2,5 @@ package client
 
 // ActAsService makes a store behave like that of InCluster.
 func (s *Store) ActAsService() { s.isService = true }
+
+func init() { stalePause = 0 }

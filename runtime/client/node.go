@@ -41,10 +41,12 @@ func (c *Conn) Graph(ctx context.Context) ([]string, error) {
 
 // Why explains the state of an object, in lines of text.
 func (c *Conn) Why(ctx context.Context, key meta.Key) ([]string, error) {
-	var trailer metadata.MD
-	r, err := c.api.Why(ctx, &rpc.WhyRequest{Key: rpc.ToKey(key)}, grpc.Trailer(&trailer))
-	c.reportStale(trailer)
-	return r.GetLines(), c.explain(ctx, err)
+	var r *rpc.WhyResponse
+	err := c.read(ctx, func(ctx context.Context) (trailer metadata.MD, err error) {
+		r, err = c.api.Why(ctx, &rpc.WhyRequest{Key: rpc.ToKey(key)}, grpc.Trailer(&trailer))
+		return trailer, c.explain(ctx, err)
+	})
+	return r.GetLines(), err
 }
 
 // Stop stops warren; with tasks, it first stops all tasks of the node.

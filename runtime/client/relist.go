@@ -48,7 +48,7 @@ func (s *Store) listWithDigests(ctx context.Context, held []meta.Object) (all []
 	for {
 		part, err := in.Recv()
 		if errors.Is(err, io.EOF) {
-			s.reportStaleRead(ctx, in.Trailer())
+			s.reportStale(ctx, in.Trailer().Get(rpc.StaleTrailer))
 			return all, rev, nil
 		}
 		if err != nil {

@@ -50,11 +50,13 @@ func (s *Store) Get(ctx context.Context, key meta.Key) (meta.Object, error) {
 	if len(s.filter.Kinds) > 0 && !slices.Contains(s.filter.Kinds, key.Kind) {
 		return nil, fmt.Errorf("%s: %w", key, store.ErrNotFound)
 	}
-	var trailer metadata.MD
-	r, err := s.api.Get(ctx, &rpc.GetRequest{Key: rpc.ToKey(s.storedKey(key))}, grpc.Trailer(&trailer))
-	s.reportStaleRead(ctx, trailer)
+	var r *rpc.GetResponse
+	err := s.read(ctx, func(ctx context.Context) (trailer metadata.MD, err error) {
+		r, err = s.api.Get(ctx, &rpc.GetRequest{Key: rpc.ToKey(s.storedKey(key))}, grpc.Trailer(&trailer))
+		return trailer, s.explain(ctx, err)
+	})
 	if err != nil {
-		return nil, s.explain(ctx, err)
+		return nil, err
 	}
 	o, err := s.decode(r.GetObject())
 	if err == nil && o == nil {
@@ -69,41 +71,22 @@ func (s *Store) List(ctx context.Context) ([]meta.Object, store.Revision, error)
 }
 
 // ListAs is like List, but keeps only what convert makes of each object, and nothing if that returns false. A long
-// list then needs little memory. convert is called concurrently.
+// list then needs little memory. convert is called concurrently, and again for each object if the list is repeated
+// at another manager.
 func ListAs[T any](ctx context.Context, s *Store, convert func(meta.Object) (T, bool)) ([]T, store.Revision, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
 	if err := s.checkGrants(ctx); err != nil {
 		return nil, 0, err
 	}
-	in, err := s.api.List(ctx, &rpc.ListRequest{Filter: s.wireFilter()})
+	var d *listDecoder[T]
+	err := s.read(ctx, func(ctx context.Context) (metadata.MD, error) {
+		d = &listDecoder[T]{conn: s.Conn, convert: convert, slots: make(chan struct{}, runtime.GOMAXPROCS(0))}
+		return d.receive(ctx, s)
+	})
 	if err != nil {
-		return nil, 0, s.explain(ctx, err)
+		return nil, 0, err
 	}
-	d := listDecoder[T]{conn: s.Conn, convert: convert, slots: make(chan struct{}, runtime.GOMAXPROCS(0))}
-	defer d.running.Wait()
-	var rev store.Revision
-	for {
-		part, err := in.Recv()
-		if errors.Is(err, io.EOF) {
-			s.reportStaleRead(ctx, in.Trailer())
-			all, err := d.result()
-			return all, rev, err
-		}
-		if err != nil {
-			return nil, 0, s.explain(ctx, err)
-		}
-		rev = part.GetRevision()
-		d.add(ctx, slices.DeleteFunc(part.GetObjects(), s.isSurplus))
-	}
-}
-
-// reportStaleRead is like reportStale, and also calls the handler of store.WithStaleHandler.
-func (s *Store) reportStaleRead(ctx context.Context, trailer metadata.MD) {
-	s.reportStale(trailer)
-	for _, text := range trailer.Get(rpc.StaleTrailer) {
-		store.ReportStale(ctx, store.Stale{Node: s.target, Reason: errors.New(text)})
-	}
+	all, err := d.result()
+	return all, d.revision, err
 }
 
 // listDecoder decodes the parts of a list in parallel, while more come in.
@@ -113,11 +96,35 @@ type listDecoder[T any] struct {
 	slots   chan struct{}
 	running sync.WaitGroup
 	parts   []*decodedPart[T]
+	// revision is that of the list.
+	revision store.Revision
 }
 
 type decodedPart[T any] struct {
 	objects []T
 	err     error
+}
+
+// receive requests a list and decodes all its parts.
+func (d *listDecoder[T]) receive(ctx context.Context, s *Store) (trailer metadata.MD, _ error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	in, err := s.api.List(ctx, &rpc.ListRequest{Filter: s.wireFilter()})
+	if err != nil {
+		return nil, s.explain(ctx, err)
+	}
+	defer d.running.Wait()
+	for {
+		part, err := in.Recv()
+		if errors.Is(err, io.EOF) {
+			return in.Trailer(), nil
+		}
+		if err != nil {
+			return nil, s.explain(ctx, err)
+		}
+		d.revision = part.GetRevision()
+		d.add(ctx, slices.DeleteFunc(part.GetObjects(), s.isSurplus))
+	}
 }
 
 // add starts to decode a part when there is a slot.
@@ -148,7 +155,6 @@ func (d *listDecoder[T]) add(ctx context.Context, in []*rpc.Object) {
 
 // result returns all objects in order, or the first error.
 func (d *listDecoder[T]) result() ([]T, error) {
-	d.running.Wait()
 	var out []T
 	for _, p := range d.parts {
 		if p.err != nil {

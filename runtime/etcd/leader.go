@@ -237,6 +237,16 @@ func (l *Leadership) CheckLeader(ctx context.Context) error {
 	return errors.New("no leader answers")
 }
 
+// AwaitCutOff waits until this member has refused commits for a time because it has no leader, and returns the reason,
+// which is a store.ErrUnavailable. The time counts from the call at the earliest. If ctx ends first, it returns that error.
+func (l *Leadership) AwaitCutOff(ctx context.Context, lasting time.Duration) error {
+	if l.watch == nil { // there are no others
+		<-ctx.Done()
+		return ctx.Err()
+	}
+	return l.watch.awaitCutOff(ctx, lasting)
+}
+
 // LeaderlessFor returns how long there has been no leader, or a stalled disk has kept this member from following one.
 // What Server.Local returns may be that old. It is called with each heartbeat of a node.
 func (l *Leadership) LeaderlessFor() (age time.Duration) {

@@ -46,6 +46,7 @@ type leaderWatch struct {
 	lastProbe  time.Time // of the other members
 	refusal    error     // why no answer can be expected
 	changed    chans.Signal
+	verdicts   chans.Signal // when a refusal begins or ends
 }
 
 func newLeaderWatch(p *peers) *leaderWatch {
@@ -120,7 +121,7 @@ func (w *leaderWatch) poll(first <-chan struct{}) {
 	switch {
 	case leader != 0:
 		if w.leaderSeen = now; w.refusal != nil {
-			w.refusal = nil
+			w.setRefusal(nil)
 			w.log.Info("There is a leader again")
 		}
 		if leader != w.leader {
@@ -159,10 +160,43 @@ func (w *leaderWatch) checkQuorum() {
 	if why == nil && w.refusal == nil || why != nil && w.refusal != nil && why.Error() == w.refusal.Error() {
 		return
 	}
-	w.refusal = why
+	w.setRefusal(why)
 	if why != nil {
 		w.log.Info("The store cannot accept commits", "reason", why.Error())
 		w.nextTerm(why, nil)
+	}
+}
+
+// setRefusal records why no answer can be expected, or nil. The mutex is held.
+func (w *leaderWatch) setRefusal(why error) {
+	if (why == nil) != (w.refusal == nil) {
+		w.verdicts.Broadcast()
+	}
+	w.refusal = why
+}
+
+// verdict returns the refusal, and a channel that is closed when one begins or ends.
+func (w *leaderWatch) verdict() (changed <-chan struct{}, refusal error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.verdicts.Next(), w.refusal
+}
+
+// awaitCutOff returns the refusal once it has lasted for a time since the call, or else the error of ctx.
+func (w *leaderWatch) awaitCutOff(ctx context.Context, lasting time.Duration) error {
+	for {
+		changed, refusal := w.verdict()
+		var lasted <-chan time.Time
+		if refusal != nil {
+			lasted = time.After(lasting)
+		}
+		select {
+		case <-lasted:
+			return refusal
+		case <-changed:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
 	}
 }
 

@@ -2,9 +2,11 @@ package etcd
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/go-logr/logr"
 	"go.etcd.io/etcd/client/pkg/v3/types"
@@ -38,6 +40,41 @@ func TestLeaderReturnsBetweenPolls(t *testing.T) {
 		}
 		if err := (<-admitted).Err(); err != nil {
 			t.Errorf("the request was ended although the leader is the same: %v", err)
+		}
+	})
+}
+
+func TestCutOffOutlastsElections(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const lasting = 3 * time.Second
+		w := newLeaderWatch(&peers{instance: &instance{log: logr.Discard(), ended: t.Context()}})
+		w.current = func() types.ID { return 1 }
+		refuse := func(why error) {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			w.setRefusal(why)
+		}
+		cutOff := make(chan error, 1)
+		go func() { cutOff <- w.awaitCutOff(t.Context(), lasting) }()
+		for range 3 {
+			refuse(errors.New("no leader yet"))
+			time.Sleep(lasting - time.Millisecond)
+			w.poll(nil)
+			time.Sleep(lasting)
+		}
+		if len(cutOff) > 0 {
+			t.Fatalf("a slow election counts as a loss: %v", <-cutOff)
+		}
+
+		noQuorum := errors.New("no quorum")
+		refuse(noQuorum)
+		if err := <-cutOff; !errors.Is(err, noQuorum) {
+			t.Errorf("got %v, want %v", err, noQuorum)
+		}
+		began := time.Now()
+		if err := w.awaitCutOff(t.Context(), lasting); !errors.Is(err, noQuorum) || time.Since(began) != lasting {
+			t.Errorf("a later call returns %v after %s, want the same after %s", err, time.Since(began), lasting)
 		}
 	})
 }

@@ -410,7 +410,9 @@ const attempts = 8
 
 // Apply applies the objects in a single commit, and returns what has changed. If somebody else changes one of the objects meanwhile,
 // it compares again. Only custom objects that are pruned along with their controller go first, see Plan.AwaitCleanup.
+// It compares only with what a majority of the managers confirms: in an outdated copy, a change may look unnecessary.
 func Apply(ctx context.Context, to store.Store, objects []meta.Object, o Options) (Plan, error) {
+	ctx = store.WithMajority(ctx, true)
 	plan, err := Compare(ctx, to, objects, o)
 	if err != nil {
 		return Plan{Findings: plan.Findings}, err

@@ -150,11 +150,12 @@ func (n *node) newServer(ownLog *nodelog.Log) *server.Server {
 	debug := debuginfo.Reporter{Version: Version, DataDir: n.DataDir, RunDir: n.RunDir, Log: n.LogBuffer, Metrics: n.metrics.Handler(),
 		Host: func() (debuginfo.Host, error) { return n.hosts.Local() }}
 	answers := cluster.OwnTasks{Store: n.apiStore, IsWorker: n.id.IsWorker, Host: func() (host.Tasks, error) { return n.hosts.Local() }}
+	watched := cluster.LiveWatches{Store: answers, AwaitCutOff: n.link.AwaitCutOff}
 	why := explain.Explainer{Link: n.link, Leader: n.leader, Hosts: &n.hosts, Logs: n.logs, Store: answers, Checks: n.parts.Checks}
 	why.ImportsRecovered = n.restores.ImportsRecovered
 	m := n.controlPlane
 	c := server.Config{
-		Store: apistore.Tasks{Store: answers, IsWorker: n.id.IsWorker}, Kinds: v1.Kinds, Log: n.Log.WithName("api"),
+		Store: apistore.Tasks{Store: watched, IsWorker: n.id.IsWorker}, Kinds: v1.Kinds, Log: n.Log.WithName("api"),
 		Hosts: &n.hosts, Logs: n.logs, Volumes: n.volumes,
 		Health: n.parts.Checks, Info: n.api.Info, Stop: n.api.StopNode, Metrics: n.metrics.Handler(), Debug: debug.Report, Why: why.Explain,
 		Graph:      func() []string { return control.Graph(registry.Contracts()) },

@@ -179,6 +179,7 @@ func (s interceptors) intercept(ctx context.Context, method string, denied func(
 	ctx = c.Context(ctx)
 	call := s.auditor.Begin(ctx, method)
 	if err == nil {
+		ctx = callContext(ctx, method)
 		ctx = store.WithStaleHandler(ctx, func(w store.Stale) { trailer(metadata.Pairs(rpc.StaleTrailer, w.String())) })
 		err = s.endOf(do(ctx, call), method)
 	} else {

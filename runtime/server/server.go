@@ -188,7 +188,7 @@ func New(c Config) *Server {
 	peers := peerRoute{Peers: c.Peers, nodes: c.Nodes, refusals: refusals}
 	s.grpc, s.anonymous, s.web = newGRPC(s), newAnonymousGRPC(s), newGRPC(s)
 	s.http = &http.Server{
-		Handler:           s.calls.recoverHTTP(refuseOtherOrigins(s.serveGRPC(peers.serve(s.moves.serveConns(s.routes()))))),
+		Handler:           s.calls.recoverHTTP(refuseOtherOrigins(s.serveGRPC(peers.serve(s.moves.serveConns(confirmWrites(s.routes())))))),
 		Protocols:         webProtocols(),
 		ReadHeaderTimeout: handshakeTimeout,
 		IdleTimeout:       2 * time.Minute,

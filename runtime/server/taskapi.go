@@ -60,7 +60,7 @@ func (s *Server) serveTaskHTTP(ctx context.Context, routes http.Handler, conn ne
 	go forward(piped, conn)
 	go forward(conn, piped)
 	server := &http.Server{
-		Handler: routes, BaseContext: func(net.Listener) context.Context { return requests }, ErrorLog: s.http.ErrorLog,
+		Handler: confirmWrites(routes), BaseContext: func(net.Listener) context.Context { return requests }, ErrorLog: s.http.ErrorLog,
 		ReadHeaderTimeout: s.http.ReadHeaderTimeout, IdleTimeout: s.http.IdleTimeout, MaxHeaderBytes: maxHeaders,
 	}
 	defer server.Close()

@@ -44,6 +44,9 @@ func (v volumesServer) RestoreSnapshot(r *rpc.SnapshotRequest, out grpc.ServerSt
 	if r.GetName() == "" {
 		return rpc.Invalid("a snapshot is required")
 	}
+	if err := v.checkMajority(out.Context()); err != nil {
+		return err
+	}
 	return v.snapshot(r, out, host.Snapshots.RestoreSnapshot)
 }
 

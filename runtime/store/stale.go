@@ -35,7 +35,23 @@ func ReportStale(ctx context.Context, s Stale) {
 	}
 }
 
+type majorityKey struct{}
+
+// WithMajority returns a context that says whether a majority of the managers has to confirm each read. Such a read
+// waits for an election, and fails with ErrUnavailable where another read would be stale. It is for reads that decide
+// what is written, or that nothing has to be.
+func WithMajority(ctx context.Context, needed bool) context.Context {
+	return context.WithValue(ctx, majorityKey{}, needed)
+}
+
+// NeedsMajority reports what WithMajority has set.
+func NeedsMajority(ctx context.Context) bool {
+	needed, _ := ctx.Value(majorityKey{}).(bool)
+	return needed
+}
+
 // Fallback is a store that reads from Local while the other one is unavailable, and reports that to the handler of WithStaleHandler.
+// It does not do so for a read that NeedsMajority.
 type Fallback struct {
 	Store       // the main one
 	Local Store // available alone
@@ -48,6 +64,9 @@ type Fallback struct {
 
 // Get implements Store.
 func (f *Fallback) Get(ctx context.Context, key meta.Key) (o meta.Object, err error) {
+	if NeedsMajority(ctx) {
+		return f.Store.Get(ctx, key)
+	}
 	err = f.try(ctx, func(ctx context.Context) (err error) {
 		o, err = f.Store.Get(ctx, key)
 		return err
@@ -73,6 +92,9 @@ func (f *Fallback) ListRaw(ctx context.Context, kinds ...string) ([]RawObject, R
 }
 
 func listWithFallback[T any](ctx context.Context, f *Fallback, list func(Store, context.Context) ([]T, Revision, error)) (all []T, rev Revision, err error) {
+	if NeedsMajority(ctx) {
+		return list(f.Store, ctx)
+	}
 	err = f.try(ctx, func(ctx context.Context) (err error) {
 		all, rev, err = list(f.Store, ctx)
 		return err

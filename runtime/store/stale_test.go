@@ -50,6 +50,10 @@ func TestFallback(t *testing.T) {
 		t.Errorf("a list: %v %v, told %v", all, err, told)
 	}
 
+	if all, _, err := f.List(store.WithMajority(ctx, true)); !errors.Is(err, store.ErrUnavailable) || len(told) != 3 {
+		t.Errorf("a list that needs a majority: %v %v, told %v", all, err, told)
+	}
+
 	// A leader that is there is waited for.
 	slow := hanging{mem, make(chan struct{})}
 	f.Store, f.CheckLeader = slow, func(context.Context) error { close(slow.until); return nil }

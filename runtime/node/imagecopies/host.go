@@ -19,6 +19,9 @@ type recorded struct {
 
 // ImportImage implements host.Images.
 func (h recorded) ImportImage(ctx context.Context, from io.Reader, o host.ImportOptions) ([]host.Image, error) {
+	if err := h.records.checkMajority(ctx); err != nil {
+		return nil, err
+	}
 	images, err := h.API.ImportImage(ctx, from, o)
 	if err == nil {
 		h.records.Imported(ctx, images)
@@ -28,6 +31,9 @@ func (h recorded) ImportImage(ctx context.Context, from io.Reader, o host.Import
 
 // TagImage implements host.Images.
 func (h recorded) TagImage(ctx context.Context, ref, name string) (string, error) {
+	if err := h.records.checkMajority(ctx); err != nil {
+		return "", err
+	}
 	full, err := h.API.TagImage(ctx, ref, name)
 	if err == nil {
 		h.records.Imported(ctx, h.find(ctx, full))
@@ -39,6 +45,9 @@ func (h recorded) TagImage(ctx context.Context, ref, name string) (string, error
 func (h recorded) PullImage(ctx context.Context, r host.PullRequest, progress func(host.Pull) error) (host.Image, error) {
 	if !r.Registry {
 		return h.API.PullImage(ctx, r, progress)
+	}
+	if err := h.records.checkMajority(ctx); err != nil {
+		return host.Image{}, err
 	}
 	if err := h.records.checkPull(ctx, r.Image); err != nil {
 		return host.Image{}, err
@@ -52,6 +61,9 @@ func (h recorded) PullImage(ctx context.Context, r host.PullRequest, progress fu
 
 // PinImage implements host.Images.
 func (h recorded) PinImage(ctx context.Context, ref string, pinned bool) error {
+	if err := h.records.checkMajority(ctx); err != nil {
+		return err
+	}
 	err := h.API.PinImage(ctx, ref, pinned)
 	if err == nil {
 		h.records.Pinned(ctx, h.find(ctx, ref))
@@ -61,6 +73,9 @@ func (h recorded) PinImage(ctx context.Context, ref string, pinned bool) error {
 
 // RemoveImage implements host.Images.
 func (h recorded) RemoveImage(ctx context.Context, ref string) error {
+	if err := h.records.checkMajority(ctx); err != nil {
+		return err
+	}
 	restore := h.records.Remove(ctx, ref)
 	err := h.API.RemoveImage(ctx, ref)
 	if err != nil {

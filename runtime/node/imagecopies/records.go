@@ -27,6 +27,20 @@ type Records struct {
 	Log   logr.Logger
 }
 
+// checkMajority refuses a change of images that a manager could not record. The cluster would go on with what it has
+// recorded: it would run the earlier image of a tag, or bring back one that was removed.
+func (r *Records) checkMajority(ctx context.Context) error {
+	s := r.Store()
+	if s == nil {
+		return nil
+	}
+	_, err := s.Get(store.WithMajority(ctx, true), meta.Key{Kind: v1.ClusterKind.Name, Name: v1.ClusterName})
+	if errors.Is(err, store.ErrUnavailable) {
+		return fmt.Errorf("the managers have to record a change of images: %w", err)
+	}
+	return nil
+}
+
 // Imported records images that were imported or named here: all managers get them. The images are here even if that fails.
 func (r *Records) Imported(ctx context.Context, images []host.Image) {
 	r.each(ctx, images, func(c *v1.ImageCopy, i host.Image) {

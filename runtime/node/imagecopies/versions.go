@@ -183,13 +183,19 @@ func (p pushes) PutManifest(ctx context.Context, m host.PushedManifest) ([]host.
 	if m.Tag == "" {
 		return p.ImageRegistry.PutManifest(ctx, m)
 	}
+	isPush := m.AliasOf == ""
+	if isPush {
+		if err := p.all.Records.checkMajority(ctx); err != nil {
+			return nil, err
+		}
+	}
 	p.all.mu.Lock()
 	defer p.all.mu.Unlock()
 	images, err := p.ImageRegistry.PutManifest(ctx, m)
 	if err != nil {
 		return nil, err
 	}
-	if m.AliasOf != "" { // the client may only be pulling
+	if !isPush { // the client may only be pulling
 		p.all.Records.aliased(ctx, v1.FullImageName(m.AliasOf+":"+m.Tag), images)
 		return images, nil
 	}

@@ -37,11 +37,17 @@ func (s *Store) fetch(ctx context.Context, key string, how ...clientv3.OpOption)
 		if err == nil {
 			barrier.Passed.Store(true)
 		}
-		if err == nil || attempt == readAttempts || !errors.Is(err, rpctypes.ErrLeaderChanged) {
+		isOvertaken := errors.Is(err, rpctypes.ErrLeaderChanged) || errors.As(err, new(abandonedRead))
+		if !isOvertaken || attempt == readAttempts {
 			return resp, err
 		}
 	}
 }
+
+// abandonedRead is the error of a read that AwaitLeader has ended. The next leader may answer it.
+type abandonedRead struct{ error }
+
+func (e abandonedRead) Unwrap() error { return e.error }
 
 func (s *Store) fetchOnce(ctx context.Context, key string, how ...clientv3.OpOption) (*clientv3.GetResponse, error) {
 	attended, release, err := s.awaitLeader(ctx)
@@ -51,7 +57,7 @@ func (s *Store) fetchOnce(ctx context.Context, key string, how ...clientv3.OpOpt
 	defer release()
 	resp, err := s.get(attended, key, how...)
 	if err != nil && abandoned(ctx, attended) {
-		return nil, fmt.Errorf("%w: %w", store.ErrUnavailable, context.Cause(attended))
+		return nil, abandonedRead{fmt.Errorf("%w: %w", store.ErrUnavailable, context.Cause(attended))}
 	}
 	if err != nil {
 		return nil, readError(err)

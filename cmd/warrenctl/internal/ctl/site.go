@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"strings"
+	"sync/atomic"
 
 	"github.com/urfave/cli/v2"
 
@@ -19,6 +21,39 @@ type SiteRoute struct {
 	Name  string
 	Relay *client.Relay
 	Login *relaylogin.Login
+	// conn is the latest connection, if the relay has chosen its manager.
+	conn atomic.Pointer[net.Conn]
+}
+
+// toAnyManager returns options whose connections lead to the manager that the relay prefers.
+func (r *SiteRoute) toAnyManager(o client.Options) client.Options {
+	o = o.Through(r.Relay, r.Name, "")
+	dial := o.Dial
+	o.Dial = func(ctx context.Context) (net.Conn, error) {
+		conn, err := dial(ctx)
+		if err == nil {
+			r.conn.Store(&conn)
+		}
+		return conn, err
+	}
+	return o
+}
+
+// LeaveCutOffManager is for a watch that has got a stale answer. Behind a relay, it closes the connection if the next
+// one would lead to a manager with a majority. Elsewhere the client knows the managers, and chooses by itself.
+func (p *Program) LeaveCutOffManager(ctx context.Context) {
+	t := p.userEndpoint
+	if t == nil || t.Site == nil {
+		return
+	}
+	conn := t.Site.conn.Load()
+	if conn == nil {
+		return
+	}
+	site, err := t.Site.Relay.Site(ctx, t.Site.Name)
+	if err == nil && len(site.Links) > 1 && site.Links[0].Quorum {
+		_ = (*conn).Close()
+	}
 }
 
 // RelayLogin returns the user's login at a relay, which may not exist yet.
@@ -79,7 +114,7 @@ func (p *Program) siteEndpoint(a ClientFlags, name string, noContext error) (End
 	t.Options.TLS = t.User.TLS()
 	switch {
 	case !a.ServerSet, a.Server == t.Servers[0]:
-		t.Options = t.Options.Through(relay, site, "")
+		t.Options = t.Site.toAnyManager(t.Options)
 	case strings.Contains(a.Server, ":"): // on site, or through a VPN
 		t.Servers = []string{a.Server}
 	default:

@@ -14,6 +14,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/cmd/warrenctl/internal/write"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/store"
 )
 
 const envExample = "warrenctl set env service/web NAME=VALUE"
@@ -51,6 +52,7 @@ func runSetEnv(p *ctl.Program, c *cli.Context) error {
 	case c.Bool("list") && (given || c.IsSet("output")):
 		return ctl.Usagef("--list changes nothing, and has one format; use it alone")
 	case c.Bool("list"):
+		c.Context = store.WithMajority(c.Context, false)
 		return listEnv(p, c, x)
 	case !given:
 		return ctl.WithHint(ctl.Usagef("set env needs NAME=VALUE, NAME-, --from or --list"), "%s", envExample)

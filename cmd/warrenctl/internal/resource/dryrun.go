@@ -15,7 +15,7 @@ import (
 // DryRunSuffix follows each result of a dry run.
 const DryRunSuffix = " (dry run)"
 
-// dryCommitTimeout limits the wait for managers without a quorum, which can still be read.
+// dryCommitTimeout limits the wait for managers that do not answer.
 const dryCommitTimeout = 30 * time.Second
 
 // DryStore is a store whose commits pass all checks of the cluster, and change nothing.
@@ -34,9 +34,8 @@ func NewDryStore(p *ctl.Program, ctx context.Context, s *client.Store) *DryStore
 
 // Commit implements store.Store. It adds a condition that never holds, which the cluster looks at last.
 func (s *DryStore) Commit(ctx context.Context, ops ...store.Op) (store.Revision, error) {
-	const unchecked = "note: the cluster has not checked whether it would accept this: %s"
 	if s.ReadOnly {
-		s.p.Note(unchecked, "that takes the role operator")
+		s.p.Note("note: the cluster has not checked whether it would accept this: that takes the role operator")
 		return 0, nil
 	}
 	timed, cancel := context.WithTimeout(ctx, dryCommitTimeout)
@@ -44,8 +43,8 @@ func (s *DryStore) Commit(ctx context.Context, ops ...store.Op) (store.Revision,
 	never := store.Op{Verb: store.Check, Key: ClusterKey, Guard: math.MaxInt64}
 	switch _, err := s.Store.Commit(timed, append([]store.Op{never}, ops...)...); {
 	case errors.Is(err, store.ErrConflict):
-	case errors.Is(err, store.ErrUnavailable), errors.Is(err, store.ErrUnknown), ctl.TimedOut(ctx, timed, err):
-		s.p.Note(unchecked, "it takes no changes now")
+	case errors.Is(err, store.ErrUnknown), ctl.TimedOut(ctx, timed, err): // this commit cannot have been made
+		return 0, store.Unavailablef("the managers did not answer whether they would accept this")
 	default:
 		return 0, err
 	}

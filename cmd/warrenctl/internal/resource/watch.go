@@ -32,9 +32,14 @@ func WatchChanges(p *ctl.Program, ctx context.Context, s store.Store, first func
 func WatchCommits(p *ctl.Program, ctx context.Context, s store.Store, first func([]meta.Object) error,
 	each func([]store.Change) error) error {
 	seen := seenObjects{}
-	begun := false
+	begun, isWaiting := false, false
 	for {
-		objects, rev, err := s.List(ctx)
+		stale := false
+		objects, rev, err := s.List(store.WithStaleHandler(ctx, func(store.Stale) {
+			stale = true
+			p.LeaveCutOffManager(ctx)
+		}))
+		isWaiting = isWaiting && stale // a manager without a majority answers each list, and ends each watch
 		switch {
 		case err != nil && begun && errors.Is(err, store.ErrUnavailable) && ctx.Err() == nil:
 			if err := ctl.Sleep(ctx, RetryInterval); err != nil {
@@ -55,8 +60,15 @@ func WatchCommits(p *ctl.Program, ctx context.Context, s store.Store, first func
 		if err != nil {
 			return err
 		}
-		if err := followChanges(p, ctx, s, rev, seen, each); err != nil {
+		lost, err := followChanges(ctx, s, rev, seen, each)
+		if err != nil {
 			return err
+		}
+		if errors.Is(lost, store.ErrUnavailable) {
+			if !isWaiting {
+				p.Note("%v; waiting for it", lost)
+			}
+			isWaiting = true
 		}
 	}
 }
@@ -97,9 +109,13 @@ const staleRetryInterval = time.Second
 
 // List implements store.Store.
 func (s currentStore) List(ctx context.Context) ([]meta.Object, store.Revision, error) {
+	ctx = store.WithMajority(ctx, false) // that would fail instead of waiting
 	for {
 		stale := false
-		objects, rev, err := s.Store.List(store.WithStaleHandler(ctx, func(store.Stale) { stale = true }))
+		objects, rev, err := s.Store.List(store.WithStaleHandler(ctx, func(is store.Stale) {
+			stale = true
+			store.ReportStale(ctx, is)
+		}))
 		if err != nil || !stale {
 			return objects, rev, err
 		}
@@ -109,26 +125,23 @@ func (s currentStore) List(ctx context.Context) ([]meta.Object, store.Revision, 
 	}
 }
 
-// followChanges reports changes until the watch breaks, which is not an error.
-func followChanges(p *ctl.Program, ctx context.Context, s store.Store, after store.Revision, seen seenObjects,
-	each func([]store.Change) error) error {
+// followChanges reports changes until the watch breaks. It returns the reason as lost if a new list may mend that.
+func followChanges(ctx context.Context, s store.Store, after store.Revision, seen seenObjects,
+	each func([]store.Change) error) (lost, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	for b := range s.Watch(ctx, after) {
-		if b.Err != nil {
-			if errors.Is(b.Err, store.ErrCompacted) || errors.Is(b.Err, store.ErrUnavailable) {
-				if errors.Is(b.Err, store.ErrUnavailable) {
-					p.Note("%v; waiting for it", b.Err)
-				}
-				return nil
-			}
-			return b.Err
+		switch {
+		case errors.Is(b.Err, store.ErrCompacted), errors.Is(b.Err, store.ErrUnavailable):
+			return b.Err, nil
+		case b.Err != nil:
+			return nil, b.Err
 		}
 		if err := each(seen.apply(b.Changes)); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	return ctx.Err()
+	return nil, ctx.Err()
 }
 
 // seenObjects has the revision of each object that a watch has reported.

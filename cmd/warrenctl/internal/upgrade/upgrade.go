@@ -74,7 +74,7 @@ func run(p *ctl.Program, c *cli.Context) error {
 	case c.Bool("retry"):
 		return request(p, c, s, requestRetry, upgraded)
 	}
-	return printState(c.Context, p, s)
+	return printState(store.WithMajority(c.Context, false), p, s)
 }
 
 func notDeclared() error {

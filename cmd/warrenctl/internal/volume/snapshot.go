@@ -201,6 +201,7 @@ func printSnapshots(p *ctl.Program, volume, node string, all []host.Snapshot, fo
 // removeVolumes deletes snapshots, given as VOLUME@SNAPSHOT, and volumes.
 func removeVolumes(p *ctl.Program, c *cli.Context) error {
 	if c.Bool("kept") {
+		c.Context = store.WithMajority(c.Context, false) // it frees the disk of a machine, also of a worker
 		return removeKept(p, c)
 	}
 	if !c.Args().Present() {

@@ -211,7 +211,8 @@ func (s staleStore) List(ctx context.Context) ([]meta.Object, store.Revision, er
 	return s.Store.List(ctx)
 }
 
-// readOnlyStore refuses changes, which managers take.
+// readOnlyStore refuses changes, which managers take, and the reads that lead to them: a worker knows only a part of
+// the cluster, and that may be outdated.
 type readOnlyStore struct {
 	store.Store
 	link *Link
@@ -219,10 +220,18 @@ type readOnlyStore struct {
 
 // Get implements store.Store.
 func (s readOnlyStore) Get(ctx context.Context, key meta.Key) (meta.Object, error) {
-	if key.Kind == v1.ServiceKind.Name {
+	if key.Kind == v1.ServiceKind.Name || store.NeedsMajority(ctx) {
 		return nil, s.link.AskManager()
 	}
 	return s.Store.Get(ctx, key)
+}
+
+// List implements store.Store.
+func (s readOnlyStore) List(ctx context.Context) ([]meta.Object, store.Revision, error) {
+	if store.NeedsMajority(ctx) {
+		return nil, 0, s.link.AskManager()
+	}
+	return s.Store.List(ctx)
 }
 
 // Commit implements store.Store.

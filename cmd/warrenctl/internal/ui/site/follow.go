@@ -125,14 +125,34 @@ func (s *Site) watch(ctx context.Context, conn *client.Store, managers ctl.Endpo
 	})
 	running.Go(func() { s.ask(x) })
 	running.Go(func() { cancel(s.keepProbing(x, managers)) })
-	for b := range view.Watch(ctx, revision) {
-		if b.Err != nil {
-			return cmp.Or(context.Cause(ctx), b.Err)
+	for {
+		for b := range view.Watch(ctx, snapshot.Revision) {
+			if err = b.Err; err == nil {
+				snapshot = snapshot.With(b)
+				s.update(ctx, func() { s.state.Snapshot = snapshot })
+			}
 		}
-		snapshot = snapshot.With(b)
-		s.update(ctx, func() { s.state.Snapshot = snapshot })
+		if !s.lacksMajority(x, err) {
+			return cmp.Or(context.Cause(ctx), err)
+		}
+		if ctl.Sleep(ctx, resource.RetryInterval) != nil {
+			return context.Cause(ctx)
+		}
 	}
-	return context.Cause(ctx)
+}
+
+// lacksMajority reports whether a watch has ended because its manager has no majority, and marks the state as stale
+// then. The session goes on, since that manager still has logs to show, and keepProbing looks for a better one.
+func (s *Site) lacksMajority(x *session, ended error) bool {
+	if !errors.Is(ended, store.ErrUnavailable) || client.IsUnreachable(ended) {
+		return false
+	}
+	r, err := probe(x.ctx, x.store)
+	if err != nil || r.stale == "" {
+		return false
+	}
+	s.update(x.ctx, func() { r.store(&s.state) })
+	return true
 }
 
 // list lists the cluster, and says meanwhile if its node stops answering. It goes on then, because on a thin link the list itself may
