@@ -7,7 +7,6 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -16,6 +15,7 @@ import (
 	"warren.io/warren/runtime/internal/compat"
 	"warren.io/warren/runtime/internal/customkinds"
 	"warren.io/warren/runtime/internal/nilmap"
+	"warren.io/warren/runtime/policy/records"
 	"warren.io/warren/runtime/store"
 )
 
@@ -311,12 +311,13 @@ func compare(want, have meta.Object, how Options) (Step, error) {
 	o, set := want.Clone(), how.Set
 	meta.SetInputDefaults(o)
 	step := Step{Key: o.Key(), Action: Created, From: have, To: o}
-	keepAnnotations(o, have)
 	if have == nil {
+		records.KeepForManifest(&meta.Metadata{}, o.Meta(), how.Stored)
 		setLabel(o, set)
 		step.op = store.CreateOp(o)
 		return step, nil
 	}
+	records.KeepForManifest(have.Meta(), o.Meta(), how.Stored)
 	owner := have.Meta().Labels[SetLabel]
 	switch {
 	case customkinds.IsTerminating(have): // writing it cancels its deletion
@@ -375,26 +376,6 @@ func setLabel(o meta.Object, set string) {
 		return
 	}
 	nilmap.Set(&m.Labels, SetLabel, set)
-}
-
-// systemPrefix is the prefix of annotations that commands set, like the time of a restart. Manifests do not contain them.
-const systemPrefix = "warren.io/"
-
-// keepAnnotations replaces the system's annotations of o by those of have: applying an old file must not trigger a restart.
-func keepAnnotations(o, have meta.Object) {
-	isMark := func(key, _ string) bool { return strings.HasPrefix(key, systemPrefix) }
-	maps.DeleteFunc(o.Meta().Annotations, func(key, value string) bool { return isMark(key, value) && key != AnnotationProject })
-	if have == nil {
-		return
-	}
-	for key, value := range have.Meta().Annotations {
-		if isMark(key, value) {
-			if o.Meta().Annotations == nil {
-				o.Meta().Annotations = map[string]string{}
-			}
-			o.Meta().Annotations[key] = value
-		}
-	}
 }
 
 // updateOf makes o a new version of have, with the system's fields of have.

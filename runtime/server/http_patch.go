@@ -17,6 +17,7 @@ import (
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/policy/records"
 	"warren.io/warren/runtime/store"
 )
 
@@ -68,6 +69,7 @@ func (x *writeRequest) patched(ctx context.Context, old meta.Object, format stri
 	if err != nil {
 		return nil, err
 	}
+	records.KeepForPatch(old.Meta(), o.Meta(), patch)
 	if secret, ok := o.(*v1.Secret); ok && format == mergePatchType {
 		removeValues(secret, patch)
 	}

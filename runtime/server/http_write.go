@@ -21,6 +21,7 @@ import (
 	"warren.io/warren/runtime/internal/outside"
 	"warren.io/warren/runtime/internal/sites/relay"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/policy/records"
 	"warren.io/warren/runtime/store"
 )
 
@@ -226,6 +227,7 @@ func (x *writeRequest) replace(ctx context.Context) error {
 		return x.update(ctx, func(old meta.Object) (meta.Object, error) {
 			o, err := x.decode(body)
 			if err == nil {
+				records.Keep(old.Meta(), o.Meta()) // ahead of admission, to see whether anything changes
 				keepSet(o, old)
 			}
 			return o, err
@@ -233,7 +235,7 @@ func (x *writeRequest) replace(ctx context.Context) error {
 	})
 }
 
-// keepSet keeps an object in its manifest set unless the body names another. Warren has set that label, not the caller.
+// keepSet keeps an object in its manifest set unless the body names another, even if the body is a current copy.
 func keepSet(written, old meta.Object) {
 	if set := old.Meta().Labels[v1.SetLabel]; set != "" && written.Meta().Labels[v1.SetLabel] == "" {
 		nilmap.Set(&written.Meta().Labels, v1.SetLabel, set)

@@ -11,6 +11,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/policy/records"
 )
 
 // ErrForbidden means that somebody may not do something.
@@ -25,7 +26,8 @@ type InvalidError struct {
 func (e *InvalidError) Error() string { return fmt.Sprintf("%s: %s", e.Key, e.Problems.Error()) }
 
 // Admit returns the store as people write it. Their objects get defaults and are validated. Status, generation and other metadata of the
-// system keep their values, whatever the written object says. For controllers, see WithController.
+// system keep their values, whatever the written object says, and so do the records that it does not mention.
+// For controllers, see WithController.
 func Admit(inner Store, kinds meta.Kinds, now func() time.Time) Store {
 	return &admitted{Store: inner, kinds: kinds, now: now, claims: claims{kinds: kinds}}
 }
@@ -168,6 +170,9 @@ func (a *admitted) admitPut(kind *meta.Kind, op Op, old meta.Object) (Op, error)
 	}
 	o := op.Object.Clone()
 	meta.SetInputDefaults(o)
+	if old != nil {
+		records.Keep(old.Meta(), o.Meta())
+	}
 	invalid := &InvalidError{Key: op.Key}
 	o.Validate(&invalid.Problems)
 	if t, ok := o.SpecOf().(meta.Preparer); ok && invalid.Err() == nil {

@@ -18,6 +18,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/write"
 	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/policy/records"
 )
 
 // The types of patches.
@@ -155,6 +156,7 @@ func (x *patch) apply(o meta.Object) error {
 	if secret, ok := next.(*v1.Secret); ok {
 		secret.Spec.Keys = slices.DeleteFunc(secret.Spec.Keys, func(k v1.DataKey) bool { return x.removesValue(k.Name) })
 	}
+	records.KeepForPatch(o.Meta(), next.Meta(), x.text)
 	o.Meta().Labels, o.Meta().Annotations = next.Meta().Labels, next.Meta().Annotations
 	meta.CopySpec(o, next)
 	return nil

@@ -1,0 +1,138 @@
+package records
+
+import "strings"
+
+// class says which writes can set and remove an annotation or a label.
+type class int
+
+const (
+	// plain is like any of the user's: a write that leaves it out removes it.
+	plain class = iota
+	// state is written by Warren or by a command. A manifest neither sets nor removes it, so that applying an old file
+	// repeats no request and ends no pause.
+	state
+	// origin is like state, but the first manifest that has it sets it.
+	origin
+	// setting stands in for a field of the spec. A manifest is complete, so it sets and removes it.
+	setting
+	// composeSetting is a setting that people do not write, so a manifest from their hand does not remove it.
+	composeSetting
+)
+
+// annotations has the class of each annotation of Warren.
+var annotations = map[string]class{
+	// Cluster and Authority
+	"warren.io/overrides":     state,
+	"warren.io/removed-nodes": state,
+
+	// Service
+	"warren.io/aborted":                   state,
+	"warren.io/hostnames":                 state,
+	"warren.io/paused":                    state,
+	"warren.io/promoted":                  state,
+	"warren.io/restarted-at":              state,
+	"warren.io/restarted-tasks":           state,
+	"warren.io/undone":                    state,
+	"warren.io/undone-to":                 state,
+	"compose.warren.io/anonymous-volumes": setting,
+	"compose.warren.io/ingresses":         setting,
+	"compose.warren.io/mode":              setting,
+	"images.warren.io/healthcheck":        composeSetting,
+	"images.warren.io/imported":           setting, // a set adds it to the manifests of a revision
+	"images.warren.io/pinned":             setting, // likewise
+	"images.warren.io/pull-policy":        setting,
+	"kubernetes.warren.io/origin":         setting,
+	"mounts.warren.io/create-host-paths":  setting,
+	"network.warren.io/all-ports":         setting,
+	"rollout.warren.io/restored":          setting, // an undo lasts until the next manifest
+
+	// Job
+	"warren.io/earlier-spec":            state,
+	"warren.io/retry":                   state,
+	"warren.io/run-by":                  state,
+	"jobs.warren.io/resume":             setting,
+	"kubernetes.warren.io/hook":         setting,
+	"kubernetes.warren.io/hook-configs": setting,
+	"run.warren.io/session":             setting,
+
+	// Volume
+	"warren.io/anonymous-volume-of": state,
+	"warren.io/compose-project":     origin,
+	"warren.io/image-volume-of":     state,
+	"warren.io/image-volume-path":   state,
+	"warren.io/named-after":         state,
+	"warren.io/restored":            state,
+
+	// GitSource, Bundle, Set and Trial
+	"warren.io/after-revision":   state,
+	"warren.io/applied-revision": state,
+	"warren.io/before-revision":  state,
+	"warren.io/compare-at":       state,
+	"warren.io/completed-before": state,
+	"warren.io/lock-wait":        state,
+	"warren.io/members":          state,
+	"warren.io/overridden":       state,
+	"warren.io/pushed-at":        state,
+	"warren.io/retry-at":         state,
+	"warren.io/revision":         state,
+	"warren.io/suspended":        state,
+	"warren.io/sync-at":          state,
+
+	// BackupTarget, Certificate, Notification and Upgrade
+	"warren.io/backup-at":        state,
+	"warren.io/renew-at":         state,
+	"warren.io/test-at":          state,
+	"warren.io/upgrade-confirm":  state,
+	"warren.io/upgrade-retry":    state,
+	"warren.io/upgrade-rollback": state,
+
+	// Token, User and Node
+	"warren.io/author":     state,
+	"warren.io/author-key": state,
+
+	// ImageCopy
+	"images.warren.io/pushed":    state,
+	"images.warren.io/pushed-at": state,
+	"warren.io/pulled-at":        state,
+
+	// Task and Revision, which only Warren writes
+	"images.warren.io/containers":        state,
+	"images.warren.io/last":              state,
+	"warren.io/awaited-by":               state,
+	"warren.io/changed-files-recorded":   state,
+	"warren.io/depends-on":               state,
+	"warren.io/displaced-by":             state,
+	"warren.io/exact-sources":            state,
+	"warren.io/follows-on":               state,
+	"warren.io/follows-unless-listening": state,
+	"warren.io/home":                     state,
+	"warren.io/lost-writer":              state,
+	"warren.io/made-by-rollback":         state,
+	"warren.io/moved-from":               state,
+	"warren.io/returns-to":               state,
+	"warren.io/run-uid":                  state,
+	"warren.io/shared-network-node":      state,
+	"warren.io/stands-in-for":            state,
+	"warren.io/tried-nodes":              state,
+}
+
+// labels has the class of each label of Warren.
+var labels = map[string]class{
+	"images.warren.io/site": plain,
+	"warren.io/cronjob":     state,
+	"warren.io/job":         state,
+	"warren.io/set":         state,
+}
+
+func ofAnnotation(name string) class {
+	if strings.HasPrefix(name, "images.warren.io/pull-policy.") { // and the name of a container
+		return setting
+	}
+	c, isKnown := annotations[name]
+	if !isKnown && strings.HasPrefix(name, "warren.io/") { // a later release may have written it
+		return state
+	}
+	return c
+}
+
+func ofLabel(name string) class { return labels[name] }
