@@ -13,6 +13,7 @@ import (
 )
 
 // FieldChange is a changed field. Values are as in JSON, strings without quotes; "" means that there is none.
+// They can be whole files, so use Diff to show them.
 type FieldChange struct {
 	Path, From, To string
 }
@@ -27,40 +28,10 @@ func Changes(from, to meta.Object) []FieldChange {
 		_, was := a[path]
 		_, is := b[path]
 		if was != is || a[path] != b[path] {
-			c := FieldChange{Path: path, From: a[path], To: b[path]}
-			if from.Key().Kind == "Config" {
-				c.shorten()
-			}
-			out = append(out, c)
+			out = append(out, FieldChange{Path: path, From: a[path], To: b[path]})
 		}
 	}
 	return out
-}
-
-// shorten reduces two versions of a file to the first line that differs, and a new or removed file to its size.
-func (c *FieldChange) shorten() {
-	if !strings.Contains(c.From+c.To, "\n") {
-		return
-	}
-	if c.From == "" || c.To == "" {
-		size := fmt.Sprintf("%d bytes", len(c.From)+len(c.To))
-		if c.From != "" {
-			c.From = size
-		} else {
-			c.To = size
-		}
-		return
-	}
-	was, is := strings.Split(c.From, "\n"), strings.Split(c.To, "\n")
-	n := 0
-	for n < min(len(was), len(is)) && was[n] == is[n] {
-		n++
-	}
-	was, is = append(was[n:], ""), append(is[n:], "") // one of them may have ended
-	c.From, c.To = fmt.Sprintf("line %d: %s", n+1, was[0]), is[0]
-	if !slices.Equal(was[1:], is[1:]) && len(was)+len(is) > 3 {
-		c.To += ", and more below"
-	}
 }
 
 // flat returns the leaves of spec, labels and annotations by path.

@@ -1,7 +1,6 @@
 package manifest
 
 import (
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -68,20 +67,5 @@ func TestApplySecrets(t *testing.T) {
 	_, err = Compare(t.Context(), st, []meta.Object{secret("  keys: [{name: nobody}]\n")}, set)
 	if err == nil || !strings.Contains(err.Error(), "nobody has no value") {
 		t.Error(err)
-	}
-}
-
-func TestChangesOfConfigs(t *testing.T) {
-	config := func(data map[string]string) meta.Object {
-		c := meta.New[v1.Config]("web")
-		c.Spec.Data = data
-		return c
-	}
-	got := Changes(config(map[string]string{"a": "1\n2\n3\n", "b": "1\n2\n", "c": "x", "d": "1\n", "f": "1\n2"}),
-		config(map[string]string{"a": "1\n5\n3\n", "b": "3\n4\n", "c": "y", "e": "1\n2\n", "f": "1"}))
-	want := []FieldChange{{"spec.data.a", "line 2: 2", "5"}, {"spec.data.b", "line 1: 1", "3, and more below"}, {"spec.data.c", "x", "y"},
-		{"spec.data.d", "2 bytes", ""}, {"spec.data.e", "", "4 bytes"}, {"spec.data.f", "line 2: 2", ""}}
-	if !slices.Equal(got, want) {
-		t.Errorf("%q", got)
 	}
 }

@@ -23,8 +23,9 @@ import (
 func DiffCommand(p *ctl.Program) *cli.Command {
 	return &cli.Command{
 		Name: "diff", Usage: "show what apply would change", ArgsUsage: "-f FILE|DIR|- ...",
-		Description: "This also shows which tasks would be replaced or stopped. Exit code 3 means that there are changes, 0 that there are none.",
-		Flags:       changeFlags(),
+		Description: "Files and other values with several lines are shown as a unified diff. This also shows which tasks would be replaced or\n" +
+			"stopped. Exit code 3 means that there are changes, 0 that there are none.",
+		Flags: changeFlags(),
 		Action: func(c *cli.Context) error {
 			x, err := makeChange(p, c, diffRun)
 			if err != nil {
@@ -76,14 +77,11 @@ func printChanges(p *ctl.Program, plan manifest.Plan, there []meta.Object, conte
 			p.Printf("- %s\n", name)
 		case manifest.Configured:
 			p.Printf("~ %s\n", name)
-			for _, f := range s.Fields {
-				lines = append(lines, [2]string{f.Path, ctl.OrDash(f.From) + " -> " + ctl.OrDash(f.To)})
-			}
 		}
 		for _, change := range content[s.Key] {
 			lines = append(lines, [2]string{"content", change.String()})
 		}
-		printer.Facts(p, "    ", append(lines, Consequences(s, there)...)...)
+		printer.Changes(p.Out, s.Fields, append(lines, Consequences(s, there)...)...)
 	}
 }
 

@@ -24,7 +24,9 @@ func effects(snapshot *control.Snapshot, was, now meta.Object, result string) []
 	var out [][2]string
 	for _, f := range manifest.Changes(was, now) {
 		if !strings.HasPrefix(f.Path, "metadata.annotations.") { // those carry the request
-			out = append(out, [2]string{f.Path, ctl.OrDash(f.From) + " → " + ctl.OrDash(f.To)})
+			d := f.Diff()
+			lines := append([]string{ctl.OrDash(d.From) + " → " + ctl.OrDash(d.To)}, d.Lines...)
+			out = append(out, [2]string{d.Path, strings.Join(lines, "\n")})
 		}
 	}
 	switch x := now.(type) {

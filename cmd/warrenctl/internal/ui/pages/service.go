@@ -43,7 +43,7 @@ type revision struct {
 	Health            why.Health
 	State, Age, Cause string
 	Failure           string
-	Changes           []manifest.FieldChange
+	Changes           []manifest.FieldDiff
 	// Note is shown in place of changes.
 	Note string
 	Undo *button
@@ -182,7 +182,8 @@ func (v *view) revisions(svc *v1.Service, all []*v1.Revision) (out []revision) {
 			x.Health = *v.health(svc)
 		}
 		if i+1 < len(all) {
-			x.Changes, x.Note = differences(all[i+1], r), fmt.Sprintf("The same template as revision %d.", all[i+1].Spec.Number)
+			x.Changes = ctl.Collect(differences(all[i+1], r), manifest.FieldChange.Diff)
+			x.Note = fmt.Sprintf("The same template as revision %d.", all[i+1].Spec.Number)
 		}
 		if !x.Runs && v.mayChange(svc) {
 			x.Undo = &button{"Return to this", v.site.Name, "undo", svc.Metadata.Name, int(x.Number)}
