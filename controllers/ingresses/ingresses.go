@@ -103,9 +103,9 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 		st.Inputs, st.Turn = inputs, max(int64(tx.Revision())+1, st.Turn+1)
 	}
 	fault, pending, served := nodes.progress(ing, &st)
-	st.Served, fault = served, cmp.Or(fault, services.protocol)
+	st.Served, fault = served, cmp.Or(fault, services.backends)
 	is := meta.Condition{Type: v1.ConditionReady, Status: meta.True, Reason: v1.IngressServing, Message: "the selected nodes serve it" + services.remark}
-	if p := cmp.Or(conflict(tx, ing), services.fault, certs.fault, passwords, fault, pending, certs.pending, services.pending); p.reason != "" {
+	if p := cmp.Or(conflict(tx, ing), services.fault, certs.fault, passwords, fault, pending, certs.pending, services.starting, services.pending); p.reason != "" {
 		is.Status, is.Reason, is.Message = meta.False, p.reason, p.message
 	}
 	record(tx, ing, is)
@@ -155,7 +155,8 @@ func conflict(tx *control.Tx, ing *v1.Ingress) problem {
 // services is the state of the services of an Ingress.
 type services struct {
 	fault, pending problem
-	protocol       problem // counts only if the nodes have no fault
+	backends       problem // what nodes have found out about the tasks; it counts only if the nodes have no fault
+	starting       problem // tasks that do not listen yet
 	remark         string
 	reachable      []string // SERVICE:PORT of each rule that leads to a ready task
 }
@@ -194,7 +195,8 @@ func servicesOf(tx *control.Tx, ing *v1.Ingress, nodes []*v1.Node) (s services) 
 		switch {
 		case leadsToTask(tx, r, port):
 			s.reachable = append(s.reachable, fmt.Sprint(r.Service, ":", port))
-			s.protocol = cmp.Or(s.protocol, wrongProtocol(ing, r, port, nodes))
+			closed, starting := closedPort(ing, r, port, nodes)
+			s.backends, s.starting = cmp.Or(s.backends, closed, wrongProtocol(ing, r, port, nodes)), cmp.Or(s.starting, starting)
 		case svc.Spec.Mode == v1.Replicated && *svc.Spec.Replicas == 0:
 			s.remark = "; service " + r.Service + " is scaled to 0"
 		default:

@@ -286,7 +286,7 @@ func (r *run) judgeIngress(m *member, in why.Input, ing *v1.Ingress) {
 		m.state = away
 	case v1.IngressPasswordsUnusable: // going back could open the route, or bring back a user who was removed
 		m.state = away
-	case v1.IngressNodeError, v1.IngressWrongProtocol: // such as a port that another program holds
+	case v1.IngressNodeError, v1.IngressWrongProtocol, v1.IngressNotListening: // such as a port that another program holds
 		m.state = starting
 		if since := ready.TransitionTime; !since.IsZero() && since.Before(r.clock().began) { // going back would not help
 			m.state = away

@@ -8,8 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/e2e/harness"
+	"warren.io/warren/apis/meta"
 )
 
 // consoleConfig speaks only HTTPS at 8443, and only HTTP at 8080.
@@ -82,23 +81,12 @@ func TestHTTPSBackendBesideOlderRelease(t *testing.T) {
 	old := releasedBinaries(t, "0.2.4")
 	s := newSite(t, "m1", "w1")
 	m, w, current := s.manager, s.nodes[1], s.manager.BinDir
-	runs := func(n *harness.Node, dir string) {
-		n.KillWarren()
-		n.BinDir = dir
-		s.start(n)
-		n.BinDir = current
-		s.Await(n.Name+" has reported its release", func() bool {
-			version, _, _ := m.Try("get", "node/"+n.Name, "-o", "jsonpath={.status.version}")
-			return version != "" && strings.Contains(version, "0.2.4") == (dir == old)
-		})
-		m.AwaitNodes(v1.NodeReady, "m1", "w1")
-	}
-	runs(w, old)
-	runs(m, old)
+	s.runs(w, old, "0.2.4")
+	s.runs(m, old, "0.2.4")
 	m.Apply(console(t)+consoleRoute("plain", "port: 80")+consoleRoute("unifi", "port: 443"), "--wait")
 	mended := consoleRoute("unifi", "port: 443, protocol: HTTPS")
 
-	runs(m, current)
+	s.runs(m, current, meta.Release)
 	s.Await("the mistake is reported", func() bool { return strings.Contains(m.Ctl("get", "ingress/unifi"), "WrongProtocol") })
 	s.check(3, "node w1 runs release 0.2.4", mended, "apply", "-f", "-", "--wait")
 	s.check(0, "", "", "wait", "ingress/plain", "--for", "condition=Ready")
@@ -106,7 +94,7 @@ func TestHTTPSBackendBesideOlderRelease(t *testing.T) {
 		t.Errorf("the older worker answers %+v for its other route", a)
 	}
 
-	runs(w, current)
+	s.runs(w, current, meta.Release)
 	s.check(0, "", "", "wait", "ingress/unifi", "--for", "condition=Ready")
 	for _, n := range s.nodes { // a node reports its release a moment before its ingress has the new routes
 		s.Await(n.Name+" uses HTTPS", func() bool { return s.get(n, "http://unifi.test/").body == "https unifi.test" })

@@ -69,4 +69,6 @@ type IngressState struct {
 	BadCertificates map[string]string
 	// WrongProtocols is as in v1.NodeIngress.
 	WrongProtocols map[string]string
+	// ClosedPorts is as in v1.NodeIngress.
+	ClosedPorts map[string]v1.ClosedPort
 }

@@ -9,7 +9,7 @@ import (
 
 // Reasons of the condition Ready. Transient ones may end without a user's help, permanent ones do not.
 var (
-	transientForIngress = []string{v1.IngressPending, v1.IngressIssuing, v1.IngressNoReadyTasks, v1.IngressNodesDown}
+	transientForIngress = []string{v1.IngressPending, v1.IngressIssuing, v1.IngressNoReadyTasks, v1.IngressNodesDown, v1.IngressNotListening}
 	permanentForAddress = []string{"InUse", "NoNode", "OldManager"}
 	permanentForCronJob = []string{"Blocked", "NodeMissing", "EarlierRelease"}
 )

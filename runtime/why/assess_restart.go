@@ -34,7 +34,7 @@ func holdsRestart(kind *meta.Kind, a Assessment) bool {
 		return false
 	case a.Reason == ReasonRequirementMissing: // tasks outlast a restart of warren
 		return false
-	case a.Reason == v1.IngressWrongProtocol: // no restart changes it
+	case a.Reason == v1.IngressWrongProtocol, a.Reason == v1.IngressNotListening: // no restart changes it
 		return false
 	case kind == v1.NodeKind:
 		return a.Health >= Progressing && (a.Topic == v1.TopicNode || a.Topic == v1.TopicDisk)

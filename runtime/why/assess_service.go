@@ -24,7 +24,11 @@ func (v *Input) serviceAspects(svc *v1.Service) []Assessment {
 	if present.Health == Healthy {
 		present, future = v.assessQuality(svc), v.assessRequirements(svc).in(v1.TopicService)
 	}
-	return []Assessment{present, v.assessUpdate(svc), v.assessPorts(svc), v.assessMigration(svc), future}
+	update := v.assessUpdate(svc)
+	if present.Reason == ReasonUnavailable && update.Failed() && !policy.IsOneShot(svc) {
+		update = update.prefixed("it is down; ") // a notification may have only this topic
+	}
+	return []Assessment{present, update, v.assessPorts(svc), v.assessListening(svc), v.assessMigration(svc), future}
 }
 
 // Serves reports whether a task of a service serves now, with whichever template.

@@ -31,7 +31,11 @@ func (s *explainer) service(svc *v1.Service) {
 	case st.Conditions.Find(v1.ConditionUpdated).Reason == v1.ReasonWindow && s.assessment.Health <= Progressing:
 		s.setCause("is not up to date: the update %s", st.Conditions.Find(v1.ConditionUpdated).Message)
 	case waits != nil:
-		s.setCause("is not up to date: the update is waiting for %s, which %s", waits.Metadata.Name, s.describeTask(waits))
+		state := "is not up to date"
+		if !Serves(s.Input, svc) && !policy.IsOneShot(svc) {
+			state = "is down"
+		}
+		s.setCause("%s: the update is waiting for %s, which %s", state, waits.Metadata.Name, s.describeTask(waits))
 		s.addNextCommand(waits)
 	case slices.ContainsFunc(ill, s.overdue):
 		t := ill[slices.IndexFunc(ill, s.overdue)]
@@ -239,7 +243,7 @@ func (s *explainer) describeHealthy(tasks []*v1.Task, blocked []nodeBlockage) {
 		named = t
 	case len(blocked) > 0 && blocked[0].severity() > 0:
 		s.setCauseUpTo(Degraded, "is running, but on node %s %s", blocked[0].node, blocked[0].Message)
-	case s.assessment.Reason == reasonPortInUse:
+	case s.assessment.Reason == reasonPortInUse, s.assessment.Reason == v1.IngressNotListening:
 		s.setCause("is running, but %s", s.assessment.Message)
 	case len(troubled) > 0 && s.assessment.Health == Healthy:
 		named = troubled[0]

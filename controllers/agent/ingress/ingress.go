@@ -126,9 +126,14 @@ func (c *Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (con
 	}
 	report.Turn, report.Error, report.BadCertificates = max(report.Turn, c.turn), c.problem(taken, state), firstFew(state.BadCertificates)
 	report.Error = cmp.Or(report.Error, c.Listen.closedPort(selected))
-	managersKeepIt := v1.ManagerLacking(control.List[v1.Node](tx), v1.FeatureHTTPSBackends) == nil
-	if managersKeepIt && v1.Supports(n, v1.FeatureHTTPSBackends) {
+	mayReport := func(f v1.Feature) bool {
+		return v1.Supports(n, f) && v1.ManagerLacking(control.List[v1.Node](tx), f) == nil
+	}
+	if mayReport(v1.FeatureHTTPSBackends) {
 		report.WrongProtocols = firstFew(state.WrongProtocols)
+	}
+	if mayReport(v1.FeatureClosedPorts) {
+		report.ClosedPorts = firstFew(state.ClosedPorts)
 	}
 	control.Modify(tx, n, func(n *v1.Node) { n.Status.Ingress = &report })
 	return tx.Result(), nil
@@ -144,10 +149,10 @@ func (c *Controller) problem(taken string, state host.IngressState) string {
 	return state.Error
 }
 
-// maxReported limits the bad certificates and the wrong protocols in the status of a node.
+// maxReported limits the bad certificates, the wrong protocols and the closed ports in the status of a node.
 const maxReported = 16
 
-func firstFew(all map[string]string) map[string]string {
+func firstFew[V ~string](all map[string]V) map[string]V {
 	if len(all) == 0 {
 		return nil
 	}

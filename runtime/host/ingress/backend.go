@@ -23,6 +23,7 @@ type backend struct {
 	key          backendKey
 	address      string
 	check        protocolCheck
+	listening    listenCheck
 	http1, http2 atomic.Pointer[http.Transport] // nil until they are needed
 	avoidedTill  atomic.Int64                   // by uptime; 0 if it is healthy
 	inFlight     atomic.Int64

@@ -18,16 +18,8 @@ type dialError struct{ error }
 // dialer notices within 30 s that the node of a backend has gone while a response is awaited.
 var dialer = net.Dialer{Timeout: dialTimeout, KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interval: 3 * time.Second, Count: 5}}
 
-func dialBackend(ctx context.Context, network, address string) (net.Conn, error) {
-	c, err := dialer.DialContext(ctx, network, address)
-	if err != nil {
-		return nil, dialError{err}
-	}
-	return c, nil
-}
-
 func (b *backend) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	c, err := dialBackend(ctx, network, address)
+	c, err := b.connect(ctx, network, address)
 	if err != nil {
 		if ctx.Err() == nil {
 			b.avoid()

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host/daemon"
 )
 
@@ -29,7 +30,7 @@ const (
 	opConfigureSteps operation = "configure-steps"
 	// opConfigureHTTPS is the same for routes that reach their backends by HTTPS.
 	opConfigureHTTPS operation = "configure-https"
-	opProtocols      operation = "protocols"   // returns WrongProtocols, as opConfigure does
+	opProtocols      operation = "protocols"   // returns WrongProtocols and ClosedPorts, as opConfigure does
 	opAwaitCheck     operation = "await-check" // returns when those may have changed, however long that takes
 )
 
@@ -46,6 +47,8 @@ type message struct {
 	WrongProtocols  map[string]string `json:"wrongProtocols,omitempty"`
 	Stats           *Stats            `json:"stats,omitempty"`
 	Page            *logPage          `json:"page,omitempty"`
+
+	ClosedPorts map[string]v1.ClosedPort `json:"closedPorts,omitempty"`
 
 	sockets sockets
 }

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"reflect"
 
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/nilmap"
@@ -17,7 +18,7 @@ import (
 type instance struct {
 	exited chan struct{} // also closed after cancel
 	cancel context.CancelFunc
-	// checked is notified when the process may have other wrongProtocols.
+	// checked is notified when the process may have other wrongProtocols or closedPorts.
 	checked chan struct{}
 
 	config  *host.IngressConfig
@@ -25,7 +26,8 @@ type instance struct {
 	ids     map[string]string // of the certificates that it has, by Source.Sealed
 	bad     map[string]string // as in host.IngressState
 
-	wrongProtocols map[string]string // likewise
+	wrongProtocols map[string]string        // likewise
+	closedPorts    map[string]v1.ClosedPort // likewise
 }
 
 // watchChecks returns when the process or ctx ends.

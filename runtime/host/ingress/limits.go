@@ -40,6 +40,12 @@ const (
 	checkTimeout    = 3 * time.Second
 	firstCheckPause = time.Second
 	lastCheckPause  = 256 * time.Second
+	// listenGrace is how long a task that refuses connections counts as starting. One that has accepted some before is
+	// not reported for listenGap, since a server may close its port to reload or to stop.
+	listenGrace    = time.Minute
+	listenGap      = 5 * time.Second
+	minListenPause = 100 * time.Millisecond
+	maxListenPause = 30 * time.Second
 	// maxRetransmits of one segment end a connection. That takes 3 s in a LAN, and longer on a slow link.
 	maxRetransmits = 4
 	// maxUpgradedRetransmits is the same for a WebSocket, which no other backend can take over. It survives a gap of

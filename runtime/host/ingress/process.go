@@ -141,7 +141,7 @@ func (p *process) handle(request message) (reply message, err error) {
 	case request.Op == opLog && request.Query != nil:
 		reply.Page = p.readLog(request.Query)
 	case request.Op == opProtocols:
-		reply.WrongProtocols = p.wrongProtocols()
+		reply.WrongProtocols, reply.ClosedPorts = p.wrongProtocols(), p.closedPorts()
 	case configures && request.Config != nil:
 		old := p.table.Load()
 		var listeners map[endpoint]*net.TCPListener
@@ -149,7 +149,8 @@ func (p *process) handle(request message) (reply message, err error) {
 		reply.BadCertificates = p.configure(request.Config)
 		p.listen(listeners)
 		p.checkProtocols(old)
-		reply.WrongProtocols = p.wrongProtocols()
+		p.checkPorts()
+		reply.WrongProtocols, reply.ClosedPorts = p.wrongProtocols(), p.closedPorts()
 		p.onIdle()
 	default:
 		err = fmt.Errorf("unknown operation %q", request.Op)

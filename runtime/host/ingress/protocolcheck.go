@@ -202,7 +202,7 @@ func (b *backend) ask(method string, withTLS, h2c bool) (status int, err error) 
 		r.URL.Path = "*"
 	}
 	r.Header.Set("User-Agent", "warren-ingress")
-	t := b.newTransport(dialBackend, withTLS, h2c)
+	t := b.newTransport(b.connect, withTLS, h2c)
 	if withTLS {
 		t.Protocols.SetHTTP2(true) // a server for gRPC may insist on it
 	}

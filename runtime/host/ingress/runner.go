@@ -161,7 +161,8 @@ func (r *runner) configure(ctx context.Context, want *host.IngressConfig) error 
 	if err != nil {
 		return err
 	}
-	i.config, i.sockets, i.wrongProtocols = want, maps.Clone(r.sockets), reply.WrongProtocols
+	i.config, i.sockets = want, maps.Clone(r.sockets)
+	i.wrongProtocols, i.closedPorts = reply.WrongProtocols, reply.ClosedPorts
 	i.ids, i.bad = d.result(want.Certificates, reply.BadCertificates)
 	if len(badPasswords) > 0 {
 		maps.Copy(badPasswords, i.bad)

@@ -34,7 +34,7 @@ type server struct {
 	hashes *hashQueue
 	// onIdle, if set, is called when the last connection was closed.
 	onIdle func()
-	// checked is notified when the result of wrongProtocols may have changed.
+	// checked is notified when the result of wrongProtocols or closedPorts may have changed.
 	checked chan struct{}
 
 	table       atomic.Pointer[table]
@@ -52,8 +52,8 @@ type server struct {
 
 func newServer(l limits, log *slog.Logger) *server {
 	s := &server{limits: l, log: log, ports: map[endpoint]*port{}, logLimit: rate.Sometimes{Interval: time.Second}}
-	s.table.Store(&table{})
 	s.hashes, s.checked = newHashQueue(), make(chan struct{}, 1)
+	s.table.Store(&table{checked: s.checked})
 	s.keys.Store(&keyring{})
 	return s
 }

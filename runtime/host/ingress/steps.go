@@ -59,6 +59,7 @@ func (t *table) newSteps(r host.Route, c *config, old *table) *steps {
 	}
 	if a := s.ForwardAuth; a != nil {
 		s.auth.backends = t.backendsAt(from.AuthBackends, backendKey{}, old)
+		s.auth.backendURL = backendURL(a.Service, s.auth.backends)
 		s.replaced = append(s.replaced, a.CopyHeaders...)
 	}
 	if s.Rewrite != nil {

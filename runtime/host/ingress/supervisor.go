@@ -92,7 +92,7 @@ func (s *Supervisor) Run(ctx context.Context) {
 		case <-retry:
 		case <-r.checked():
 			if reply, err := call(ctx, s.RunDir, ProcessName, message{Op: opProtocols}); err == nil {
-				r.current.wrongProtocols = reply.WrongProtocols
+				r.current.wrongProtocols, r.current.closedPorts = reply.WrongProtocols, reply.ClosedPorts
 			}
 		case <-r.exited():
 			r.failed(errors.New("warren ingress has exited"))
@@ -104,12 +104,13 @@ func (s *Supervisor) Run(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		retry, state.Error, state.BadCertificates, state.WrongProtocols = nil, "", nil, nil
+		retry, state = nil, host.IngressState{Applied: state.Applied}
 		if err != nil {
 			retry, state.Error = time.After(retryInterval), strings.ReplaceAll(err.Error(), "\n", "; ")
 		}
 		if r.current != nil {
 			state.BadCertificates, state.WrongProtocols = r.current.bad, r.current.wrongProtocols
+			state.ClosedPorts = r.current.closedPorts
 		}
 		if r.current != nil || r.stopped || !r.anyRunning() {
 			state.Applied = want.Revision

@@ -20,6 +20,7 @@ type table struct {
 	users      map[string]*users         // by passwordsID
 	challenges map[string]string
 	httpsPort  int
+	checked    chan struct{} // as in server
 }
 
 type routeKey struct {
@@ -44,7 +45,7 @@ type route struct {
 func newTable(c *config, old *table) *table {
 	t := &table{hosts: map[string]int{}, routes: make(map[routeKey]*route, len(c.Routes)), backends: map[backendKey]*backend{},
 		requests: map[string]*requestCounts{}, challenges: c.Challenges, httpsPort: c.HTTPSPort}
-	t.logs, t.users = map[string]*accessLog{}, map[string]*users{}
+	t.logs, t.users, t.checked = map[string]*accessLog{}, map[string]*users{}, old.checked
 	for _, r := range c.Routes {
 		key := routeKey{r.Host, r.Path, r.Exact}
 		if !r.Exact {
@@ -85,7 +86,22 @@ func protocolOf(r host.Route) backendKey {
 func (t *table) backendsAt(addresses []netip.AddrPort, key backendKey, old *table) (all []*backend) {
 	for _, address := range addresses {
 		key.AddrPort = address
-		all = append(all, carryOver(t.backends, old.backends, key, func() *backend { return newBackend(key) }))
+		all = append(all, carryOver(t.backends, old.backends, key, func() *backend {
+			b := newBackend(key)
+			b.listening.changed = t.checked
+			return b
+		}))
+	}
+	return all
+}
+
+// targets returns the routes, and those to the services of their ForwardAuth.
+func (t *table) targets() (all []*route) {
+	for _, r := range t.routes {
+		all = append(all, r)
+		if r.steps != nil {
+			all = append(all, &r.steps.auth)
+		}
 	}
 	return all
 }

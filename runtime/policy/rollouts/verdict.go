@@ -7,6 +7,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/policy"
 	"warren.io/warren/runtime/why"
 )
 
@@ -50,7 +51,7 @@ func (j *Judge) Verdict() Verdict {
 		}
 		a := j.assess(s)
 		if a.Health == why.Failing {
-			failures = append(failures, failureOf(s, a))
+			failures = append(failures, j.failureOf(s, a))
 		}
 		isHealthy = isHealthy && a.Health == why.Healthy && !j.AwaitsProbation(s)
 		left = max(left, j.remainingTrial(s))
@@ -62,7 +63,7 @@ func (j *Judge) Verdict() Verdict {
 }
 
 // failureOf words an assessment that is Failing.
-func failureOf(s *v1.Service, a why.Assessment) *Failure {
+func (j *Judge) failureOf(s *v1.Service, a why.Assessment) *Failure {
 	name := refName(s.Key())
 	text := fmt.Sprintf("%s cannot become ready: %s", name, a.Message)
 	switch r := s.Status.Rollout; a.Reason {
@@ -71,7 +72,16 @@ func failureOf(s *v1.Service, a why.Assessment) *Failure {
 	case why.ReasonUpdateFailed:
 		text = fmt.Sprintf("the update of %s failed: %s", name, a.Message)
 	}
+	if j.isDown(s) {
+		text = name + " is down; " + text
+	}
 	return &Failure{Service: s.Key(), Message: text, Cause: cmp.Or(a.Cause, s.Key())}
+}
+
+// isDown reports whether an update has left a service without a task that serves.
+func (j *Judge) isDown(s *v1.Service) bool {
+	isUpdated := s.Status.Rollout != nil && s.Status.Desired > 0 && len(j.TasksOf(s.Metadata.Name)) > 0
+	return isUpdated && !policy.IsOneShot(s) && !why.Serves(j.Input(), s)
 }
 
 // Pending returns why a service is not up to date yet. isPending is false if it is.
@@ -85,6 +95,8 @@ func (j *Judge) Pending(key meta.Key) (reason string, isPending bool) {
 		return "it is still on probation", true
 	case a.Health == why.Healthy && j.remainingTrial(s) > 0:
 		return "its tasks run, but not yet long enough to count", true
+	case a.Health != why.Healthy && j.isDown(s):
+		return "it is down; " + a.Message, true
 	default:
 		return a.Message, a.Health != why.Healthy
 	}

@@ -16,7 +16,18 @@ import (
 
 // Wait waits until the Ingresses of a plan are ready, and those whose Secrets it has changed.
 func Wait(ctx context.Context, p *ctl.Program, s *client.Store, plan manifest.Plan, most time.Duration) error {
-	return resource.WaitReady(ctx, p, s.Only(v1.IngressKind.Name, v1.SecretKind.Name), concerned(ctx, s, plan), most, why.AssessChange)
+	noted := map[string]bool{}
+	assess := func(in why.Input, o meta.Object) why.Assessment {
+		a := why.AssessChange(in, o)
+		// Only the user can tell a wrong port from a task that starts slowly, so this wait must not be silent.
+		mayLast := a.Reason == v1.IngressNotListening || a.Reason == v1.IngressPending && o.(*v1.Ingress).Status.Served && resource.IsObserved(o)
+		if line := ctl.RefName(o.Key().Kind, o.Key().Name) + ": " + a.Message; mayLast && !noted[line] {
+			noted[line] = true
+			p.Note("%s", ctl.Sanitize(line))
+		}
+		return a
+	}
+	return resource.WaitReady(ctx, p, s.Only(v1.IngressKind.Name, v1.SecretKind.Name), concerned(ctx, s, plan), most, assess)
 }
 
 func concerned(ctx context.Context, s *client.Store, plan manifest.Plan) (keys []meta.Key) {

@@ -31,7 +31,7 @@ func servingOf(in why.Input, findings []why.Finding) fleet.Serving {
 	for _, f := range findings {
 		switch {
 		case !keepsClientsOut(f):
-		case f.Aspects[0].Reason == v1.IngressWrongProtocol: // its other rules may work
+		case f.Aspects[0].Reason == v1.IngressWrongProtocol, f.Aspects[0].Reason == v1.IngressNotListening: // its other rules may work
 			parts = append(parts, fleet.Unknown)
 		case isServedByOtherNodes(in, f.Key): // clients may use those, or not
 			parts = append(parts, fleet.Unknown)
