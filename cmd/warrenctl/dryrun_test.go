@@ -35,6 +35,7 @@ var previewed = map[string]string{
 	"run":               "name interactive rm attach command restart",
 	"secret create":     "label",
 	"service create":    "name",
+	"service rollback":  "yes",
 	"service update":    "force",
 	"set env":           "selector all env from keys prefix containers overwrite list",
 	"set image":         "selector all",

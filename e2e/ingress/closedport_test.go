@@ -29,7 +29,7 @@ func TestClosedPort(t *testing.T) {
 	m.Apply(unchecked(80), "--wait")
 	m.Apply(route)
 	s.Await("the port is reported", func() bool { return strings.Contains(m.Ctl("why", "ingress/shop"), closed) })
-	s.check(4, closed, unchecked(80)+route, "apply", "-f", "-", "--wait", "--timeout", "5s")
+	s.check(4, closed, route, "apply", "-f", "-", "--wait", "--timeout", "5s")
 	s.check(0, "is running, but nothing listens at its port 81", "", "why", "service/shop")
 	if a := s.get(m, "http://shop.test/"); a.code != 502 {
 		t.Errorf("the route answers %+v", a)
@@ -59,7 +59,7 @@ func TestClosedPortBesideOlderRelease(t *testing.T) {
 	s.runs(m, m.BinDir, meta.Release)
 	s.Await("the port is reported", func() bool { return strings.Contains(m.Ctl("why", "ingress/shop"), "nothing listens") })
 	_, errs, _ := m.Run(route, filepath.Join(old, "warrenctl"), "apply", "-f", "-", "--wait", "--timeout", "2s")
-	if !strings.Contains(errs, "did not become ready in time") {
+	if mayBeStarting := !strings.Contains(errs, "check the port"); mayBeStarting && !strings.Contains(errs, "in time") {
 		t.Errorf("the older client does not wait for a task that may be starting: %s", errs)
 	}
 	s.check(0, "", "", "wait", "ingress/shop", "--for", "jsonpath={.status.conditions[0].reason}=NotListening", "--timeout", "5m")

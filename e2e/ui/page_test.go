@@ -157,8 +157,10 @@ func (s *shop) followsRollout() {
 	s.succeeds("completes step 1 of 1")
 	s.sees("#rollout", "Complete .* 6 of 6 up to date and ready Revision 2 6/6 ready$")
 
+	s.Ctl("label", "service/web", "team=shop")
 	s.click(".title [data-action=undo]")
 	s.sees("#action-effects", "replaces")
+	s.sees("#action-notes", "newer changes stay.* metadata.labels")
 	s.screenshot("undo")
 	s.confirm("warrenctl --context north rollout undo service/web --wait", `returns to revision 1 spec.env\[GREETING\] welcome → hello replaces at most web-1-\d+, .* strategy Canary`)
 	s.screenshot("running")

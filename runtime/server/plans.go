@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
@@ -151,7 +152,8 @@ func planUndo(ctx context.Context, view store.Store, name string, to int64, with
 		return nil, err
 	}
 	svc := was.Clone().(*v1.Service)
-	target, err := manifest.UndoTarget(svc, manifest.RevisionsOf(name, revisions), to)
+	history := manifest.RevisionsOf(name, revisions)
+	target, err := manifest.UndoTarget(svc, history, to)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", store.ErrNotFound, err)
 	}
@@ -167,6 +169,9 @@ func planUndo(ctx context.Context, view store.Store, name string, to int64, with
 		return nil, unreadable
 	} else if err != nil {
 		return nil, fmt.Errorf("%w: %w", store.ErrNotFound, err)
+	}
+	if left := manifest.LeftByUndo(svc, history, target, nil); len(left) > 0 {
+		note = strings.TrimPrefix(note+"; these newer changes stay: "+strings.Join(left, "; "), "; ")
 	}
 	plan := manifest.Plan{Steps: []manifest.Step{{Key: svc.Key(), Action: manifest.Configured, From: was, To: svc}}}
 	findings := append([]manifest.Finding{}, manifest.Check(plan, manifest.Options{}, manifest.StateOf(ctx, view))...)

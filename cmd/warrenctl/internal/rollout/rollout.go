@@ -39,7 +39,7 @@ func Command(p *ctl.Program) *cli.Command {
 	undo := []cli.Flag{&cli.Int64Flag{Name: "to", Aliases: []string{"to-revision"}, Usage: "`REVISION` to return to (default: the last good one)"},
 		&cli.BoolFlag{Name: "with-sources", Usage: "also return to the versions of Secrets and Configs that the revision had"},
 		&cli.BoolFlag{Name: "wait", Usage: "wait until all tasks are up to date"},
-		ctl.ProvenFlag(), ctl.TimeoutFlag(ctl.SinceProgress)}
+		YesFlag(), ctl.ProvenFlag(), ctl.TimeoutFlag(ctl.SinceProgress)}
 	return &cli.Command{
 		Name: "rollout", Usage: "watch, control and undo updates of services", ArgsUsage: "status|history|undo|pause|resume|restart|promote|abort service/NAME",
 		Description: "spec.update of the service configures its updates: warrenctl explain service.update",
@@ -51,7 +51,7 @@ func Command(p *ctl.Program) *cli.Command {
 			{Name: "undo", Usage: "return to an earlier revision", ArgsUsage: "service/NAME", Flags: undo, Action: p.Action(rolloutUndo),
 				Description: "This restores the task template, including the exact image. Everything outside the template, such as replicas and ports, stays\n" +
 					"as it is. With --with-sources, or if nothing else differs, the tasks also get the Secrets and Configs as they were, until the\n" +
-					"service is applied again or these change. Otherwise those that have changed since are listed."},
+					"service is applied again or these change. Otherwise those that have changed since are listed.\n" + UndoHelp},
 			steer("pause", "stop replacing tasks for now", nil, func(_ *cli.Context, s *v1.Service) (string, error) {
 				s.Metadata.Annotate(v1.AnnotationPaused, "true")
 				return "paused", nil

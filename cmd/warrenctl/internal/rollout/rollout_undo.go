@@ -13,7 +13,6 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/policy/rollouts"
 	"warren.io/warren/runtime/store"
 )
 
@@ -25,30 +24,19 @@ func rolloutUndo(p *ctl.Program, c *cli.Context) error {
 	if len(keys) != 1 {
 		return ctl.Usagef("undo updates of one service at a time")
 	}
-	all, err := revisionsForUndo(c.Context, s, keys[0].Name)
-	if err != nil {
-		return err
-	}
-	lookUp := rollouts.LookUpIn(c.Context, s, v1.ConfigKind.Name, v1.SecretKind.Name, v1.ContentRevisionKind.Name)
-	w := newRolloutWaiter(p, keys, lookUp)
-	note := ""
+	undo := NewUndo(p, c, s)
+	w := newRolloutWaiter(p, keys, undo.lookUp)
 	err = resource.Modify(p, c.Context, s, keys, func(o meta.Object) (string, error) {
 		svc, was := o.(*v1.Service), o.Clone().(*v1.Service)
-		r, err := manifest.UndoTarget(svc, all, c.Int64("to"))
-		if err == nil {
-			note, err = manifest.RestoreRevision(svc, r, c.Bool("with-sources"), lookUp)
-		}
+		r, err := undo.Restore(svc)
 		if err != nil {
-			return "", undoError(svc, err)
+			return "", err
 		}
 		w.ExpectChange(was, svc)
 		return fmt.Sprintf("returns to revision %d", r.Spec.Number), nil
 	})
 	if err != nil {
 		return err
-	}
-	if note != "" {
-		p.Note("%s", note)
 	}
 	if !c.Bool("wait") {
 		return nil

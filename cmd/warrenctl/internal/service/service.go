@@ -3,7 +3,6 @@ package service
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -36,8 +35,10 @@ func Command(p *ctl.Program) *cli.Command {
 				Flags: slices.Concat([]cli.Flag{&cli.BoolFlag{Name: "force", Usage: "replace the tasks even if nothing has changed"}},
 					taskflags.Update.Flags(), commonFlags())},
 			get.ServiceTasksCommand(p),
-			{Name: "rollback", Usage: "return to the last good revision", ArgsUsage: "NAME", Flags: commonFlags(), Action: p.Action(runRollback),
-				Description: "Like rollout undo, it restores what the tasks run. Replicas, ports, networks and placement stay as they are.\n" + waitHelp},
+			{Name: "rollback", Usage: "return to the last good revision", ArgsUsage: "NAME", Action: p.Action(runRollback),
+				Flags: append(commonFlags(), rollout.YesFlag()),
+				Description: "Like rollout undo, it restores what the tasks run. Replicas, ports, networks and placement stay as they are.\n" +
+					rollout.UndoHelp + "\n" + waitHelp},
 			{Name: "rm", Aliases: []string{"remove"}, Usage: "delete services, all or none", ArgsUsage: "NAME...", Flags: write.Flags(),
 				Description: "Their volumes, secrets and configs are kept.", Action: p.Action(runRemove)},
 		},
@@ -151,18 +152,16 @@ func runRollback(p *ctl.Program, c *cli.Context) error {
 		return err
 	}
 	var to *v1.Revision
-	note := ""
+	undo := rollout.NewUndo(p, c, s)
+	undo.Ask = undo.Ask && !w.DryRun
 	err = w.Change(s, keys, "rolled back", func(o meta.Object) (err error) {
-		to, note, err = rollout.Undo(c.Context, s, o.(*v1.Service))
+		to, err = undo.Restore(o.(*v1.Service))
 		return err
 	})
 	if err != nil {
 		return err
 	}
 	p.Note("back to revision %d, with image %s", to.Spec.Number, ctl.Sanitize(to.Spec.Template.Image))
-	if note != "" {
-		p.Note("%s", strings.Replace(note, "add --with-sources", "use rollout undo --with-sources", 1))
-	}
 	return wait(c, w)
 }
 

@@ -1,0 +1,70 @@
+package manifest
+
+import (
+	"reflect"
+	"strings"
+	"testing"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+)
+
+func TestLeftByUndo(t *testing.T) {
+	service := func(network string, replicas int) *v1.Service {
+		s := meta.New[v1.Service]("web")
+		s.Spec.Image, s.Spec.Networks, s.Spec.Replicas = "web:"+network, []string{network}, &replicas
+		return s
+	}
+	// history numbers the revisions from 1. A nil service stands for a revision without settings.
+	history := func(lastCause string, services ...*v1.Service) (all []*v1.Revision) {
+		for i, s := range services {
+			r := &v1.Revision{Spec: v1.RevisionSpec{Number: int64(i + 1)}}
+			if s != nil {
+				r.Spec.Settings = v1.RevisionSettings(s)
+			}
+			all = append([]*v1.Revision{r}, all...)
+		}
+		all[0].Spec.Cause = lastCause
+		return all
+	}
+	const image, both = "ann: spec.image a -> b", `ann: spec.image a -> b, spec.networks ["a"] -> ["b"]`
+	const described = "what is outside the template in this change by "
+	a, b := service("a", 1), service("b", 1)
+	for name, c := range map[string]struct {
+		now        *v1.Service
+		all        []*v1.Revision
+		last, want string
+	}{
+		"nothing":          {a, history(image, nil, a), image, ""},
+		"two changes":      {service("b", 2), history(image, nil, a), "ann: spec.replicas 1 -> 2", `spec.networks ["a"] -> ["b"]|spec.replicas 1 -> 2`},
+		"with the image":   {b, history(both, a, b), both, `spec.networks ["a"] -> ["b"]`},
+		"there and back":   {a, history(both, a, b), "", `spec.networks ["b"] -> ["a"]`},
+		"before the goal":  {b, history(image, a, b, b), image, ""},
+		"first revision":   {b, history(both, nil, b), both, described + both},
+		"earlier release":  {b, history(image, nil, nil), "ann: spec.networks removed", described + "ann: spec.networks removed"},
+		"only its image":   {b, history(image, nil, nil), image, ""},
+		"described twice":  {b, history(both, nil, nil), both, described + both},
+		"uncounted fields": {b, history(image+", and 3 more fields", nil, b), "", described + image + ", and 3 more fields"},
+	} {
+		last := &v1.Event{Status: v1.EventStatus{Message: c.last}}
+		if got := strings.Join(LeftByUndo(c.now, c.all, c.all[1], last), "|"); got != c.want {
+			t.Errorf("%s:\n got %s\nwant %s", name, got, c.want)
+		}
+	}
+}
+
+// A field of a service that an undo neither restores nor warns of would stay unnoticed.
+func TestEachFieldIsRestoredOrNamed(t *testing.T) {
+	for field := range reflect.TypeFor[v1.ServiceSpec]().Fields() {
+		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+		if !field.Anonymous && len(settingsNamedIn("ann: spec."+name+" changed")) != 1 {
+			t.Errorf("spec.%s counts as a field of the template", name)
+		}
+	}
+	s := meta.New[v1.Service]("web")
+	s.Spec.Image, s.Spec.Args, s.Spec.Aliases, s.Metadata.Labels = "web:1", []string{"-v"}, []string{"www"}, map[string]string{"a": "b"}
+	want := map[string]string{"spec.aliases": `["www"]`, "metadata.labels": `{"a":"b"}`}
+	if got := v1.RevisionSettings(s); !reflect.DeepEqual(got, want) {
+		t.Errorf("settings = %v, want %v", got, want)
+	}
+}
