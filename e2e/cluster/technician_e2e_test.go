@@ -33,6 +33,12 @@ func TestTechnician(t *testing.T) {
 	login := "login " + m.APIAddress() + " --token "
 	tom(true, login+m.Ctl("token", "create", "--role", "technician", "--project", "shop", "--user", "tom"), "technician")
 	m.Ctl("user", "set-role", "tom", "technician") // keeps the limit
+	unused := m.Ctl("token", "create", "--role", "admin", "--user", "tom")
+	m.Ctl("user", "set-role", "tom", "operator")
+	if out := m.Ctl("user", "set-role", "tom", "technician"); !strings.Contains(out, "technician of the project shop") {
+		t.Errorf("the way back from operator prints %q", out)
+	}
+	tom(false, login+unused, "revoked")
 
 	tom(true, "restart service/till --wait", "restarting")
 	tom(true, "get tasks", "till-1-2")

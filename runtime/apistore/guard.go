@@ -39,6 +39,13 @@ func (g Guard) Preview(ctx context.Context, o meta.Object) (meta.Object, error) 
 	if err := CheckReleases(ctx, g.Store, g.Node, o); err != nil {
 		return nil, err
 	}
+	old, u, err := g.withProject(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	if old != nil {
+		o = u
+	}
 	return store.Preview(ctx, g.Store, o)
 }
 
@@ -50,6 +57,10 @@ func (g Guard) Commit(ctx context.Context, ops ...store.Op) (store.Revision, err
 		}
 	}
 	if err := g.checkNewStandbys(ctx, ops); err != nil {
+		return 0, err
+	}
+	ops, err := g.keepLimits(ctx, ops)
+	if err != nil {
 		return 0, err
 	}
 	var managers []string // that are being removed

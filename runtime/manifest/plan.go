@@ -15,6 +15,7 @@ import (
 	"warren.io/warren/runtime/internal/compat"
 	"warren.io/warren/runtime/internal/customkinds"
 	"warren.io/warren/runtime/internal/nilmap"
+	"warren.io/warren/runtime/internal/trust/rights"
 	"warren.io/warren/runtime/policy/records"
 	"warren.io/warren/runtime/store"
 )
@@ -344,6 +345,7 @@ func compare(want, have meta.Object, how Options) (Step, error) {
 		c.Spec.Prepare(have.SpecOf(), nil)
 	}
 	if u, ok := o.(*v1.User); ok {
+		rights.KeepProject(have.(*v1.User), u)
 		u.Spec.Prepare(have.SpecOf(), nil)
 	}
 	if n, ok := o.(*v1.Node); ok {

@@ -123,7 +123,8 @@ func (d *Issuer) admitNode(ctx context.Context, token Token, name, address strin
 	}
 	o, err := d.store.Get(ctx, meta.Key{Kind: v1.NodeKind.Name, Name: name})
 	switch {
-	case err == nil && o.(*v1.Node).Status.Identity == id:
+	case err == nil && o.(*v1.Node).Status.Identity == id && o.(*v1.Node).Spec.Role == t.Spec.Role:
+		// With another role, a demoted manager would get the authority's key again for the token that it has used up.
 		return t.Spec.Role, nil
 	case err == nil:
 		return "", fmt.Errorf("%w: the node name %q is taken in this cluster\ntry: the same command with --node-name and another name; or, if that machine is gone for good, first warrenctl node rm %s on a manager", store.ErrForbidden, name, name)

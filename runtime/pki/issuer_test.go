@@ -287,3 +287,31 @@ func FuzzRequest(f *testing.F) {
 		}
 	})
 }
+
+// TestUsedTokenPromotesNobody repeats the join of a manager that has been demoted since.
+func TestUsedTokenPromotesNobody(t *testing.T) {
+	r := newReception(t)
+	text, _, err := r.CreateToken(t.Context(), "", v1.RoleManager, time.Hour, 1)
+	request, requestErr := NewJoinRequest("m2", pinOf(r.ca.cert.Raw))
+	csr, csrErr := request.CSR()
+	if err := errors.Join(err, requestErr, csrErr); err != nil {
+		t.Fatal(err)
+	}
+	for range 2 { // the first answer was lost
+		if _, _, err := r.Join(t.Context(), text, "m2", "m2:7070", csr); err != nil {
+			t.Fatal(err)
+		}
+	}
+	o, err := r.mem.Get(t.Context(), meta.Key{Kind: "Node", Name: "m2"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	demoted := meta.CloneOf(o.(*v1.Node))
+	demoted.Spec.Role = v1.RoleWorker
+	if _, err := r.mem.Commit(t.Context(), store.UpdateOp(demoted)); err != nil {
+		t.Fatal(err)
+	}
+	if _, role, err := r.Join(t.Context(), text, "m2", "m2:7070", csr); !errors.Is(err, store.ErrForbidden) {
+		t.Errorf("joined as %s: %v", role, err)
+	}
+}

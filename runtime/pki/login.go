@@ -9,6 +9,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/retry"
+	"warren.io/warren/runtime/internal/trust/rights"
 	"warren.io/warren/runtime/store"
 )
 
@@ -77,16 +78,17 @@ func (d *Issuer) admitUser(ctx context.Context, token Token, name string, key *e
 	if old != nil {
 		u, op = old.Clone().(*v1.User), store.UpdateOp
 	}
-	spec := v1.UserSpec{Role: t.Spec.Role, Project: t.Spec.Project}
-	spec.Default()
-	staysTechnician := u.Spec.Role == v1.RoleTechnician && spec.Role == v1.RoleTechnician
-	if staysTechnician && t.Spec.Project == "" { // warrenctl 0.2.2 copies only the role into a user's next token
-		spec.Project = u.Spec.Project
+	before := meta.CloneOf(u)
+	u.Spec = v1.UserSpec{Role: t.Spec.Role, Project: t.Spec.Project}
+	rights.KeepProject(before, u)
+	// A project that 0.2.2 has dropped must not default to all.
+	if staysTechnician := before.Spec.Role == v1.RoleTechnician && u.Spec.Role == v1.RoleTechnician; !staysTechnician {
+		u.Spec.Default()
 	}
-	if u.Spec != spec {
+	if u.Spec != before.Spec {
 		u.Metadata.Generation++
 	}
-	u.Spec, u.Status.Identity, u.Status.LoggedIn, u.Status.Signer = spec, id, now, pinOf(d.ca.cert.Raw)
+	u.Status.Identity, u.Status.LoggedIn, u.Status.Signer = id, now, pinOf(d.ca.cert.Raw)
 	noteInviter(u, t)
 	_, err = d.store.Commit(ctx, store.UpdateOp(used), op(u))
 	return u, err

@@ -81,6 +81,11 @@ func createToken(p *ctl.Program, c *cli.Context) error {
 	}
 	p.Printf("%s\n", t.Text)
 	if role.IsUserRole() {
+		if has != "" {
+			next := meta.New[v1.User](user)
+			next.Spec.Role, next.Spec.Project = role, project
+			project = resultingProject(c.Context, s, next)
+		}
 		p.Note("token %s: valid for %d login(s) as %s until %s:\n  warrenctl login %s --token TOKEN%s", t.ID, c.Int("uses"), describeRole(role, project),
 			t.Expires.Format(time.RFC3339),
 			cmp.Or(t.Address, "HOST:PORT"), ctl.When(user == "", " --user NAME"))

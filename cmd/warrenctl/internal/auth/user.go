@@ -1,6 +1,8 @@
 package auth
 
 import (
+	"context"
+
 	"github.com/urfave/cli/v2"
 
 	"warren.io/warren/apis/meta"
@@ -8,6 +10,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/get"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/runtime/store"
 )
 
 // UserCommand returns the verb user.
@@ -43,7 +46,7 @@ func setUserRole(p *ctl.Program, c *cli.Context) error {
 		spec := &o.(*v1.User).Spec
 		project, err := projectFor(c, role, *spec)
 		spec.Role, spec.Project = role, project
-		return "is " + describeRole(role, project), err
+		return "is " + describeRole(role, resultingProject(c.Context, s, o.(*v1.User))), err
 	})
 	if err == nil && role != v1.RoleAdmin {
 		warn()
@@ -68,6 +71,18 @@ func projectFor(c *cli.Context, role v1.Role, was v1.UserSpec) (string, error) {
 		return "", ctl.Usagef("--project needs the name of a project, or '*' for all")
 	}
 	return was.Project, nil
+}
+
+// resultingProject returns the project that a user will have. The cluster remembers that of a former technician.
+func resultingProject(ctx context.Context, s store.Store, u *v1.User) string {
+	if u.Spec.Role != v1.RoleTechnician || u.Spec.Project != "" {
+		return u.Spec.Project
+	}
+	o, err := store.Preview(ctx, s, u)
+	if err != nil { // the write reports it
+		return ""
+	}
+	return o.(*v1.User).Spec.Project
 }
 
 func describeRole(role v1.Role, project string) string {

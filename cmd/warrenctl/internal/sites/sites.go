@@ -136,6 +136,9 @@ func (o *office) add(c *cli.Context) error {
 	o.Note("It creates these users there: %s", ctl.CommaList(members, func(m client.SiteMember) string {
 		return fmt.Sprintf("%s (%s)", m.Name, m.Role)
 	}))
+	if c.Bool("replace") && len(members) > 1 {
+		o.Note("A cluster that is %s already keeps its users as they are, except for you", name)
+	}
 	// The login stays: the token may never be used, or be for the same cluster, and locked managers issue no other.
 	if _, err := o.login.Credentials(name); err == nil {
 		o.Note("Once another cluster has used it: warrenctl config delete-context %s%s", relaylogin.Prefix, name)

@@ -9,6 +9,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/sites/relay"
+	"warren.io/warren/runtime/internal/trust/rights"
 	"warren.io/warren/runtime/store"
 )
 
@@ -68,7 +69,28 @@ func ParseEnrollment(text string) (Enrollment, error) {
 }
 
 // TokenOps returns the operations that create the users in a site token. They belong in one commit with its Relay.
+// A cluster that is this site already takes only the first, who made the token. The others may have been revoked or
+// limited there on purpose.
 func TokenOps(ctx context.Context, s store.Store, t relay.Token) ([]store.Op, error) {
+	ops, err := MemberOps(ctx, s, t)
+	if err != nil || len(ops) == 0 {
+		return nil, err
+	}
+	o, err := s.Get(ctx, meta.Key{Kind: v1.RelayKind.Name, Name: v1.RelayName})
+	if errors.Is(err, store.ErrNotFound) {
+		return ops, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	if r := o.(*v1.Relay); r.Spec.Site == t.Name && r.Spec.Fingerprint == t.Fingerprint {
+		return ops[:1], nil
+	}
+	return ops, nil
+}
+
+// MemberOps returns the operations for all users in a site token.
+func MemberOps(ctx context.Context, s store.Store, t relay.Token) ([]store.Op, error) {
 	e, err := ParseEnrollment(t.Login)
 	if err != nil {
 		return nil, err
@@ -115,7 +137,7 @@ func (m Member) Op(ctx context.Context, s store.Store) (store.Op, error) {
 		case err != nil:
 			return store.Op{}, err
 		case o.(*v1.User).Spec.Key != "":
-			return updateUser(o.Clone().(*v1.User), spec)
+			return updateUser(o.(*v1.User), spec)
 		}
 	}
 	if len(free) == 0 {
@@ -127,15 +149,14 @@ func (m Member) Op(ctx context.Context, s store.Store) (store.Op, error) {
 	return store.CreateOp(u), nil
 }
 
-func updateUser(u *v1.User, spec v1.UserSpec) (store.Op, error) {
-	staysTechnician := u.Spec.Role == v1.RoleTechnician && spec.Role == v1.RoleTechnician
-	if staysTechnician && spec.Project == "" {
-		if u.Spec.Project == "" {
-			return store.Op{}, fmt.Errorf("a manager of an earlier release has dropped the project of %s; "+
-				"add --project with its name, or '*' for all", u.Metadata.Name)
-		}
-		spec.Project = u.Spec.Project
-	}
+func updateUser(old *v1.User, spec v1.UserSpec) (store.Op, error) {
+	u := meta.CloneOf(old)
 	u.Spec = spec
+	rights.KeepProject(old, u)
+	staysTechnician := old.Spec.Role == v1.RoleTechnician && spec.Role == v1.RoleTechnician
+	if staysTechnician && u.Spec.Project == "" {
+		return store.Op{}, fmt.Errorf("a manager of an earlier release has dropped the project of %s; "+
+			"add --project with its name, or '*' for all", u.Metadata.Name)
+	}
 	return store.UpdateOp(u), nil
 }

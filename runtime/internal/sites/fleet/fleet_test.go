@@ -126,3 +126,35 @@ func TestVerdictIsCurrentOrUnknown(t *testing.T) {
 		}
 	}
 }
+
+func TestGrantRemembersTheProject(t *testing.T) {
+	mem := memstore.New()
+	var got v1.UserSpec
+	for _, m := range []Member{{Role: v1.RoleTechnician, Project: "till"}, {Role: v1.RoleOperator}, {Role: v1.RoleTechnician}} {
+		m.Name, m.Key = "tom", anna.Key
+		op, err := m.Op(t.Context(), mem)
+		if err == nil {
+			_, err = mem.Commit(t.Context(), op)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		got = op.Object.(*v1.User).Spec
+	}
+	if got.Project != "till" {
+		t.Errorf("project = %q, want till", got.Project)
+	}
+}
+
+func TestNewTokenOfASiteChangesOnlyItsAuthor(t *testing.T) {
+	bob := Member{Name: "bob", Role: v1.RoleAdmin, Key: strings.Repeat("b", 64)}
+	token := relay.Token{Name: "shop", Fingerprint: "relay", Login: NewSecret().Enroll("shop", []Member{anna, bob}).Encode()}
+	for site, want := range map[string]int{"shop": 1, "another": 2} {
+		r := meta.New[v1.Relay](v1.RelayName)
+		r.Spec.Site, r.Spec.Fingerprint = site, "relay"
+		ops, err := TokenOps(t.Context(), memstore.New(r), token)
+		if err != nil || len(ops) != want || ops[0].Key.Name != "anna" {
+			t.Errorf("at the site %s: %v, %v; want %d users, anna first", site, ops, err, want)
+		}
+	}
+}

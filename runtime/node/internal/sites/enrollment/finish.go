@@ -80,7 +80,7 @@ func (b *Box) setUp(ctx context.Context, a fleet.Approval, s store.Store) error 
 // userOps creates the users in a token. Those whom a restored site has already keep their roles, except for the first,
 // who has approved the box.
 func userOps(ctx context.Context, s store.Store, t relay.Token) ([]store.Op, error) {
-	ops, err := fleet.TokenOps(ctx, s, t)
+	ops, err := fleet.MemberOps(ctx, s, t)
 	if err != nil || len(ops) == 0 {
 		return nil, err
 	}
