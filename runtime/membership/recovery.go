@@ -335,7 +335,7 @@ func (r Recovery) install(ctx context.Context, b *backup.Backup, all []meta.Obje
 		r.warn("jobs that are newer than the backup run again as soon as their repository, bundle or directory is " +
 			"applied; take them out of it first")
 	}
-	_, _ = fmt.Fprint(r.stderr(), accessWarning(all))
+	_, _ = fmt.Fprint(r.stderr(), accessWarning(all), nodesWarning(all, id.Name))
 	if r.Progress == nil { // somebody at a terminal has started the recovery
 		fmt.Fprintln(os.Stderr, "now: warren run")
 	}
@@ -360,6 +360,21 @@ func accessWarning(all []meta.Object) string {
 	}
 	return "warning: these are back, even if they were removed after the backup: " + strings.Join(names, ", ") +
 		"\nrepeat each later warrenctl user rm and token revoke, and check that the site relay repeats each site revoke\n"
+}
+
+// nodesWarning does the same for the other machines. The record of removed keys is as old as the backup.
+func nodesWarning(all []meta.Object, self string) string {
+	var names []string
+	for _, o := range all {
+		if key := o.Key(); key.Kind == v1.NodeKind.Name && key.Name != self {
+			names = append(names, key.Name)
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return "warning: these nodes can connect again, even if they were removed after the backup: " + strings.Join(names, ", ") +
+		"\nrepeat each later warrenctl node rm; if that was for a stolen machine: warrenctl help stolen-machine\n"
 }
 
 // removeOtherKeys removes the cluster's keys that are not in a backup. With the authority's key in two forms, nobody could tell which one counts.

@@ -212,3 +212,13 @@ func TestRecoveryNamesWhoHasAccess(t *testing.T) {
 		t.Errorf("got %q, want no warning", got)
 	}
 }
+
+func TestRecoveryNamesTheOtherNodes(t *testing.T) {
+	self, other := meta.New[v1.Node]("m"), meta.New[v1.Node]("w")
+	if got := nodesWarning([]meta.Object{self, other}, "m"); !strings.Contains(got, "after the backup: w\n") {
+		t.Errorf("got %q, want only w", got)
+	}
+	if got := nodesWarning([]meta.Object{self}, "m"); got != "" {
+		t.Errorf("got %q, want no warning", got)
+	}
+}

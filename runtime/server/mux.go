@@ -27,11 +27,13 @@ type connMux struct {
 	anonymousCount int                   // with TLS and without a certificate
 	onError        func(from net.Addr, err error)
 	conns          map[*sniffedConn]string // with a certificate, by its common name
+	passwords      map[*passwordUse]struct{}
 	work           sync.WaitGroup
 }
 
 func newConnMux() *connMux {
-	return &connMux{http: newConnListener(), grpc: newConnListener(), anonymous: newConnListener(), listeners: map[net.Listener]struct{}{}, waiting: map[net.Conn]struct{}{}, conns: map[*sniffedConn]string{}}
+	return &connMux{http: newConnListener(), grpc: newConnListener(), anonymous: newConnListener(), listeners: map[net.Listener]struct{}{}, waiting: map[net.Conn]struct{}{}, conns: map[*sniffedConn]string{},
+		passwords: map[*passwordUse]struct{}{}}
 }
 
 // accept accepts the connections of l until it is closed. A machine without free file descriptors gets time to recover.
@@ -135,6 +137,29 @@ func (s *connMux) track(g *sniffedConn) {
 	}
 }
 
+// passwordUse is a request whose certificate is in its password, and not in its connection.
+type passwordUse struct {
+	conn *sniffedConn
+	cert *x509.Certificate
+}
+
+// trackPassword lets closeConns cut the connection of such a request until it has ended. It ignores other requests.
+func (s *connMux) trackPassword(c net.Conn, cert *x509.Certificate) (ended func()) {
+	conn, ok := c.(*sniffedConn)
+	if !ok || cert == nil || conn.certificate() != nil {
+		return func() {}
+	}
+	use := &passwordUse{conn, cert}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.passwords[use] = struct{}{}
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.passwords, use)
+	}
+}
+
 // closeConns cuts the connections with a common name, except those that may stay. Nothing more may pass, not even a farewell.
 // The store ends the streams of its members itself: it may need the vote of a removed manager, which has to learn of its removal.
 func (s *connMux) closeConns(name string, stays func(*x509.Certificate) bool) (ended int) {
@@ -143,6 +168,12 @@ func (s *connMux) closeConns(name string, stays func(*x509.Certificate) bool) (e
 	for g, is := range s.conns {
 		if is == name && !g.servesPeer.Load() && !stays(g.certificate()) {
 			_ = g.Conn.(*tls.Conn).NetConn().Close()
+			ended++
+		}
+	}
+	for use := range s.passwords {
+		if use.cert.Subject.CommonName == name && !stays(use.cert) {
+			use.conn.cut()
 			ended++
 		}
 	}

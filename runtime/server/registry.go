@@ -38,6 +38,7 @@ func (s *Server) serveImages(h http.Handler) http.Handler {
 			refuse(w, err, http.StatusUnauthorized, "UNAUTHORIZED")
 			return
 		}
+		defer s.mux.trackPassword(connOf(r), c.Cert)()
 		method := rpc.Warren_ListImages_FullMethodName
 		switch {
 		case distribution.Deletes(r):

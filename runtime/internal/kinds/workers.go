@@ -88,6 +88,7 @@ func onlyMesh(n *v1.Node) *v1.Node {
 	out, s := blank(n), n.Status
 	out.Status = v1.NodeStatus{PublicKey: s.PublicKey, Endpoints: s.Endpoints, Sees: s.Sees, Subnet: s.Subnet, Role: s.Role, State: s.State,
 		Downloading: s.Downloading}
+	out.Status.Identity = s.Identity                 // a removed machine still has a certificate with the name
 	out.Status.RebootOrder.Boot = s.RebootOrder.Boot // node reboot asks whether another node has the turn
 	out.Status.Reboot.State = s.Reboot.State         // and a turn, whether another node reboots without one
 	for _, b := range s.Blocked {

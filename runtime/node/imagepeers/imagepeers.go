@@ -9,6 +9,8 @@ package imagepeers
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -61,6 +63,8 @@ type Peers struct {
 	Images func() (host.ImageReader, error)
 	// IssueKeys, if set, is called before the keys are used. It creates or renews them where nothing else does.
 	IssueKeys func() error
+	// CheckNode, if set, fails for the certificate of a node that was removed. Both ends of a connection call it.
+	CheckNode func(*x509.Certificate) error
 	// Relay, if set, connects to the image server of a node through a manager. The connection needs no deadlines.
 	Relay   func(ctx context.Context, node string) (net.Conn, error)
 	OnEvent func(host.Event) // needed with Relay
@@ -100,8 +104,21 @@ func (p *Peers) keys() (*pki.Node, clients, error) {
 	if err != nil {
 		return nil, clients{}, err
 	}
-	p.node, p.clients = node, clients{newClient(node, dialMesh, dialTimeout), newClient(node, p.dialRelayed, relayTimeout)}
+	p.node, p.clients = node, clients{newClient(p.peerTLS(node), dialMesh, dialTimeout), newClient(p.peerTLS(node), p.dialRelayed, relayTimeout)}
 	return p.node, p.clients, nil
+}
+
+// peerTLS is the configuration of every connection with another node.
+func (p *Peers) peerTLS(node *pki.Node) *tls.Config {
+	config := node.PeerTLS()
+	verify := config.VerifyConnection
+	config.VerifyConnection = func(s tls.ConnectionState) error {
+		if err := verify(s); err != nil || p.CheckNode == nil {
+			return err
+		}
+		return p.CheckNode(s.PeerCertificates[0])
+	}
+	return config
 }
 
 func dialMesh(ctx context.Context, address string) (net.Conn, error) {
@@ -112,7 +129,7 @@ func dialMesh(ctx context.Context, address string) (net.Conn, error) {
 	return c, nil
 }
 
-func newClient(node *pki.Node, dial func(ctx context.Context, address string) (net.Conn, error), handshake time.Duration) *http.Client {
+func newClient(config *tls.Config, dial func(ctx context.Context, address string) (net.Conn, error), handshake time.Duration) *http.Client {
 	return &http.Client{Transport: patient{&http.Transport{
 		DialContext: func(ctx context.Context, _, address string) (net.Conn, error) {
 			c, err := dial(ctx, address)
@@ -121,7 +138,7 @@ func newClient(node *pki.Node, dial func(ctx context.Context, address string) (n
 			}
 			return newConn(c), nil
 		},
-		TLSClientConfig: node.PeerTLS(), TLSHandshakeTimeout: handshake, IdleConnTimeout: idleTimeout, DisableCompression: true,
+		TLSClientConfig: config, TLSHandshakeTimeout: handshake, IdleConnTimeout: idleTimeout, DisableCompression: true,
 	}}}
 }
 
@@ -259,7 +276,7 @@ func (p *Peers) listen() {
 }
 
 func (p *Peers) newServer(node *pki.Node) *http.Server {
-	return &http.Server{Handler: p, TLSConfig: node.PeerTLS(), ReadHeaderTimeout: 10 * time.Second, IdleTimeout: time.Minute, MaxHeaderBytes: 64 << 10,
+	return &http.Server{Handler: p, TLSConfig: p.peerTLS(node), ReadHeaderTimeout: 10 * time.Second, IdleTimeout: time.Minute, MaxHeaderBytes: 64 << 10,
 		ErrorLog: log.New(io.Discard, "", 0)}
 }
 

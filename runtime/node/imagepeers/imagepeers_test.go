@@ -2,6 +2,8 @@ package imagepeers
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"io"
 	"net"
 	"net/http"
@@ -211,5 +213,35 @@ func TestPortIsTaken(t *testing.T) {
 		case <-t.Context().Done():
 			t.Fatal(err)
 		}
+	}
+}
+
+func TestRemovedNodeGetsNoConnection(t *testing.T) {
+	p := newPeers(t)
+	peer := p.Find(t.Context(), digest)[0]
+	node, _, err := p.keys()
+	if err != nil {
+		t.Fatal(err)
+	}
+	strict := &Peers{KeysDir: p.KeysDir, CheckNode: func(*x509.Certificate) error { return store.ErrForbidden }}
+	relayed, err := strict.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer relayed.Close()
+	if _, err := tls.Client(relayed, node.PeerTLS()).Read(make([]byte, 1)); err == nil || !strings.Contains(err.Error(), "bad certificate") {
+		t.Errorf("a removed client: %v", err)
+	}
+
+	_, clients, err := strict.keys()
+	if err != nil {
+		t.Fatal(err)
+	}
+	answer, err := clients.direct.Get("https://" + peer.Address + "/v2/")
+	if err == nil {
+		_ = answer.Body.Close()
+	}
+	if err == nil || !strings.Contains(err.Error(), store.ErrForbidden.Error()) {
+		t.Errorf("a removed server: %v", err)
 	}
 }

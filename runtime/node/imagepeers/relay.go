@@ -51,7 +51,7 @@ func (p *Peers) Accept() (net.Conn, error) {
 		return nil, err
 	}
 	near, far := net.Pipe()
-	go func() { _ = p.newServer(node).Serve(&oneConn{tls.Server(far, node.PeerTLS()), far.LocalAddr()}) }()
+	go func() { _ = p.newServer(node).Serve(&oneConn{tls.Server(far, p.peerTLS(node)), far.LocalAddr()}) }()
 	return near, nil
 }
 

@@ -45,7 +45,7 @@ func (p *Peers) DialStandby(ctx context.Context, node string, at netip.Addr) (ne
 	if err != nil {
 		return nil, err
 	}
-	dialer := tls.Dialer{NetDialer: &net.Dialer{Timeout: standbyDialTimeout, Control: setUserTimeout}, Config: keys.PeerTLS()}
+	dialer := tls.Dialer{NetDialer: &net.Dialer{Timeout: standbyDialTimeout, Control: setUserTimeout}, Config: p.peerTLS(keys)}
 	dialer.Config.NextProtos = []string{standbyProtocol}
 	conn, err := dialer.DialContext(ctx, "tcp", addressIn(at))
 	if err != nil {

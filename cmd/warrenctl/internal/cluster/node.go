@@ -47,7 +47,8 @@ func NodeCommand(p *ctl.Program) *cli.Command {
 				Description: "This is refused if the remaining reachable managers would not be a majority. Tasks keep running."},
 			{Name: "rm", Aliases: []string{"remove"}, Usage: "remove nodes permanently", ArgsUsage: "NAME...", Action: p.Action(removeNodes),
 				Description: "The tasks of a node that is Down are replaced elsewhere, including those that wait for it. If the node is still alive, it\n" +
-					"stops its tasks and registers again.",
+					"stops its tasks and stays out: its key is refused for good. To use the machine again, run warren reset there, and join.\n" +
+					"For a manager, the command ends when it no longer receives the state of the cluster.",
 				Flags: []cli.Flag{&cli.BoolFlag{Name: "force", Usage: "also remove nodes that are not Down, after stopping their tasks"},
 					&cli.BoolFlag{Name: resource.LoseVolumesFlag, Usage: "also remove nodes with the only copy of a volume"},
 					&cli.DurationFlag{Name: "timeout", Value: 30 * time.Second, Usage: "with --force: how long to wait for the tasks to stop before removing the node"}}},

@@ -5,6 +5,7 @@ package removal
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -77,6 +78,23 @@ func (r Record) Accepts(name, nodeKey, key string) bool {
 		return false
 	}
 	return !r.HasKey(key) && !r.Bars(name, nodeKey)
+}
+
+// CheckPeer fails unless the holder of a key is a node in the store of a manager, or in the cache of a worker.
+// A cache that a manager before 0.2.6 has filled has no keys, so there the name has to do.
+func CheckPeer(ctx context.Context, s store.Store, name, key string) error {
+	o, err := s.Get(ctx, nodeKey(name))
+	if err != nil {
+		return fmt.Errorf("look up node %s: %w", name, err)
+	}
+	record, err := Read(ctx, s)
+	if err != nil {
+		return err
+	}
+	if !record.Accepts(name, o.(*v1.Node).Status.Identity, key) {
+		return fmt.Errorf("%w: this key of node %s was removed", store.ErrForbidden, name)
+	}
+	return nil
 }
 
 // with returns the record with a further node.

@@ -9,6 +9,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/kinds"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
 )
@@ -153,6 +154,30 @@ func TestRecoveryUnderARemovedName(t *testing.T) {
 	for name, want := range map[string]Record{"a": {{"b", "key-b"}}, "b": {{"a", "key-a"}, {"b", "key-b"}}} {
 		if got := mustRead(t, memstore.New(Recovered(objects, name)...)); !slices.Equal(got, want) {
 			t.Errorf("recovered as %s: the record is %v, want %v", name, got, want)
+		}
+	}
+}
+
+func TestCheckPeer(t *testing.T) {
+	manager := newCluster(node("gone", "key-gone"), node("again", "old"), node("ghost", "key-ghost"), node("first", ""))
+	mustCommit(t, guard(manager), remove("gone"), remove("again"), remove("ghost"))
+	mustCommit(t, manager, store.CreateOp(node("again", "new")), store.CreateOp(node("ghost", "")))
+	worker := memstore.New()
+	for _, name := range []string{"again", "first"} {
+		o, err := manager.Get(t.Context(), nodeKey(name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		mustCommit(t, worker, store.CreateOp(kinds.Shared(o)))
+	}
+	for peer, want := range map[entry]bool{
+		{"gone", "key-gone"}: false, {"again", "old"}: false, {"again", "new"}: true, {"ghost", "key-ghost"}: false,
+		{"first", "any"}: true,
+	} {
+		for role, s := range map[string]store.Store{"manager": manager, "worker": worker} {
+			if err := CheckPeer(t.Context(), s, peer.name, peer.key); (err == nil) != want {
+				t.Errorf("%v at a %s: %v", peer, role, err)
+			}
 		}
 	}
 }

@@ -58,6 +58,7 @@ func (x *Exchange) Connect(disk *diskspace.Monitor, sets func() sets.Store) {
 		},
 		SetObjects: func(ctx context.Context, set *v1.Set) ([]meta.Object, error) { return sets().KeptObjects(ctx, set) }}
 	x.Hosts.ImagePeers = &imagepeers.Peers{KeysDir: x.Link.KeysDir(), Log: log, OnEvent: x.HostEvent, Relay: x.relay,
+		CheckNode: x.Link.CheckPeer,
 		IssueKeys: func() error {
 			if x.Link.IsWorker() || x.Link.HasPeers() {
 				return nil
