@@ -21,12 +21,13 @@ var committers = struct {
 		"runtime/control/engine.go", "runtime/store", "runtime/client/store.go", "runtime/apistore/guard.go", "runtime/access/kinds.go",
 		"runtime/access/policy.go", "runtime/why/recorder.go", "runtime/manifest/plan.go", "runtime/uplink/uplink.go",
 		"runtime/client/deltas.go", "runtime/access/technician.go", "runtime/access/serviceview.go", "runtime/manifest/cleanup.go",
+		"runtime/internal/trust/removal/store.go",
 	},
 	handlers: []string{
 		"runtime/server/compat_releases.go", "runtime/gitops/webhook.go", "runtime/pki/issuer.go", "runtime/pki/login.go",
 		"runtime/node/imagecopies/records.go", "runtime/pki/keylogin.go", "runtime/internal/sites/fleet/revocation.go",
 		"runtime/internal/trust/former/store.go", "runtime/manifest/override.go", "runtime/server/http_write.go",
-		"runtime/pki/program.go",
+		"runtime/pki/program.go", "runtime/membership/removal.go",
 		"runtime/node/internal/sites/enrollment/finish.go", // the one apply of site approve, which follows it from afar
 	},
 	declared: map[string][]string{
