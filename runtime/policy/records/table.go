@@ -87,8 +87,9 @@ var annotations = map[string]class{
 	"warren.io/upgrade-rollback": state,
 
 	// Token, User and Node
-	"warren.io/author":     state,
-	"warren.io/author-key": state,
+	"warren.io/author":             state,
+	"warren.io/author-key":         state,
+	"warren.io/technician-project": state,
 
 	// ImageCopy
 	"images.warren.io/pushed":    state,

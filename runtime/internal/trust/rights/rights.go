@@ -2,6 +2,7 @@
 package rights
 
 import (
+	"cmp"
 	"maps"
 
 	v1 "warren.io/warren/apis/v1"
@@ -14,18 +15,21 @@ const annotation = "warren.io/technician-project"
 // KeepProject completes u, which is to replace old, so that only a write that names a project changes it.
 // The project outlasts other roles. KeepProject has to come before the defaults, which would lift the limit.
 func KeepProject(old, u *v1.User) {
-	project := old.Metadata.Annotations[annotation]
+	project, isRecorded := old.Metadata.Annotations[annotation]
 	if old.Spec.Role == v1.RoleTechnician {
 		project = old.Spec.Project
 	}
-	u.Metadata.Annotations = maps.Clone(u.Metadata.Annotations)
-	u.Metadata.Annotate(annotation, "")
-	switch {
-	case u.Spec.Role != v1.RoleTechnician && project != v1.AllProjects:
-		u.Metadata.Annotate(annotation, project)
-	case u.Spec.Role == v1.RoleTechnician && u.Spec.Project == "":
+	isTechnician := u.Spec.Role == v1.RoleTechnician
+	if isTechnician {
+		project = cmp.Or(u.Spec.Project, project)
 		u.Spec.Project = project
 	}
+	// Once there is a record, it is overwritten and never left out, since admission would put the old one back.
+	if needsRecord := isRecorded || !isTechnician && project != v1.AllProjects; !needsRecord {
+		project = ""
+	}
+	u.Metadata.Annotations = maps.Clone(u.Metadata.Annotations)
+	u.Metadata.Annotate(annotation, project)
 }
 
 // Includes reports whether a user has all rights of another spec. A technician's spec without a project keeps the user's.
