@@ -23,6 +23,7 @@ func putRevisions(t *testing.T, s store.Store) {
 		r := meta.New[v1.Revision](fmt.Sprint("web-", n))
 		r.Spec = v1.RevisionSpec{Service: "web", Number: n, Template: web.Spec.TaskTemplate}
 		r.Spec.Sources, r.Status.Good = []v1.Source{{Kind: "Config", Name: "gone", Version: 1}}, true
+		r.Spec.Settings = v1.RevisionSettings(web)
 		commit(t, s, put(r))
 	}
 	web.Metadata.Labels = map[string]string{v1.SetLabel: "shop"}
@@ -62,6 +63,7 @@ func TestPlanRoutes(t *testing.T) {
 		{viewer, "GET /v1/check", "", 405, "use POST"},
 		{viewer, "GET /v1/services/web/undo", "", 403, "secrets"},
 		{operator, "GET /v1/services/web/undo", "", 200, `"image":"hello:1"`},
+		{operator, "GET /v1/services/web/undo", "", 200, "these newer changes stay: metadata.labels"},
 		{operator, "GET /v1/services/web/undo?to=7", "", 404, "has no revision 7"},
 		{operator, "GET /v1/services/web/undo?to=last", "", 400, "not a number"},
 		{operator, "GET /v1/services/web/undo?withSources=true", "", 404, "was not kept"},
