@@ -214,12 +214,20 @@ func (c *checker) audit() {
 			s, _ := n.machine.Container(name)
 			finishesWork := s.UpdateLock != ""          // its node had given the lock back
 			_, hasMain := n.machine.Container(s.Within) // a sidecar stops after it
-			if s.Phase == host.Running && !finishesWork && !hasMain && c.w.now.Sub(c.gone[who]) > maxOverlap {
+			if s.Phase == host.Running && !finishesWork && !hasMain && c.w.now.Sub(c.gone[who]) > maxOverlap && !c.hasBusyGuest(n, name) {
 				c.w.fail("%s still runs %s, %s after it was given up there", n.name, who, c.w.now.Sub(c.gone[who]))
 			}
 		}
 	}
 	c.w.timers.set(c.w.now.Add(auditEvery), c.audit)
+}
+
+// hasBusyGuest reports whether a task that shares the namespaces of another one finishes its work.
+func (c *checker) hasBusyGuest(n *node, owner string) bool {
+	return slices.ContainsFunc(n.machine.Running(), func(name string) bool {
+		s, _ := n.machine.Container(name)
+		return s.UpdateLock != "" && c.tasks[name] != nil && c.tasks[name].Spec.NetworkTask == owner
+	})
 }
 
 // part records when a task is not wanted any more.

@@ -128,6 +128,10 @@ func TestCrossings(t *testing.T) {
 		{"namespaces of another service, volume, by bundle", "volume move, volume move"},
 		{"saves at its stop, by apply", "cut, cut, drain"},
 		{"update lock, automatic failover, by git", "reboot window, drain"},
+		{"update lock, namespaces of another service, by kiosk", "owner updated, drain, mode changed"},
+		{"update lock, volume, by apply", "volume backup, failover turned on, volume reset"},
+		{"update lock, start first, by apply", "rebalancing, rebalancing"},
+		{"migration job, cron job, by git", "reboot window, update"},
 	} {
 		t.Run(c.features, func(t *testing.T) {
 			for seed := range uint64(12) { // some faults show with only one seed in four

@@ -103,13 +103,22 @@ func (s rebootSite) input() why.Input {
 }
 
 func (s rebootSite) why(node int) string {
-	answer, _ := why.Explain(s.input(), meta.Key{Kind: v1.NodeKind.Name, Name: s.nodes[node].name})
+	return s.explain(meta.Key{Kind: v1.NodeKind.Name, Name: s.nodes[node].name})
+}
+
+func (s rebootSite) explain(key meta.Key) string {
+	answer, _ := why.Explain(s.input(), key)
 	return fmt.Sprint(answer)
 }
 
 func (s rebootSite) says(node int, want string) {
 	s.t.Helper()
-	if got := s.why(node); !strings.Contains(got, want) {
+	s.explains(meta.Key{Kind: v1.NodeKind.Name, Name: s.nodes[node].name}, want)
+}
+
+func (s rebootSite) explains(key meta.Key, want string) {
+	s.t.Helper()
+	if got := s.explain(key); !strings.Contains(got, want) {
 		s.t.Fatalf("why says %s, want %q", got, want)
 	}
 }

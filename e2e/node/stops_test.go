@@ -1,0 +1,108 @@
+//go:build e2e
+
+package node
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	v1 "warren.io/warren/apis/v1"
+)
+
+const tillBehindVPN = `
+apiVersion: warren.io/v1
+kind: Volume
+metadata: {name: sales}
+---
+apiVersion: warren.io/v1
+kind: Service
+metadata: {name: vpn}
+spec: {image: "warren.io/hello:1", env: [{name: PORT, value: "9090"}]}
+---
+apiVersion: warren.io/v1
+kind: Service
+metadata: {name: till}
+spec:
+  image: warren.io/hello:1
+  command: [/inside, sleep]
+  networkOf: vpn
+  updateLock: {timeout: 1h}
+  mounts: [{path: /inside, hostPath: %s, readOnly: true}, {path: /data, volume: sales}]
+`
+
+// TestEveryStopWaitsForTheLock stops a till for causes that are not its own update.
+func TestEveryStopWaitsForTheLock(t *testing.T) {
+	t.Parallel()
+	program := insideProgram(t)
+	w := startNode(t, "--allow-host-path", program)
+	w.Apply(fmt.Sprintf(tillBehindVPN, program))
+	till := w.awaitTask("till", "runs", ready)
+	w.Ctl("volume", "snapshot", "sales", "morning")
+	for _, step := range []struct {
+		asked   string
+		command []string
+	}{
+		{"service/vpn", []string{"restart", "service/vpn"}},
+		{"service/till", []string{"volume", "restore", "sales", "morning"}},
+		{"service/till", []string{"patch", "service/till", "-p", `{"spec": {"mode": "Global", "replicas": null, "mounts": [` +
+			`{"path": "/inside", "hostPath": "` + program + `", "readOnly": true}]}}`}},
+	} {
+		w.beginSale(till)
+		w.startCtl(step.command...)
+		w.Await("a held lock", func() bool { return slices.ContainsFunc(w.current("till"), holdsLock) })
+		w.awaitWhy(step.asked, "waits for the update lock of "+till.Metadata.Name)
+		if _, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", till.Status.PID)); err != nil {
+			t.Fatalf("%s has stopped the till during a sale", step.command)
+		}
+		w.endSale(till)
+		old := till.Metadata.Name
+		till = w.awaitTask("till", "is replaced", func(t *v1.Task) bool { return t.Metadata.Name != old && ready(t) })
+	}
+}
+
+const endlessMigration = `
+apiVersion: warren.io/v1
+kind: Job
+metadata: {name: migrate}
+spec: {image: "warren.io/hello:1"}
+---
+apiVersion: warren.io/v1
+kind: Service
+metadata: {name: shop}
+spec: {image: "warren.io/hello:1", dependsOn: [{job: migrate}]}
+`
+
+func TestRebootsWaitForJobs(t *testing.T) {
+	t.Parallel()
+	sign := filepath.Join(t.TempDir(), "rebooted")
+	w := startNode(t, "--reboot-command", "/usr/bin/touch "+sign)
+	rebooted := func() bool {
+		_, err := os.Stat(sign)
+		return err == nil
+	}
+	awaitObstacle := func(want string) {
+		t.Helper()
+		w.Await(want, func() bool { return rebooted() || strings.Contains(w.try("why", "node/n1").out, want) })
+		if rebooted() {
+			t.Fatalf("the node has rebooted although %s", want)
+		}
+	}
+	w.Apply(endlessMigration)
+	w.Ctl("create", "job", "nightly", "--image", "warren.io/hello:1")
+	w.Await("both jobs run", func() bool {
+		running := slices.DeleteFunc(objects[v1.Task](w, "tasks"), func(t *v1.Task) bool { return t.Status.PID == 0 })
+		return len(running) == 2
+	})
+	contains(t, "node reboot", w.try("node", "reboot", "n1").err, "migration migrate.1 is running")
+	write(t, w.RebootRequired(), "")
+	w.Ctl("cluster", "set", "reboot-window=00:00-24:00")
+	awaitObstacle("migration migrate.1 has not ended")
+	w.Ctl("delete", "service/shop", "job/migrate")
+	awaitObstacle("task/nightly.1 has not ended")
+	w.Ctl("delete", "job/nightly")
+	w.Await("the reboot", rebooted)
+}
