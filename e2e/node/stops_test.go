@@ -41,27 +41,41 @@ func TestEveryStopWaitsForTheLock(t *testing.T) {
 	w := startNode(t, "--allow-host-path", program)
 	w.Apply(fmt.Sprintf(tillBehindVPN, program))
 	till := w.awaitTask("till", "runs", ready)
+	dir := t.TempDir()
+	pass := filepath.Join(dir, "pass")
+	write(t, pass, "correct horse battery staple")
 	w.Ctl("volume", "snapshot", "sales", "morning")
 	for _, step := range []struct {
-		asked   string
-		command []string
+		asked, answer string
+		command       []string
 	}{
-		{"service/vpn", []string{"restart", "service/vpn"}},
-		{"service/till", []string{"volume", "restore", "sales", "morning"}},
-		{"service/till", []string{"patch", "service/till", "-p", `{"spec": {"mode": "Global", "replicas": null, "mounts": [` +
-			`{"path": "/inside", "hostPath": "` + program + `", "readOnly": true}]}}`}},
+		{"service/vpn", "waits for the update lock of", []string{"restart", "service/vpn"}},
+		{"service/till", "defers the restore of a snapshot", []string{"volume", "restore", "sales", "morning"}},
+		{"service/till", "waits for the update lock of", []string{"volume", "backup", "sales", "--stop-tasks",
+			"-o", filepath.Join(dir, "sales"), "--passphrase-file", pass}},
 	} {
 		w.beginSale(till)
 		w.startCtl(step.command...)
 		w.Await("a held lock", func() bool { return slices.ContainsFunc(w.current("till"), holdsLock) })
-		w.awaitWhy(step.asked, "waits for the update lock of "+till.Metadata.Name)
+		w.Await(step.answer, func() bool { return hasAll(w.try("why", step.asked).out, []string{step.answer, till.Metadata.Name}) })
 		if _, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", till.Status.PID)); err != nil {
 			t.Fatalf("%s has stopped the till during a sale", step.command)
 		}
 		w.endSale(till)
-		old := till.Metadata.Name
-		till = w.awaitTask("till", "is replaced", func(t *v1.Task) bool { return t.Metadata.Name != old && ready(t) })
+		old := till.Status.PID
+		till = w.awaitTask("till", "runs again", func(t *v1.Task) bool { return t.Status.PID != old && ready(t) })
 	}
+}
+
+func TestAnotherModeWaitsForTheLock(t *testing.T) {
+	t.Parallel()
+	w, till, _, _ := startTill(t, "1h")
+	w.beginSale(till)
+	w.Ctl("patch", "service/shop-till", "-p", `{"spec": {"mode": "Global", "replicas": null}}`)
+	w.awaitHeldLock()
+	w.checkAlive(till)
+	w.endSale(till)
+	w.awaitSuccessor(till)
 }
 
 const endlessMigration = `

@@ -80,6 +80,8 @@ type Task struct {
 	Standing Standing
 	// TakeUpdateLock takes the update lock as soon as the program does not hold it. It is no change of the container.
 	TakeUpdateLock bool
+	// MustFinish marks a job or a migration, which the restore of a snapshot waits for.
+	MustFinish bool
 
 	Template    v1.TaskTemplate // image, command, resources ... as the user wrote them
 	ImageDigest string          // pinned digest "sha256:...", or "" to resolve Template.Image here
@@ -175,6 +177,6 @@ type State struct {
 	Warning v1.TaskWarning // zero unless Running
 	// ChangedFiles is set while it is Running, once a writable Secret or Config differs from its source.
 	ChangedFiles bool
-	// UpdateLock is known only while Task.TakeUpdateLock or a reboot asks for the lock.
+	// UpdateLock is known only while Task.TakeUpdateLock, a reboot or a restore asks for the lock.
 	UpdateLock v1.LockState
 }

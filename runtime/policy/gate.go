@@ -145,6 +145,11 @@ func (g Gate) MayStop(t *v1.Task, cause StopCause) Verdict {
 	return g.awaitLocks(t)
 }
 
+// MustFinish reports whether a task is a job or a migration. A debug session is none, since it may have been forgotten.
+func MustFinish(t *v1.Task) bool {
+	return t.Spec.Job != "" && t.Spec.Debug == nil || rules.IsMigration(t)
+}
+
 // isAtWork reports whether a task is a job or a migration whose work a stop would lose, or have done twice.
 func isAtWork(t *v1.Task, cause StopCause) bool {
 	st := &t.Status
@@ -153,9 +158,9 @@ func isAtWork(t *v1.Task, cause StopCause) bool {
 	if !endsByItself || hasToStop || st.Phase.Terminal() {
 		return false
 	}
-	if cause == Maintenance { // a forgotten debug session must not keep security updates away
+	if cause == Maintenance {
 		isAboutToStart := st.Reason == "" || st.Reason == v1.ReasonInitializing
-		return t.Spec.Debug == nil && (st.PID != 0 || isAboutToStart)
+		return MustFinish(t) && (st.PID != 0 || isAboutToStart)
 	}
 	isStarting := st.Phase == v1.TaskStarting && st.Reason == "" // the report of its process may be on its way
 	return st.PID != 0 || isStarting

@@ -3,6 +3,7 @@ package why
 import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	rules "warren.io/warren/runtime/internal/policy"
 	"warren.io/warren/runtime/policy"
 )
 
@@ -30,4 +31,23 @@ func (v *Input) awaitedLocker(t *v1.Task) *v1.Task {
 // jobNeeding returns a running job that a node's reboot in its window would cut short, or nil.
 func (v *Input) jobNeeding(n *v1.Node) *v1.Task {
 	return v.gate().RunningJob(v.tasks(v1.ByNode, n.Metadata.Name), policy.Maintenance)
+}
+
+// awaitsRestore reports whether the restore of a snapshot has begun to wait for a task, or for the owner of its namespaces.
+func (v *Input) awaitsRestore(t *v1.Task) bool {
+	if owner := get[v1.Task](v, t.Spec.NetworkTask); owner != nil && v.awaitsRestore(owner) {
+		return true
+	}
+	for name := range t.Spec.Volumes() {
+		revisionOf := func(reason string) int64 {
+			if e := get[v1.Event](v, v1.EventName(meta.Key{Kind: v1.VolumeKind.Name, Name: name}, reason)); e != nil {
+				return e.Metadata.Revision
+			}
+			return 0
+		}
+		if revisionOf(rules.ReasonRestoreDeferred) > max(t.Metadata.UID, revisionOf(string(v1.OperationRestore))) {
+			return true
+		}
+	}
+	return false
 }

@@ -49,6 +49,9 @@ func (s *explainer) addUpdateLocks(tasks ...*v1.Task) {
 			left := max(t.Status.StopRequest.Deadline.Sub(s.Now), 0).Round(time.Second)
 			s.addDetail("%s holds its update lock, which defers its stop for another %s at most", name, left)
 			s.addCommand("warrenctl delete task/%s   # stops it in spite of its lock", name)
+		case s.awaitsRestore(t):
+			s.addDetail("%s holds its update lock, which defers the restore of a snapshot for %s at most",
+				name, *t.Spec.UpdateLock.Timeout)
 		default:
 			s.addDetail("%s holds its update lock, which defers the reboot of node %s for %s at most",
 				name, t.Spec.Node, *t.Spec.UpdateLock.Timeout)

@@ -45,7 +45,7 @@ type Controller struct {
 func (c Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: Name, Runs: control.OnEveryNode,
-		Reads:  []control.Input{control.On(c.nodeChanged), {Kind: "Cluster"},
+		Reads: []control.Input{control.On(c.nodeChanged), {Kind: "Cluster"},
 			{Kind: "Task", Items: control.NoItems}, {Kind: "Service", Items: control.NoItems}},
 		Writes: []string{"Node.status.reboot"},
 	}

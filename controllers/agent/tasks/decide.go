@@ -10,6 +10,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/policy"
 )
 
 // crashLoop is the number of failures in a row after which a task is in a crash loop.
@@ -85,7 +86,7 @@ func (d *decision) start(t *v1.Task, attempt, failures int) {
 	if t.Metadata.Annotations[v1.AnnotationCompose] != "" {
 		d.want.KeepFiles, d.want.NeedsImageVolumes = true, true
 	}
-	d.want.Healthcheck = healthcheckOf(t)
+	d.want.Healthcheck, d.want.MustFinish = healthcheckOf(t), policy.MustFinish(t)
 }
 
 // healthcheckOf returns how a task uses the HEALTHCHECK of its image, or nil if it does not.

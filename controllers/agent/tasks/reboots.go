@@ -4,10 +4,10 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/internal/policy"
 	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/policy"
 )
 
 // rebootHold is how long after the beginning of a reboot no job starts. Without managers, the report of its end may be late.
@@ -15,8 +15,7 @@ const rebootHold = 10 * time.Minute
 
 // waitForReboot keeps a job or a migration from starting on a node that has begun to reboot, and would cut it short.
 func (c *Controller) waitForReboot(tx *control.Tx, t *v1.Task, s *host.State, d *decision) {
-	endsByItself := t.Spec.Job != "" && t.Spec.Debug == nil || policy.IsMigration(t)
-	if !endsByItself || !d.wanted || d.status.Phase.Terminal() || d.want.Attempt <= attemptOf(s) {
+	if !policy.MustFinish(t) || !d.wanted || d.status.Phase.Terminal() || d.want.Attempt <= attemptOf(s) {
 		return
 	}
 	n, ok := control.Get[v1.Node](tx, c.Node)

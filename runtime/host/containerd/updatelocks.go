@@ -2,6 +2,7 @@ package containerd
 
 import (
 	"path"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -65,13 +66,34 @@ func (t *table) HasUpdateLocks() bool {
 // TakeUpdateLocks takes the update locks of all ready tasks for a reboot, or returns the tasks that hold theirs. Those
 // whose timeout is shorter than the time that the reboot has waited do not count.
 func (t *table) TakeUpdateLocks(waited time.Duration) (holders []string) {
-	return updatelock.TakeAll(t.updateLocks(func(w *worker) bool {
-		if w.want == nil || w.want.Template.UpdateLock == nil {
-			return false
+	return updatelock.TakeAll(updatelock.Reboot, t.updateLocks(func(w *worker) bool { return w.lockCounts(waited) }))
+}
+
+// lockCounts reports whether the update lock of a task still defers a stop that has waited for some time.
+func (w *worker) lockCounts(waited time.Duration) bool {
+	if w.want == nil || w.want.Template.UpdateLock == nil {
+		return false
+	}
+	isReady := w.state.Reason == "" || w.state.Reason == host.ReasonUnchecked
+	return isReady && waited < time.Duration(*w.want.Template.UpdateLock.Timeout)
+}
+
+// restoreLocks implements taskvolumes.UpdateLocks.
+type restoreLocks struct{ *table }
+
+// TakeLocksOf implements taskvolumes.UpdateLocks.
+func (t restoreLocks) TakeLocksOf(tasks []string, waited time.Duration) (holders []string) {
+	counts := func(w *worker) bool { return slices.Contains(tasks, w.name) && w.lockCounts(waited) }
+	return updatelock.TakeAll(updatelock.Restore, t.updateLocks(counts))
+}
+
+// ReleaseLocksOf implements taskvolumes.UpdateLocks.
+func (t restoreLocks) ReleaseLocksOf(tasks []string) {
+	for _, lock := range t.updateLocks(func(w *worker) bool { return slices.Contains(tasks, w.name) }) {
+		if lock != nil {
+			lock.Set(updatelock.Restore, updatelock.None)
 		}
-		isReady := w.state.Reason == "" || w.state.Reason == host.ReasonUnchecked
-		return isReady && waited < time.Duration(*w.want.Template.UpdateLock.Timeout)
-	}))
+	}
 }
 
 // ReleaseUpdateLocks undoes TakeUpdateLocks.

@@ -83,6 +83,11 @@ func (s *Snapshots) checkRoomToRestore(snapshot, to string) error {
 	return s.store.checkSpaceFreeing(DiskUsage(filepath.Join(snapshot, contentDir)), to)
 }
 
+// stopGate is implemented by Tasks that may have work to finish before they are stopped.
+type stopGate interface {
+	AwaitIdle(ctx context.Context, id, dir string) (release func(), err error)
+}
+
 func (s *Snapshots) swap(ctx context.Context, id, from, tmp, data string, aside *host.Snapshot, progress func(int64)) error {
 	if err := s.prepare(tmp); err != nil {
 		return err
@@ -103,6 +108,13 @@ func (s *Snapshots) swap(ctx context.Context, id, from, tmp, data string, aside 
 	}
 	if _, err := mirror.Pass(ctx, filepath.Join(from, contentDir), copied, o); err != nil {
 		return err
+	}
+	if gate, ok := s.tasks.(stopGate); ok {
+		release, err := gate.AwaitIdle(ctx, id, data)
+		if err != nil {
+			return err
+		}
+		defer release()
 	}
 	var present unix.Stat_t
 	if err := unix.Stat(data, &present); err != nil {

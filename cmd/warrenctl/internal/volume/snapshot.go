@@ -91,6 +91,7 @@ func restoreSnapshot(p *ctl.Program, c *cli.Context) error {
 		return err
 	}
 	snapshots, _ := s.Host.ListSnapshots(c.Context, volume) // only for a warning; the restore reports what is wrong
+	noteBusyTasks(p, c.Context, s, volume)
 	bar := &printer.Progress{Program: p, What: "copied"}
 	aside, err := s.Host.RestoreSnapshot(c.Context, volume, name, bar.Copied)
 	if bar.End(); err != nil {

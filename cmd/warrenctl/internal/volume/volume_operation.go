@@ -109,6 +109,7 @@ func replaceData(p *ctl.Program, ctx context.Context, s *client.Store, most ctl.
 	if err != nil {
 		return err
 	}
+	noteBusyTasks(p, ctx, s, spec.Volume)
 	timed, _, cancel := most.Context(ctx)
 	defer cancel()
 	switch err := op.await(timed, hasSucceeded); {
@@ -147,6 +148,7 @@ func duringBackup(p *ctl.Program, ctx context.Context, s *client.Store, v *v1.Vo
 	stopRenewing := op.keepRenewing(ctx)
 	if stopTasks {
 		p.Note("stopping the tasks that use volume %s", v.Metadata.Name)
+		noteBusyTasks(p, ctx, s, v.Metadata.Name)
 		err = op.await(ctx, func(s v1.VolumeOperationStatus) bool { return s.TasksStopped })
 	}
 	file := ""

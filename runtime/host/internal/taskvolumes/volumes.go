@@ -32,6 +32,7 @@ type Config struct {
 	Go       func(func()) // starts work that the host waits for when it closes
 	// SignalStop sends a container its stop signal, and returns its grace period.
 	SignalStop func(container string) (time.Duration, error)
+	Locks      UpdateLocks
 }
 
 // Supervisor has the volumes of tasks and their snapshots. The host embeds it, so its exported methods are public API.

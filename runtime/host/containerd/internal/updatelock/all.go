@@ -5,12 +5,12 @@ import (
 	v1 "warren.io/warren/apis/v1"
 )
 
-// TakeAll takes all locks for a reboot, or none: a till must be able to sell while the reboot waits for a batch.
+// TakeAll takes all locks or none: a till must be able to sell while a reboot waits for a batch.
 // It returns the names of those that are held, or nil and so may be.
-func TakeAll(locks map[string]*Lock) []string {
+func TakeAll(by Claimant, locks map[string]*Lock) []string {
 	claimAll := func(claim Claim) (held []string) {
 		for _, task := range meta.SortedKeys(locks) {
-			if locks[task] == nil || locks[task].Set(Reboot, claim) == v1.LockHeld {
+			if locks[task] == nil || locks[task].Set(by, claim) == v1.LockHeld {
 				held = append(held, task)
 			}
 		}

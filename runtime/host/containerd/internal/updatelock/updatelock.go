@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path"
+	"slices"
 	"sync"
 	"time"
 
@@ -31,6 +32,7 @@ type Claimant int
 const (
 	Leader Claimant = iota
 	Reboot
+	Restore
 	claimants
 )
 
@@ -87,7 +89,7 @@ func (l *Lock) update() v1.LockState {
 	l.mu.Lock()
 	was := l.state
 	if l.dir >= 0 {
-		l.state = l.apply(max(l.claims[Leader], l.claims[Reboot]))
+		l.state = l.apply(slices.Max(l.claims[:]))
 	}
 	is := l.state
 	l.mu.Unlock()

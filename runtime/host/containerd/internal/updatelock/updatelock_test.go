@@ -50,18 +50,18 @@ func TestRebootTakesAllLocksOrNone(t *testing.T) {
 	till, batch := t.TempDir(), t.TempDir()
 	locks := map[string]*Lock{"till": open(t, till, func() {}), "batch": open(t, batch, func() {})}
 	beginWork(batch)
-	if held := TakeAll(locks); !slices.Equal(held, []string{"batch"}) || !beginWork(till) {
+	if held := TakeAll(Reboot, locks); !slices.Equal(held, []string{"batch"}) || !beginWork(till) {
 		t.Fatalf("%q are held, want only the batch, and a till that sells", held)
 	}
 	endWork(till)
 	endWork(batch)
-	if held := TakeAll(locks); len(held) > 0 || beginWork(till) || beginWork(batch) {
+	if held := TakeAll(Reboot, locks); len(held) > 0 || beginWork(till) || beginWork(batch) {
 		t.Errorf("%q are held, want all taken", held)
 	}
 }
 
 func TestUnopenedLockCountsAsHeld(t *testing.T) {
-	if got := TakeAll(map[string]*Lock{"till": nil}); !slices.Equal(got, []string{"till"}) {
+	if got := TakeAll(Reboot, map[string]*Lock{"till": nil}); !slices.Equal(got, []string{"till"}) {
 		t.Errorf("holders = %q, want the till", got)
 	}
 }
