@@ -44,6 +44,17 @@ func TestGeneratedClientDeploysService(t *testing.T) {
 	run(client, socket)
 	m.awaitTasks(2, "m")
 	run(client, socket, document)
+
+	ajv := []string{document}
+	for schema, path := range map[string]string{"Service": "/v1/services/web", "Camera": "/v1/cameras/front", "NodeList": "/v1/nodes"} {
+		_, body := m.Get(path)
+		file := filepath.Join(dir, schema+".json")
+		if err := os.WriteFile(file, []byte(body), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		ajv = append(ajv, schema+"="+file)
+	}
+	run("../../hack/openapi-ajv", ajv...)
 }
 
 func TestDefaultsBesideReleasedManager(t *testing.T) {

@@ -73,8 +73,11 @@ func (s callers) authorizeHTTP(h http.Handler) http.Handler {
 		c := s.ofRequest(r)
 		if err := s.access.AuthorizePerson(c, r.URL.Path); err != nil {
 			w.Header().Set("Connection", "close")
-			if c.Cert == nil && bearerToken(r.Header.Values("Authorization")...) != "" {
+			if c.Cert == nil {
 				w = challengeWriter{w}
+			}
+			if c.Cert == nil && c.Err() == nil {
+				err = fmt.Errorf("%w, or a credential in the header Authorization: Bearer CREDENTIAL", err)
 			}
 			writeError(w, err)
 			return

@@ -137,7 +137,7 @@ func peekBearerToken(g *sniffedConn) (string, error) {
 	}
 }
 
-// challengeWriter answers a refused credential with 401, which tells clients that another one might help.
+// challengeWriter answers a missing or refused credential with 401, which tells clients that another one might help.
 type challengeWriter struct{ http.ResponseWriter }
 
 // WriteHeader implements http.ResponseWriter.

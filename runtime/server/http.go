@@ -43,6 +43,7 @@ func (s *Server) routes() http.Handler {
 		objects.ServeHTTP(w, r)
 	})
 	nodeRoutes{s}.add(mux, all)
+	reads.addRolloutRoutes(mux, all)
 	return s.serveGitHooks(s.calls.auditRefusals(s.serveImages(s.calls.callers.authorizeHTTP(all))))
 }
 

@@ -29,7 +29,7 @@ func (x *writeRequest) patch(ctx context.Context) error {
 	if !x.isStatus {
 		allowed = append(allowed, applyPatchType)
 	}
-	format, err := contentType(x.r, allowed...)
+	format, err := contentType(x.r, append(allowed, jsonType)...)
 	if err != nil {
 		return err
 	}
@@ -40,8 +40,19 @@ func (x *writeRequest) patch(ctx context.Context) error {
 		if err := checkJSON(body); err != nil {
 			return err
 		}
+		if format == jsonType {
+			format = patchTypeOf(body)
+		}
 		return x.update(ctx, func(old meta.Object) (meta.Object, error) { return x.patched(ctx, old, format, body) })
 	})
+}
+
+// patchTypeOf tells the two patches in JSON apart. Generated clients send either as plain JSON.
+func patchTypeOf(body []byte) string {
+	if bytes.HasPrefix(bytes.TrimSpace(body), []byte("[")) {
+		return jsonPatchType
+	}
+	return mergePatchType
 }
 
 // patched applies a patch to an object as GET shows it.

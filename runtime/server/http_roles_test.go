@@ -33,6 +33,12 @@ import (
 // The cluster admits its writes, and has the camera.
 func expectRole(t *testing.T, c *cluster, s site, role v1.Role) {
 	t.Helper()
+	expectRoleOrStatus(t, c, s, role, http.StatusForbidden)
+}
+
+// expectRoleOrStatus is expectRole with another status for refusals.
+func expectRoleOrStatus(t *testing.T, c *cluster, s site, role v1.Role, refusal int) {
+	t.Helper()
 	const doors = " /v1/customresourcedefinitions"
 	const doorJSON = `{"apiVersion":"warren.io/v1","kind":"CustomResourceDefinition","metadata":{"name":"door"},` +
 		`"spec":{"kind":"Door","schema":{"type":"object"}}}`
@@ -60,7 +66,7 @@ func expectRole(t *testing.T, c *cluster, s site, role v1.Role) {
 		for _, query := range []string{"?dryRun=All", ""} {
 			_, before, _ := c.store.List(t.Context())
 			code, body := s.send(t, x.request+query, x.body, x.header)
-			if may && code/100 != 2 || !may && code != http.StatusForbidden {
+			if may && code/100 != 2 || !may && code != refusal {
 				t.Errorf("%s%s as %q: %d %s", x.request, query, role, code, body)
 			}
 			if _, after, _ := c.store.List(t.Context()); after != before && (!may || query != "") {
@@ -83,7 +89,7 @@ func TestRolesOverHTTP(t *testing.T) {
 	worker := &http.Client{Transport: &http.Transport{TLSClientConfig: c.keys.TLS(), DisableKeepAlives: true}}
 	expectRole(t, c, site{worker, "https://" + c.address}, "")
 	stranger := &http.Client{Transport: &http.Transport{TLSClientConfig: c.nobody(t), DisableKeepAlives: true}}
-	expectRole(t, c, site{stranger, "https://" + c.address}, "")
+	expectRoleOrStatus(t, c, site{stranger, "https://" + c.address}, "", http.StatusUnauthorized)
 }
 
 func TestTechnicianRestartsOverHTTP(t *testing.T) {

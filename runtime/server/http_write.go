@@ -58,7 +58,8 @@ func (s jsonReads) objectRoutes(others handler) http.Handler {
 	route(mux, "/v1/{kind}/{name}/status", byMethod{
 		http.MethodGet: s.get, http.MethodPut: s.writing(ofStatus(replace)), http.MethodPatch: s.writing(ofStatus(patch)),
 	}.serve)
-	route(mux, "/v1/apply", byMethod{http.MethodPost: s.writing((*writeRequest).applyAll, "set", "prune", "force")}.serve)
+	apply := s.writing((*writeRequest).applyAll, append([]string{"set", "prune", "force", "pull"}, waitParams...)...)
+	route(mux, "/v1/apply", byMethod{http.MethodPost: apply}.serve)
 	route(mux, "/v1/check", s.check)
 	route(mux, "/v1/openapi.json", byMethod{http.MethodGet: s.openAPI}.serve)
 	route(mux, "/", others)
@@ -77,6 +78,7 @@ type writeRequest struct {
 	isStatus     bool   // the request is for the status alone
 	force        bool   // allows pruning most of a set
 	allowLockOut bool
+	wait         waitOptions
 }
 
 // writing returns the handler for a kind of write, which may have parameters of its own.
@@ -118,6 +120,9 @@ func (x *writeRequest) prepare(params []string) (err error) {
 		return err
 	}
 	if x.allowLockOut, err = parseFlag(q.Get("allowLockOut"), "allowLockOut"); err != nil {
+		return err
+	}
+	if x.wait, err = parseWaitOptions(q, false); err != nil {
 		return err
 	}
 	if word := x.r.PathValue("kind"); word != "" {
@@ -372,78 +377,11 @@ func (x *writeRequest) delete(ctx context.Context) error {
 	})
 }
 
-// applyAll applies manifests in one commit, as warrenctl apply does.
-func (x *writeRequest) applyAll(ctx context.Context) error {
-	if _, err := contentType(x.r, jsonType, yamlType); err != nil {
-		return err
-	}
-	options, err := setOptions(x.r)
-	if err != nil {
-		return err
-	}
-	return x.bodies.use(x.w, x.r, func(body []byte) error {
-		docs, err := parseManifests(body)
-		if err != nil {
-			return err
-		}
-		plan, err := x.apply(ctx, docs, options)
-		if err == nil {
-			writeJSON(x.w, http.StatusOK, planAsJSON(plan))
-		}
-		return err
-	})
-}
-
-func (x *writeRequest) apply(ctx context.Context, docs []manifest.Document, o manifest.Options) (manifest.Plan, error) {
-	if o.Guard = manifest.GuardHalf; x.force {
-		o.Guard = manifest.GuardNone
-	}
-	revisions, err := requiredRevisions(docs)
-	if err != nil {
-		return manifest.Plan{}, err
-	}
-	o.Documents, o.Revisions, o.Inherits = docs, revisions, manifest.Orphans(ctx, x.to)
-	plan, err := x.commitManifests(ctx, manifest.Objects(docs), o)
-	if err != nil {
-		return plan, asConflict(err)
-	}
-	reverted := plan.CheckSources(ctx, x.to, o.Set)
-	x.warn(reverted)
-	plan.Findings = append(plan.Findings, reverted...)
-	return plan, nil
-}
-
-func (x *writeRequest) commitManifests(ctx context.Context, objects []meta.Object, o manifest.Options) (manifest.Plan, error) {
-	if !x.to.dryRun {
-		return manifest.Apply(ctx, x.to, objects, o)
-	}
-	plan, err := manifest.Compare(ctx, x.to, objects, o)
-	if err == nil {
-		_, err = plan.Commit(ctx, x.to)
-	}
-	return plan, err
-}
-
 // warn sends findings as Kubernetes sends its warnings, since an answer that is an object has no place for them.
 func (x *writeRequest) warn(findings []manifest.Finding) {
 	for _, f := range findings {
 		x.w.Header().Add("Warning", "299 - "+strconv.Quote(f.Line()))
 	}
-}
-
-// requiredRevisions returns the revisions that manifests name. warrenctl ignores them, since it applies exported files.
-func requiredRevisions(docs []manifest.Document) (map[meta.Key]store.Revision, error) {
-	all := map[meta.Key]store.Revision{}
-	for _, d := range docs {
-		revision, err := strconv.ParseInt(cmp.Or(d.Revision, "0"), 10, 64)
-		if err != nil || revision < 0 {
-			return nil, invalidField(d.Object.Key(), "metadata.revision", "must be a number from GET, or left out")
-		}
-		if revision > 0 {
-			all[d.Object.Key()] = revision
-		}
-	}
-	return all, nil
 }
 
 // answer returns an object as the commit of a revision has left it, or as a dry run would have.

@@ -127,7 +127,7 @@ func TestHTTPWrites(t *testing.T) {
 		{"PATCH" + web, asMerge, `{"status":{"tasks":7}}`, 422, "only by Warren"},
 		{"PATCH" + web, asMerge, `{"metadata":{"finalizers":["x"]}}`, 422, "metadata.finalizers"},
 		{"PATCH" + web, asMerge, `[1]`, 400, "must be a map"},
-		{"PATCH" + web, "", `{}`, 415, mergePatchType},
+		{"PATCH" + web, asYAML, `{}`, 415, mergePatchType},
 		{"PATCH" + web, asPatch, `[{"op":"test","path":"/spec/replicas","value":1}]`, 409, "/spec/replicas"},
 		{"PATCH" + web, asPatch, `[{"op":"remove","path":"/spec/none"}]`, 422, "none"},
 		{"PATCH" + web, asPatch, `[{"op":"eat"}]`, 400, "each operation"},

@@ -88,7 +88,7 @@ func (s tagsServer) ResolveImage(ctx context.Context, r *rpc.ResolveImageRequest
 }
 
 // PullImage implements the API.
-func (s warrenServer) PullImage(r *rpc.PullImageRequest, out grpc.ServerStreamingServer[rpc.PullImageResponse]) (err error) {
+func (s warrenServer) PullImage(r *rpc.PullImageRequest, out grpc.ServerStreamingServer[rpc.PullImageResponse]) error {
 	h, err := s.machines.ofNode(out.Context(), "images")
 	if err != nil {
 		return err
@@ -99,19 +99,24 @@ func (s warrenServer) PullImage(r *rpc.PullImageRequest, out grpc.ServerStreamin
 	if !s.access.HasAllRights(access.CallerOf(ctx)) {
 		want.Source = host.ImageSource{} // managers say who may have what
 	}
-	if node := TargetNode(ctx); node != "" {
-		image := cmp.Or(want.Digest, want.Image)
-		ended := s.machines.AnnouncePull(node, image)
-		defer func() { ended(err == nil) }()
-		var found *rpc.LocateImageResponse
-		if found, err = s.machines.WithImage(ctx, node, image); err != nil {
-			return err
-		}
-		want.Source = found.Source(image)
-	}
-	image, err := h.PullImage(ctx, want, func(p host.Pull) error { return out.Send(&rpc.PullImageResponse{Progress: rpc.ToPull(p)}) })
+	image, err := s.machines.pull(ctx, h, want, func(p host.Pull) error { return out.Send(&rpc.PullImageResponse{Progress: rpc.ToPull(p)}) })
 	if err != nil {
 		return err
 	}
 	return out.Send(&rpc.PullImageResponse{Image: rpc.ToImages([]host.Image{image})[0]})
+}
+
+// pull has the machine of a call fetch an image, if possible from other nodes.
+func (m machines) pull(ctx context.Context, h host.API, want host.PullRequest, progress func(host.Pull) error) (_ host.Image, err error) {
+	if node := TargetNode(ctx); node != "" {
+		image := cmp.Or(want.Digest, want.Image)
+		ended := m.AnnouncePull(node, image)
+		defer func() { ended(err == nil) }()
+		found, err := m.WithImage(ctx, node, image)
+		if err != nil {
+			return host.Image{}, err
+		}
+		want.Source = found.Source(image)
+	}
+	return h.PullImage(ctx, want, progress)
 }

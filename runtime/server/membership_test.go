@@ -268,7 +268,7 @@ func TestWithoutACertificate(t *testing.T) {
 		}
 		body, _ := io.ReadAll(r.Body)
 		_ = r.Body.Close()
-		if r.StatusCode != http.StatusForbidden || !strings.Contains(string(body), "needs a certificate") {
+		if r.StatusCode != http.StatusUnauthorized || !strings.Contains(string(body), "needs a certificate") {
 			t.Errorf("%s: %s %s", path, r.Status, body)
 		}
 	}

@@ -18,6 +18,7 @@ import (
 type planJSON struct {
 	Steps    []stepJSON         `json:"steps"`
 	Findings []manifest.Finding `json:"findings"`
+	rolloutJSON
 }
 
 type stepJSON struct {

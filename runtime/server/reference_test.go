@@ -120,8 +120,8 @@ func TestReferenceRoutes(t *testing.T) {
 		paths = append(paths, "/"+first)
 	}
 	expectListed(t, referenceRows(t, "Route"), paths)
-	expectListed(t, referenceRows(t, "Parameter"), captures(`(?:Get|parse\w+)\("([a-z]\w*)"\)`, textOf(t, "http.go")+textOf(t, "logs.go")+textOf(t, "plans.go")+textOf(t, "stream.go")+
-		textOf(t, "nodeops_http.go")+textOf(t, "http_write.go")))
+	expectListed(t, referenceRows(t, "Parameter"), captures(`(?:Get\(|parseSwitch\([\w.()]+, )"([a-z]\w*)"\)`,
+		textOf(t, "*http*.go")+textOf(t, "logs.go")+textOf(t, "plans.go")+textOf(t, "stream.go")))
 }
 
 func TestReferenceErrors(t *testing.T) {

@@ -78,8 +78,8 @@ func TestPasswords(t *testing.T) {
 		{"POST", upload, "otto", "secret-" + pushed, 401, "wrong password"},
 		{"POST", upload, "otto", pushed[:len(pushed)-9] + "AAAAAAAAA", 401, "wrong password"},
 		{"POST", upload, "otto", "", 401, "warrenctl login --docker"},
-		{"GET", "/v1/services", "otto", pushed, 403, "needs a certificate"},
-		{"GET", "/v20", "otto", pushed, 403, "needs a certificate"},
+		{"GET", "/v1/services", "otto", pushed, 401, "needs a certificate"},
+		{"GET", "/v20", "otto", pushed, 401, "needs a certificate"},
 	} {
 		if code, text := c.pushes(t, x.method, x.path, x.user, x.password); code != x.want || !strings.Contains(text, x.says) {
 			t.Errorf("%s %s as %s: %d %s; want %d %s", x.method, x.path, x.user, code, text, x.want, x.says)

@@ -27,6 +27,13 @@ schemas:
             kind: {type: string}
             name: {type: string}
             problems: {type: array, items: {type: object, properties: {path: {type: string}, reason: {type: string}}}}
+  RolloutResult:
+    type: object
+    properties: &rollout
+      restarted: {type: array, items: {type: string}, description: The names of the services that the request has restarted.}
+      resolved: {type: object, additionalProperties: {type: string}, description: The digest of each tag that a registry was asked for.}
+      complete: {type: boolean, description: "It is true if the request has waited, and the change is in effect."}
+      notes: {type: array, items: {type: string}, description: Remarks and warnings for people.}
   Plan:
     type: object
     properties:
@@ -41,6 +48,7 @@ schemas:
             reason: {type: string}
             message: {type: string}
             object: {type: object, properties: {kind: {type: string}, name: {type: string}}}
+      <<: *rollout
   WatchEvent:
     description: One line of a watch, with a commit or with the error that ends the watch.
     type: object
@@ -64,6 +72,9 @@ shared:
   - &allowLockOut {name: allowLockOut, in: query, schema: {type: boolean}, description: Allows a change that ends your own access through a relay.}
   - &set {name: set, in: query, schema: {type: string}, description: The set to which the objects belong.}
   - &prune {name: prune, in: query, schema: {type: boolean}, description: Deletes the objects of the set that are not in the body.}
+  - &wait {name: wait, in: query, schema: {type: boolean}, description: Answers only when the change is in effect.}
+  - &proven {name: proven, in: query, schema: {type: boolean}, description: Also waits for the end of the probation.}
+  - &timeout {name: timeout, in: query, schema: {type: string}, description: "Limits the wait, like 10m. By default it ends after 5m without progress."}
   - &follow {name: follow, in: query, schema: {type: boolean}, description: Keeps sending new lines.}
   - &tail {name: tail, in: query, schema: {type: integer}, description: Begins with this many of the last lines.}
   - &since {name: since, in: query, schema: {type: string, format: date-time}, description: Leaves out earlier lines.}
@@ -72,6 +83,7 @@ shared:
   - &stored {description: The stored object., content: {application/json: *object}}
   - &body {required: true, content: {application/json: *object}}
   - &patches
+    application/json: {schema: {type: object, description: A merge patch.}}
     application/merge-patch+json: {schema: {type: object}}
     application/json-patch+json: {schema: {type: array, items: {type: object}}}
   - &manifests
@@ -79,6 +91,11 @@ shared:
     content: {application/json: {schema: {description: "An object, or a List with objects as its items."}}, application/yaml: {schema: {type: string}}}
   - &plan
     "200": {description: What happens to each object., content: {application/json: {schema: {$ref: "#/components/schemas/Plan"}}}}
+    default: *failure
+  - &rolloutResult {application/json: {schema: {$ref: "#/components/schemas/RolloutResult"}}}
+  - &restarted
+    "200": {description: "The change is in effect, or there is none.", content: *rolloutResult}
+    "202": {description: The restart has begun., content: *rolloutResult}
     default: *failure
   - &json {"200": {description: Success., content: {application/json: {schema: {type: object}}}}, default: *failure}
   - &text {"200": {description: Success., content: {text/plain: {schema: {type: string}}}}, default: *failure}
@@ -180,7 +197,16 @@ paths:
     post:
       operationId: applyManifests
       summary: Applies manifests in one commit. Fails with 409 if one has a metadata.revision and its object has another.
-      parameters: [*set, *prune, *dryRun, *force, *allowLockOut]
+      parameters:
+        - *set
+        - *prune
+        - *dryRun
+        - *force
+        - *allowLockOut
+        - {name: pull, in: query, schema: {type: boolean}, description: "Resolves the tags again, and restarts the services whose image has changed."}
+        - *wait
+        - *proven
+        - *timeout
       requestBody: *manifests
       responses: *plan
   /v1/check:
@@ -196,6 +222,34 @@ paths:
   /v1/logs/{kind}/{name}:
     parameters: [{name: kind, in: path, required: true, schema: {type: string}}, *name]
     get: {operationId: getLogsOfKind, summary: Reads the logs of the tasks of an object., parameters: *logParameters, responses: *text}
+  /v1/services/{name}/restart:
+    post:
+      operationId: restartService
+      tags: [Service]
+      summary: Replaces the tasks of a service, one by one. With wait, a failed rollout is 424, and a timeout 504.
+      parameters:
+        - *name
+        - {name: retry, in: query, schema: {type: boolean}, description: "After a rollback, tries the rejected revision again."}
+        - *wait
+        - *proven
+        - *timeout
+        - *dryRun
+        - *allowLockOut
+      responses: *restarted
+  /v1/services/{name}/pull:
+    post:
+      operationId: pullService
+      tags: [Service]
+      summary: Resolves the tags of a service again, and restarts it if one has moved. Fails with 502 if a pull fails.
+      parameters: [*name, *wait, *proven, *timeout, *dryRun, *allowLockOut]
+      responses: *restarted
+  /v1/services/{name}/rollout:
+    get:
+      operationId: waitForRollout
+      tags: [Service]
+      summary: Waits until a service is up to date. Fails with 424 if its rollout fails, and with 504 on a timeout.
+      parameters: [*name, *proven, *timeout]
+      responses: {"200": {description: The rollout is complete., content: *rolloutResult}, default: *failure}
   /v1/services/{name}/undo:
     get:
       operationId: getUndo

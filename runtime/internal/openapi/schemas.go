@@ -56,9 +56,12 @@ func (s schemas) convert(name string, in tree) tree {
 	if required, _ := in["required"].([]any); len(required) == 0 {
 		delete(out, "required")
 	}
-	for exclusive, limit := range map[string]string{"exclusiveMinimum": "minimum", "exclusiveMaximum": "maximum"} {
-		if value, ok := in[exclusive]; ok {
-			out[exclusive], out[limit] = true, value
+	// exclusiveMinimum is a flag in OpenAPI 3.0 and a number in JSON Schema, so Ajv would refuse it.
+	var excluded []any
+	for _, limit := range [][2]string{{"exclusiveMinimum", "minimum"}, {"exclusiveMaximum", "maximum"}} {
+		if value, ok := in[limit[0]]; ok {
+			out[limit[1]], excluded = value, append(excluded, value)
+			out["not"] = tree{"enum": excluded}
 		}
 	}
 	if properties, _ := in["properties"].(tree); len(properties) > 0 {
@@ -110,19 +113,24 @@ func withoutConstants(in tree) tree {
 	return out
 }
 
-// setType writes a type or a list of types as OpenAPI 3.0 does, where null is a flag and the others are alternatives.
+// setType writes a type or a list of types as OpenAPI 3.0 does, where the others are alternatives and null is a flag of each.
+// The flag is not allowed without a type.
 func setType(out tree, written any) {
 	types, isList := written.([]any)
 	if !isList && written != nil {
 		types = []any{written}
 	}
-	if slices.Contains(types, "null") {
-		out["nullable"] = true
-		types = slices.DeleteFunc(slices.Clone(types), func(t any) bool { return t == "null" })
+	isNullable := slices.Contains(types, "null")
+	types = slices.DeleteFunc(slices.Clone(types), func(t any) bool { return t == "null" })
+	set := func(schema tree, t any) tree {
+		if schema["type"] = t; isNullable {
+			schema["nullable"] = true
+		}
+		return schema
 	}
 	switch {
 	case len(types) == 1:
-		out["type"] = types[0]
+		set(out, types[0])
 		if types[0] == "array" && out["items"] == nil {
 			out["items"] = tree{}
 		}
@@ -134,7 +142,7 @@ func setType(out tree, written any) {
 	case len(types) > 1:
 		var alternatives []any
 		for _, t := range types {
-			alternatives = append(alternatives, tree{"type": t})
+			alternatives = append(alternatives, set(tree{}, t))
 		}
 		out["anyOf"] = alternatives
 	}

@@ -91,3 +91,13 @@ func (j *Judge) Absences() (all []string) {
 	}
 	return all
 }
+
+// CachedImages names the services that run an image from the cache, since no registry has resolved its tag.
+func (j *Judge) CachedImages() (all []string) {
+	for _, key := range j.Keys {
+		if s := j.Service(key); s != nil && s.Status.Image.Fallback != "" {
+			all = append(all, refName(key)+": "+s.Status.Image.Fallback)
+		}
+	}
+	return all
+}

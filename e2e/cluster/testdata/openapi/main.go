@@ -45,6 +45,11 @@ func main() {
 	service.Spec.Replicas = new(int64(2))
 	replaced := must(c.ReplaceServiceWithResponse(ctx, "web", nil, service))
 	expect(replaced.JSON200 != nil && *replaced.JSON200.Spec.Replicas == 2, "replace", replaced.Body)
+	patch := PatchServiceJSONRequestBody{"metadata": map[string]any{"labels": map[string]string{"app": "shop"}}}
+	patched := must(c.PatchServiceWithResponse(ctx, "web", nil, patch))
+	expect(patched.JSON200 != nil && (*patched.JSON200.Metadata.Labels)["app"] == "shop", "patch", patched.Body)
+	rollout := must(c.WaitForRolloutWithResponse(ctx, "web", nil))
+	expect(rollout.JSON200 != nil && *rollout.JSON200.Complete, "wait for the rollout", rollout.Body)
 
 	camera := must(c.CreateCameraWithResponse(ctx, nil, Camera{ApiVersion: "custom.warren.io/v1", Kind: "Camera",
 		Metadata: ServiceMetadata{Name: "front"}, Spec: CameraSpec{Url: "rtsp://front"}}))
