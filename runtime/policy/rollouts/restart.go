@@ -97,7 +97,7 @@ func (j *Judge) asRestarted(s *v1.Service) *v1.Service {
 // missesRestart reports whether the status of a service is from before a restart of which the judge was not told, such as
 // one by the previous step of a pipeline. The hash alone cannot show that if it includes Secrets or Configs.
 func (j *Judge) missesRestart(s *v1.Service) bool {
-	if _, wasTold := j.oldTemplates[s.Key()]; wasTold {
+	if _, hasNewTemplate := j.oldTemplates[s.Key()]; hasNewTemplate || slices.Contains(j.restarted, s.Key()) {
 		return false
 	}
 	wanted, restartedAt := v1.WantedTemplate(s), s.Metadata.Annotations[v1.AnnotationRestartedAt]

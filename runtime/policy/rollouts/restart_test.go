@@ -6,6 +6,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/store/memstore"
 )
 
 // A restart changes no generation, so the earlier status looks current until the leader has seen it.
@@ -24,5 +25,25 @@ func TestStatusFromBeforeARestartIsNoSuccess(t *testing.T) {
 	RestartSpec(web, noon)
 	if isDone() {
 		t.Error("the restart is done, although the old task runs")
+	}
+}
+
+// The rejected revision may itself be a restart, whose time the tasks of the running one never get.
+func TestRestartAfterTheRollbackOfARestart(t *testing.T) {
+	web, task := runningService()
+	web.Status.Image.Template = v1.TemplateHash(web)
+	RestartSpec(web, noon)
+	web.Status.Rollout = &v1.Rollout{Phase: v1.RolledBack, Template: v1.TemplateHash(web), Revision: 2, To: 1}
+	web.Status.Count = 2
+	restarted := meta.CloneOf(web)
+	if _, err := Restart(t.Context(), memstore.New(), restarted, noon); err != nil {
+		t.Fatal(err)
+	}
+	j := NewJudge([]meta.Key{web.Key()}, func() time.Time { return noon.Add(time.Hour) }, nil)
+	j.ExpectRestart(web, restarted)
+	task.Metadata.Name, task.Spec.TemplateHash = "web-1-3", web.Status.Image.Template
+	j.TakeAll([]meta.Object{restarted, task})
+	if reason, isPending := j.Pending(web.Key()); isPending {
+		t.Errorf("the successor runs, but %s", reason)
 	}
 }
