@@ -28,6 +28,7 @@ var committers = struct {
 		"runtime/node/imagecopies/records.go", "runtime/pki/keylogin.go", "runtime/internal/sites/fleet/revocation.go",
 		"runtime/internal/trust/former/store.go", "runtime/manifest/override.go", "runtime/server/http_write.go",
 		"runtime/pki/program.go", "runtime/membership/removal.go",
+		"runtime/server/http_apply.go", "runtime/server/http_restart.go",
 		"runtime/node/internal/sites/enrollment/finish.go", // the one apply of site approve, which follows it from afar
 	},
 	declared: map[string][]string{
