@@ -5,6 +5,7 @@ package sites
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"warren.io/warren/e2e/artifacts"
@@ -33,6 +34,7 @@ func TestSiteWithoutQuorum(t *testing.T) {
 	anna.awaits(`^shop +NoQuorum .* Unknown `, "site", "ls")
 	anna.sees("FAILED site/shop.*quorum", o.posts.String)
 	bob.prints(`^till`, "get", "services") // a first visit
+	anna.fails("no quorum", "site", "grant", "bob", "viewer", "all") // although he has that role
 	anna.prints(`hello`, "logs", "service/till")
 	anna.Ctl("exec", "service/till", "/hello", "-ask", "8080")
 	anna.begin("port-forward", "service/till", "8080")
@@ -82,4 +84,35 @@ func TestKeysAndDataOfASite(t *testing.T) {
 	anna.Ctl("cluster", "rotate-ca")
 	anna.awaits(`^role +admin`, "whoami")
 	bob.awaits(`^role +viewer`, "whoami")
+}
+
+// TestWatchLeavesCutOffManager parts the manager that the relay has chosen from the other two, but not from the relay.
+func TestWatchLeavesCutOffManager(t *testing.T) {
+	t.Parallel()
+	o := newOffice(t)
+	anna, machines := o.anna.at("shop"), o.shop("a", "b", "c")
+	machines[0].StartManager("--relay-token", anna.token("site", "add", "shop"))
+	anna.awaits(`^a +Ready`, "get", "nodes")
+	anna.Ctl("create", "config", "early", "--from-literal", "version=1")
+	watch := anna.begin("get", "configs", "--watch", "-o", "name")
+	wait := anna.begin("wait", "config/early", "--for", "jsonpath={.spec.data.version}=2")
+	anna.sees("config/early", watch.String)
+	for _, m := range machines[1:] {
+		token := anna.token("token", "create", "--role", "manager")
+		m.Start("join", machines[0].APIAddress(), "--token", token, "--node-name", m.Name, "--listen", m.APIAddress())
+		anna.awaits(`^`+m.Name+` +follower +yes`, "cluster", "status")
+		anna.awaits(`on node `+m.Name+`$`, "--server", m.Name, "version")
+	}
+
+	for _, m := range machines[1:] {
+		_, _, err := machines[0].Run("", "ip", "route", "add", "blackhole", m.Address.Addr().String())
+		must(t, err)
+	}
+	anna.awaits(`^[bc] +leader`, "--server", "b", "cluster", "status")
+	machines[1].Apply(strings.Join([]string{
+		`{apiVersion: warren.io/v1, kind: Config, metadata: {name: early}, spec: {data: {version: "2"}}}`,
+		`{apiVersion: warren.io/v1, kind: Config, metadata: {name: late}}`,
+	}, "\n---\n"))
+	anna.sees("config/late", watch.String)
+	anna.sees("condition met", wait.String)
 }
