@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"warren.io/warren/apis/meta"
@@ -85,7 +86,7 @@ func (w *Waiter) Run(ctx context.Context, s ServiceWatcher, most ctl.Timeout) er
 		if looked.Err() != nil {
 			return
 		}
-		if err := w.check(); err != nil {
+		if err := w.check(looked, s); err != nil {
 			end(err)
 		}
 	})
@@ -125,13 +126,42 @@ func (w *Waiter) takeAll(objects []meta.Object) error {
 }
 
 // check runs when time has passed without a change.
-func (w *Waiter) check() error {
+func (w *Waiter) check(ctx context.Context, s store.Store) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.HasListed() { // a short timeout; the services would seem to be deleted
 		return nil
 	}
-	return w.report()
+	verdict := w.Verdict()
+	if verdict.IsDone && !w.isConfirmed(ctx, s) {
+		w.recheck(time.Second)
+		return nil
+	}
+	return w.conclude(verdict)
+}
+
+// parallelGets limits the requests of isConfirmed, whose node may be far away.
+const parallelGets = 32
+
+// isConfirmed reports whether a majority has the services as they were judged. A manager that is cut off sends no
+// changes either, and its silence must not pass for tasks that keep running.
+func (w *Waiter) isConfirmed(ctx context.Context, s store.Store) bool {
+	ctx = store.WithMajority(ctx, true)
+	var differs atomic.Bool
+	for keys := range slices.Chunk(w.Keys, parallelGets) {
+		var gets sync.WaitGroup
+		for _, key := range keys {
+			judged := w.Service(key)
+			gets.Go(func() {
+				o, err := s.Get(ctx, key)
+				if err != nil || judged == nil || o.Meta().Revision != judged.Metadata.Revision {
+					differs.Store(true)
+				}
+			})
+		}
+		gets.Wait()
+	}
+	return !differs.Load()
 }
 
 func (w *Waiter) takeCommit(changes []store.Change) error {
@@ -142,8 +172,9 @@ func (w *Waiter) takeCommit(changes []store.Change) error {
 }
 
 // report prints the progress of all services. It returns resource.ErrDone when all are up to date.
-func (w *Waiter) report() (err error) {
-	verdict := w.Verdict()
+func (w *Waiter) report() error { return w.conclude(w.Verdict()) }
+
+func (w *Waiter) conclude(verdict rollouts.Verdict) (err error) {
 	w.succeeded = verdict.IsDone
 	if verdict.IsDone || verdict.Recheck > 0 { // or the state is no longer about the change
 		w.draw()

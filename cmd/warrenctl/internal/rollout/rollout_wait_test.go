@@ -13,6 +13,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctltest"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/memstore"
 )
 
 // An init container that ends is progress, as it is for the update.
@@ -77,5 +78,30 @@ func TestCrashLoopIsPrintedOnce(t *testing.T) {
 	const want = "service/web: 1 of 1 ready\nservice/web: 0 of 1 ready, 1 CrashLoop\nservice/web: 1 of 1 ready\n"
 	if out.String() != want {
 		t.Errorf("got:\n%swant:\n%s", &out, want)
+	}
+}
+
+func TestSilenceEndsAWaitOnlyIfAMajorityConfirmsIt(t *testing.T) {
+	svc := ctltest.Service("web", 1, 1, 1, 1)
+	svc.Spec.Update = &v1.Update{MinHealthyTime: new(meta.Duration(0))}
+	mem, task := memstore.New(svc), ctltest.Task("web-1-1", "web", true)
+	all, _, _ := mem.List(t.Context())
+	task.Metadata.Owner = meta.OwnerOf(all[0])
+	later := func() time.Time { return ctltest.Noon.Add(time.Hour) }
+	w := newRolloutWaiter(&ctl.Program{Err: io.Discard, Now: later}, []meta.Key{svc.Key()}, nil)
+	w.TakeAll(append(all, task))
+	if err := w.check(t.Context(), mem); !errors.Is(err, resource.ErrDone) {
+		t.Errorf("with a majority: %v, want the end", err)
+	}
+	cutOff := &store.Fallback{Store: store.NewDeferred("no quorum"), Local: mem, Patience: time.Hour,
+		Stale: func(error) store.Stale { return store.Stale{} }}
+	if err := w.check(t.Context(), cutOff); err != nil {
+		t.Errorf("without a majority: %v, want to wait", err)
+	}
+	if _, err := mem.Commit(t.Context(), store.Op{Key: svc.Key(), Object: svc, Guard: store.Any}); err != nil {
+		t.Fatal(err)
+	}
+	if err := w.check(t.Context(), mem); err != nil {
+		t.Errorf("after a change that the watch has missed: %v, want to wait", err)
 	}
 }
