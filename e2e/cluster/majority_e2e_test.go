@@ -326,6 +326,8 @@ func (c *minority) tryRoutes(tries *tries) {
 		url := parameter.ReplaceAllString(path, name)
 		for method := range operations {
 			switch method = strings.ToUpper(method); {
+			case path == "/v1/services/{name}/rollout" && method == http.MethodGet: // its success is that of a write
+				try(method, url, "", "")
 			case method == http.MethodGet, method == "PARAMETERS", slices.Contains(machineRoutes, path):
 			case path == "/v1/apply", path == "/v1/check":
 				try(method, url, "application/yaml", fmt.Sprintf(shopConfig, "a", 1))
