@@ -57,7 +57,7 @@ func TestPackage(t *testing.T) {
 		run  func(*machine)
 	}{
 		{"links", unmanagedLinks}, {"clean", clean}, {"starts", starts}, {"stopped", removedWhileStopped},
-		{"previous", previous}, {"rpm", rpm}, {"released", released},
+		{"reboot", rebootWaits}, {"previous", previous}, {"rpm", rpm}, {"released", released},
 	} {
 		if !t.Run(step.name, func(t *testing.T) { step.run(&machine{t, m.root, m.init}) }) {
 			return

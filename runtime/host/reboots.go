@@ -21,8 +21,10 @@ type Rebooter interface {
 type RebootFacts struct {
 	// Boot identifies this boot.
 	Boot string
-	// File is when /run/reboot-required was modified, or zero if it does not exist.
+	// File is when the operating system last asked for a reboot, as by touching /run/reboot-required, or else zero.
 	File time.Time
+	// Busy says what a reboot would interrupt, such as the package manager, or is "". It is as old as the refusal.
+	Busy string
 	// Begun is set from BeginReboot on, unless that gives up or fails. It does not outlast the process.
 	Begun bool
 	// Requested is set while a reboot that an administrator has asked for is deferred or under way.

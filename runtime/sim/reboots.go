@@ -15,6 +15,8 @@ type system struct {
 	file      time.Time
 	keepsFile bool
 	refusal   string
+	// busy is what a reboot would interrupt.
+	busy string
 	// hangs keeps the machine up after a reboot has begun.
 	hangs, begun bool
 	// bootTime is how long a reboot in the window takes.
@@ -41,7 +43,7 @@ func (s *system) stopped(power bool) {
 
 // RebootFacts implements host.Rebooter.
 func (s *system) RebootFacts() host.RebootFacts {
-	return host.RebootFacts{Boot: s.n.machine.BootID(), File: s.file, Begun: s.begun}
+	return host.RebootFacts{Boot: s.n.machine.BootID(), File: s.file, Busy: s.busy, Begun: s.begun}
 }
 
 // RebootRefusal implements host.Rebooter.

@@ -159,12 +159,14 @@ func DescribeReboot(n *v1.Node, now time.Time) string {
 		state = "it has begun to reboot"
 	case report.State == v1.RebootRequested:
 		state = "an administrator has asked for it"
-	case report.State == v1.RebootRefused:
+	case report.State == v1.RebootRefused && report.Until.IsZero():
 		state = "it does not reboot by itself: " + report.Message
 	case changes.IsZero():
 		state = "it has no reboot-window"
 	case !isOpen:
 		state = "its window opens at " + changes.Format("2006-01-02 15:04 MST")
+	case report.State == v1.RebootRefused:
+		state = "it waits, because " + report.Message
 	case report.State == v1.RebootLocked:
 		state = "it waits for the update lock of " + report.Message
 	default:

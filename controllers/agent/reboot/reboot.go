@@ -67,6 +67,8 @@ type run struct {
 	node   *v1.Node
 	facts  host.RebootFacts
 	report v1.RebootReport // as it will be
+	// waitsUntil is set if the next state is a wait, and is when the window closes.
+	waitsUntil time.Time
 }
 
 // Reconcile implements control.Controller.
@@ -123,15 +125,21 @@ func (r *run) decide() (v1.RebootState, string) {
 		return was.State, was.Message
 	}
 	recheck := recheckOtherwise
-	if isOpen, _ := v1.InRebootWindow(r.node, r.tx.Now()); isOpen {
+	isOpen, closes := v1.InRebootWindow(r.node, r.tx.Now())
+	if isOpen {
 		recheck = recheckInWindow
 	}
 	switch refusal, known := r.Host.RebootRefusal(recheck); {
 	case !known:
+		r.waitsUntil = was.Until
 		return was.State, was.Message
 	case refusal != "":
 		r.tx.RequeueAfter(recheck)
 		return v1.RebootRefused, refusal
+	case r.facts.Busy != "" && isOpen: // the other nodes get the turn meanwhile
+		r.tx.RequeueAfter(recheck)
+		r.waitsUntil = closes.UTC()
+		return v1.RebootRefused, r.facts.Busy
 	}
 	return r.takeTurn()
 }
@@ -156,6 +164,7 @@ func (r *run) takeTurn() (v1.RebootState, string) {
 	}
 	if holders := r.Host.LockHolders(r.waited()); len(holders) > 0 {
 		r.tx.RequeueAfter(lockInterval)
+		r.waitsUntil = order.Until
 		return v1.RebootLocked, strings.Join(holders, ", ")
 	}
 	if r.report.State == v1.RebootRebooting {
@@ -166,28 +175,27 @@ func (r *run) takeTurn() (v1.RebootState, string) {
 
 func (r *run) setState(state v1.RebootState, message string) {
 	report := &r.report
-	if state == v1.RebootRefused && message != report.Message {
+	isNewRefusal := state == v1.RebootRefused && message != report.Message
+	switch {
+	case isNewRefusal && r.waitsUntil.IsZero():
 		r.tx.Warn(r.node, "RebootRefused", "does not reboot in its window: %s", message)
-	} else if state == report.State {
-		report.Message = message
-		if state == v1.RebootLocked {
-			report.Until = r.node.Status.RebootOrder.Until
-		}
+	case isNewRefusal:
+		r.tx.Event(r.node, "RebootDeferred", "waits with its reboot, because %s", message)
+	case state == report.State:
+		report.Message, report.Until = message, r.waitsUntil
 		return
 	}
 	if report.State == v1.RebootRebooting { // it has not happened
 		report.Last, report.LastFile = time.Time{}, time.Time{}
 	}
 	report.LockWait = meta.Duration(r.waited())
-	report.State, report.Message, report.Since, report.Until = state, message, r.tx.Now().UTC(), time.Time{}
+	report.State, report.Message, report.Since, report.Until = state, message, r.tx.Now().UTC(), r.waitsUntil
 	switch state {
 	case "":
 		report.Since = time.Time{}
-	case v1.RebootLocked:
-		report.Until = r.node.Status.RebootOrder.Until
 	case v1.RebootRebooting:
 		report.Last, report.LastFile = report.Since, r.facts.File.UTC()
-	case v1.RebootRefused, v1.RebootRequested:
+	case v1.RebootLocked, v1.RebootRefused, v1.RebootRequested:
 	}
 }
 

@@ -14,6 +14,8 @@ import (
 type Service struct {
 	Name         string
 	StartsAtBoot bool
+
+	systemBus string // only OwnService sets it, so a node that is a guest on its machine never calls logind
 }
 
 // OwnService returns the service whose main process is this node, or nil. A node that a shell or another program has
@@ -29,7 +31,7 @@ func OwnService(ctx context.Context) (own *Service, err error) {
 		}
 		properties, err := bus.GetAllPropertiesContext(ctx, name)
 		if main, _ := properties["MainPID"].(uint32); err == nil && isThisNode(int(main)) {
-			own = &Service{Name: name, StartsAtBoot: startsAtBoot(properties)}
+			own = &Service{Name: name, StartsAtBoot: startsAtBoot(properties), systemBus: "unix:path=/run/dbus/system_bus_socket"}
 		}
 		return err
 	})
@@ -57,7 +59,7 @@ func startsAtBoot(properties map[string]any) bool {
 	return false
 }
 
-// Reboot has systemd stop all units and reboot the machine. It starts no program, so it needs no disk.
+// Reboot has systemd stop all units and reboot the machine, despite any inhibitor. It starts no program, so it needs no disk.
 func (*Service) Reboot(ctx context.Context) error {
 	target := &Unit{name: "reboot.target"}
 	return target.withSystemd(ctx, func(ctx context.Context, bus *dbus.Conn) error {

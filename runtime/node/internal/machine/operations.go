@@ -182,7 +182,7 @@ func (o *Operations) weighReboot(ctx context.Context, inWindow bool) (nodeops.Pl
 
 // planBoot plans a reboot as far as this machine decides it.
 func (o *Operations) planBoot(ctx context.Context) (plan nodeops.Plan, startsLocked bool, err error) {
-	if plan, err = nodeops.PlanReboot(ctx, o.RebootCommand, systemd.OwnService); err != nil {
+	if plan, err = nodeops.PlanReboot(ctx, "/", o.RebootCommand, systemd.OwnService); err != nil {
 		return plan, false, err
 	}
 	keyFile, err := o.CheckNext(ctx)

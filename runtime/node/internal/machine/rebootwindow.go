@@ -1,7 +1,6 @@
 package machine
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -14,12 +13,16 @@ import (
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/node/internal/cluster"
 	"warren.io/warren/runtime/node/internal/machine/nodeops"
+	"warren.io/warren/runtime/node/internal/machine/ospackages"
 )
 
 // Window returns what reboots this machine in its window.
 func (o *Operations) Window(local *nodeops.Local) *nodeops.Window {
-	file := filepath.Clean(cmp.Or(os.Getenv("WARREN_REBOOT_REQUIRED"), "/run/reboot-required"))
-	return &nodeops.Window{Local: local, File: file, Check: o.checkBoot, Plan: o.planInWindow, ConfirmTurn: o.confirmTurn}
+	request := ospackages.RequestOfSystem("/", o.Log)
+	if file := os.Getenv("WARREN_REBOOT_REQUIRED"); file != "" {
+		request = ospackages.RequestByFile(filepath.Clean(file))
+	}
+	return &nodeops.Window{Local: local, Request: request, Check: o.checkBoot, Plan: o.planInWindow, ConfirmTurn: o.confirmTurn}
 }
 
 func (o *Operations) checkBoot(ctx context.Context) (nodeops.Plan, error) {

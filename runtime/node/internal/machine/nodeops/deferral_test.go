@@ -11,13 +11,14 @@ import (
 )
 
 // till holds its lock until it has sold.
-type till struct{ hasSold atomic.Bool }
+type till struct{ hasSold, isTaken atomic.Bool }
 
-func (*till) ReleaseUpdateLocks()                 {}
+func (l *till) ReleaseUpdateLocks()               { l.isTaken.Store(false) }
 func (*till) UpdateLocksChanged() <-chan struct{} { return nil }
 
 func (l *till) TakeUpdateLocks(time.Duration) []string {
 	if l.hasSold.Load() {
+		l.isTaken.Store(true)
 		return nil
 	}
 	return []string{"till"}

@@ -26,8 +26,10 @@ const (
 type Plan struct {
 	// Risks say how that could strand the node or its site.
 	Risks []string
-	// Begin returns when it is under way.
-	Begin func(context.Context) error
+	// Busy says what it would interrupt on the machine, or is "". It counts as a risk, but passes by itself.
+	Busy string
+	// Begin returns when it is under way. BeginByForce, if set, takes its place for a user who accepts all risks.
+	Begin, BeginByForce func(context.Context) error
 }
 
 // Local implements server.NodeOperations for this node.
@@ -179,6 +181,12 @@ func (l *Local) leave(ctx context.Context, r *rpc.NodeRestartRequest, op operati
 	plan, err := Within(ctx, workTimeout, op.plan)
 	if err != nil {
 		return nil, l.refuse(op, err.Error())
+	}
+	if plan.Busy != "" {
+		plan.Risks = append(plan.Risks, plan.Busy)
+	}
+	if r.GetForce() && plan.BeginByForce != nil {
+		plan.Begin = plan.BeginByForce
 	}
 	if len(plan.Risks) > 0 && !r.GetForce() {
 		hint := fmt.Sprintf("try: warrenctl node %s %s --force, if you accept that", op.verb, l.Name())

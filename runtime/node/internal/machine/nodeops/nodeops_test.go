@@ -133,7 +133,7 @@ func TestRisks(t *testing.T) {
 // Only the plan with the test's own script may be begun here.
 func TestWaysToReboot(t *testing.T) {
 	plan := func(command string, s *systemd.Service) (Plan, error) {
-		return PlanReboot(t.Context(), command, func(context.Context) (*systemd.Service, error) { return s, nil })
+		return PlanReboot(t.Context(), t.TempDir(), command, func(context.Context) (*systemd.Service, error) { return s, nil })
 	}
 	_, err := plan("", nil)
 	mentions(t, "no service", err, "does not run as a service")

@@ -10,14 +10,17 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/host/systemd"
+	"warren.io/warren/runtime/internal/machine/stall"
+	"warren.io/warren/runtime/node/internal/machine/ospackages"
 )
 
 // NoReboot is the reboot command that forbids reboots.
 const NoReboot = "none"
 
 // PlanReboot finds the way to reboot this machine: a command, or else the systemd that runs the node as a service.
-// There is no other default, since a node that was started in any other way may be a guest on its machine.
-func PlanReboot(ctx context.Context, command string, own func(context.Context) (*systemd.Service, error)) (Plan, error) {
+// There is no other default, since a node that was started in any other way may be a guest on its machine. root is the
+// root directory of the operating system.
+func PlanReboot(ctx context.Context, root, command string, own func(context.Context) (*systemd.Service, error)) (Plan, error) {
 	if command == NoReboot {
 		return Plan{}, errors.New("it runs with --reboot-command " + NoReboot)
 	}
@@ -25,7 +28,8 @@ func PlanReboot(ctx context.Context, command string, own func(context.Context) (
 		if _, err := exec.LookPath(args[0]); err != nil {
 			return Plan{}, fmt.Errorf("--reboot-command: %w", err)
 		}
-		return Plan{Begin: func(ctx context.Context) error { return runReboot(ctx, args) }}, nil
+		run := func(ctx context.Context) error { return runReboot(ctx, args) }
+		return whenIdle(ctx, run, run, packageManagerIn(root)), nil
 	}
 	service, err := own(ctx)
 	if err != nil {
@@ -35,11 +39,54 @@ func PlanReboot(ctx context.Context, command string, own func(context.Context) (
 		return Plan{}, errors.New("warren does not run as a service of systemd there\n" +
 			"try: have its init system start warren at boot, with --reboot-command /sbin/reboot")
 	}
-	plan := Plan{Begin: service.Reboot}
+	plan := whenIdle(ctx, service.RebootThroughLogind, service.Reboot, packageManagerIn(root), service.Inhibitor)
 	if !service.StartsAtBoot {
 		plan.Risks = []string{fmt.Sprintf("warren is not started at boot, since %s is not enabled", service.Name)}
 	}
 	return plan, nil
+}
+
+// activity says what a reboot would interrupt, or returns "".
+type activity func(context.Context) (string, error)
+
+func packageManagerIn(root string) activity {
+	return func(context.Context) (string, error) {
+		if stall.IsStalled() { // the look could hang, and only a reboot may help
+			return "", nil
+		}
+		who, err := ospackages.Running(root)
+		if who != "" {
+			who = fmt.Sprintf("the package manager is running (%s)", who)
+		}
+		return who, err
+	}
+}
+
+// whenIdle plans a reboot that interrupts none of the activities. It looks again at the last moment, since the managers
+// are asked in between.
+func whenIdle(ctx context.Context, reboot, byForce func(context.Context) error, all ...activity) Plan {
+	begin := func(ctx context.Context) error {
+		if busy := firstOf(ctx, all); busy != "" {
+			return errors.New(busy)
+		}
+		return reboot(ctx)
+	}
+	return Plan{Busy: firstOf(ctx, all), Begin: begin, BeginByForce: byForce}
+}
+
+// firstOf describes the first activity that goes on or may do so, or returns "".
+func firstOf(ctx context.Context, all []activity) string {
+	const timeout = 10 * time.Second
+	for _, look := range all {
+		busy, err := Within(ctx, timeout, look)
+		if err != nil {
+			return "it cannot tell whether the operating system is busy: " + err.Error()
+		}
+		if busy != "" {
+			return busy
+		}
+	}
+	return ""
 }
 
 // commandTimeout is how long a reboot command has to fail. One that still runs then is taken to be at work.

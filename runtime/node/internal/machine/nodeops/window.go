@@ -3,23 +3,18 @@ package nodeops
 import (
 	"context"
 	"errors"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/fsnotify/fsnotify"
-
 	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/node/internal/machine/ospackages"
 )
 
 const (
 	windowAuthor = "the reboot window"
-	// blindInterval is how often the file is looked at if it cannot be watched.
-	blindInterval = time.Minute
 	// firstRetry and lastRetry bound the pause after a reboot that could not begin.
 	firstRetry, lastRetry = 30 * time.Second, time.Hour
 )
@@ -28,9 +23,8 @@ var errLocksUnknown = errors.New("it does not know the update locks of its tasks
 
 // Window implements host.Rebooter. It shares the way of a reboot that an administrator asks for.
 type Window struct {
-	Local *Local
-	// File exists while the operating system wants a reboot.
-	File string
+	Local   *Local
+	Request *ospackages.RebootRequest
 	// Check plans a reboot as far as the machine decides it. Plan also asks the managers.
 	Check, Plan func(context.Context) (Plan, error)
 	// ConfirmTurn returns nil once a majority of the managers has stored that this node takes its turn.
@@ -41,6 +35,7 @@ type Window struct {
 	begun    bool
 	checking bool
 	refusal  string
+	busy     string
 	checked  time.Time
 	failures int
 	retryAt  time.Time
@@ -57,52 +52,15 @@ func (w *Window) Start(ctx context.Context, onChange func()) {
 			onChange()
 		}()
 	}
-	go func() {
-		for ok := true; ok; ok = delay.Sleep(ctx, blindInterval) {
-			watchFile(ctx, w.File, onChange)
-			onChange()
-		}
-	}()
-}
-
-// watchFile returns when ctx ends, or it cannot watch.
-func watchFile(ctx context.Context, file string, onChange func()) {
-	watcher, err := fsnotify.NewWatcher()
-	if err != nil {
-		return
-	}
-	defer watcher.Close()
-	dir := filepath.Dir(file)
-	if watcher.Add(dir) != nil {
-		return
-	}
-	onChange()
-	for {
-		select {
-		case e := <-watcher.Events:
-			if e.Name == dir { // it may be gone
-				return
-			}
-			if e.Name == file {
-				onChange()
-			}
-		case <-watcher.Errors: //nolint:errcheck // events were lost
-			onChange()
-		case <-ctx.Done():
-			return
-		}
-	}
+	w.Request.Start(ctx, onChange)
 }
 
 // RebootFacts implements host.Rebooter.
 func (w *Window) RebootFacts() host.RebootFacts {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	facts := host.RebootFacts{Boot: w.Local.BootID, Begun: w.begun, Requested: !w.begun && w.Local.isRebooting()}
-	if info, err := os.Stat(w.File); err == nil {
-		facts.File = info.ModTime()
-	}
-	return facts
+	return host.RebootFacts{Boot: w.Local.BootID, File: w.Request.Time(), Busy: w.busy,
+		Begun: w.begun, Requested: !w.begun && w.Local.isRebooting()}
 }
 
 // RebootRefusal implements host.Rebooter.
@@ -122,7 +80,7 @@ func (w *Window) check(ctx context.Context) {
 	plan, err := Within(ctx, workTimeout, w.Check)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.checking, w.checked = false, began
+	w.checking, w.checked, w.busy = false, began, plan.Busy
 	switch {
 	case time.Now().Before(w.retryAt): // a failure has come in between
 	case err != nil:
@@ -179,10 +137,14 @@ func (w *Window) BeginReboot(waited time.Duration) {
 	w.begun = true
 	w.work(func(ctx context.Context) {
 		begun, err := w.reboot(ctx, waited)
+		var after Plan
+		if err != nil { // a package manager that has started since the last check is a reason to wait, and no failure
+			after, _ = Within(ctx, workTimeout, w.Check)
+		}
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		w.begun = begun
-		if err != nil {
+		w.begun, w.busy = begun, after.Busy
+		if err != nil && w.busy == "" {
 			w.failures++
 			w.refusal, w.retryAt = withoutHint(err), time.Now().Add(delay.Backoff(w.failures, firstRetry, lastRetry))
 		}

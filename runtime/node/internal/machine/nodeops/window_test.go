@@ -11,12 +11,14 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/node/internal/machine/ospackages"
 )
 
 func windowOf(t *testing.T, m *machine, confirmation error) *Window {
 	m.risks = nil
 	return &Window{
-		Local: &m.Local, File: filepath.Join(t.TempDir(), "reboot-required"), Check: m.PlanReboot, Plan: m.PlanReboot,
+		Local: &m.Local, Check: m.PlanReboot, Plan: m.PlanReboot,
+		Request:     ospackages.RequestByFile(filepath.Join(t.TempDir(), "reboot-required")),
 		ConfirmTurn: func(context.Context) error { return confirmation },
 		work:        func(f func(context.Context)) { go f(t.Context()) },
 	}
