@@ -330,3 +330,23 @@ func TestFullAtOnce(t *testing.T) {
 	}
 	w.Await("the node is ready", func() bool { return w.readyz().code == 200 })
 }
+
+// TestPreallocationIsNoFlood has a queue allocate its journal at once. It is stopped only when it goes on.
+func TestPreallocationIsNoFlood(t *testing.T) {
+	t.Parallel()
+	w := startFullNode(t)
+	w.Apply(w.inside("queue", "queue, /data", "queue"))
+	w.awaitTask("web", "runs", ready)
+	w.awaitTask("queue", "runs", ready)
+	isEvicted := func() bool { return strings.Contains(w.Ctl("events"), v1.ReasonEvicted) }
+	w.try("exec", "service/queue", "--", "/tools/inside", "write", "/data/journal") // which an eviction would end
+	w.Await("the journal is allocated", func() bool {
+		bytes, _ := w.free()
+		return bytes <= 132<<20
+	})
+	if w.AwaitIdle(); isEvicted() {
+		t.Fatalf("the queue is evicted although it does not grow:\n%s", w.Ctl("events"))
+	}
+	w.try("exec", "service/queue", "--", "/tools/inside", "write", "/data/go")
+	w.Await("the queue is stopped", isEvicted)
+}

@@ -54,6 +54,8 @@ func main() {
 		lookups(arg[1])
 	case "record":
 		record(arg[1], arg[2], arg[3])
+	case "queue":
+		queue(arg[1])
 	case "daemon":
 		daemon()
 	case "mkdir":

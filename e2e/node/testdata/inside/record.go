@@ -44,6 +44,26 @@ func record(dir, resource, address string) {
 	}
 }
 
+// queue waits for the file dir/journal, and allocates all but 130 MiB of the disk for it. After the file dir/go it
+// writes as fast as it can.
+func queue(dir string) {
+	await := func(name string) *os.File {
+		for ; ; time.Sleep(10 * time.Millisecond) {
+			if f, err := os.OpenFile(filepath.Join(dir, name), os.O_WRONLY, 0); err == nil {
+				return f
+			}
+		}
+	}
+	journal := await("journal")
+	var disk unix.Statfs_t
+	exitOn(unix.Statfs(dir, &disk))
+	exitOn(unix.Fallocate(int(journal.Fd()), 0, 0, int64(disk.Bavail)*disk.Bsize-130<<20))
+	for f, frame := await("go"), make([]byte, 1<<20); ; {
+		_, err := f.Write(frame)
+		exitOn(err)
+	}
+}
+
 // daemon needs a little room when it starts, as most servers do.
 func daemon() {
 	exitOn(os.WriteFile("/pid", []byte("1\n"), 0o600))

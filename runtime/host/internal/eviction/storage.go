@@ -110,20 +110,28 @@ func (s *Supervisor) lookAtDisk(d *diskWatch) {
 		gauge.ReleasePreallocation(d.space.Path, 50*time.Millisecond)
 	}
 	for _, t := range []*shortage.Tracker{&d.space, &d.inodes} {
-		t.Starting = s.startingOn(t.Path)
-		level, inodes := gauge.Storage(t.Path)
-		level.Free, level.Size = level.Free+room, level.Size+room
-		if t.Resource == v1.SharedInodes {
-			level = inodes
+		s.lookAtStorage(t, d, room)
+		if t.HasNewSuspect() {
+			s.lookAtStorage(t, d, room)
 		}
-		s.look(t, level, func(all []tenant, since time.Time, urgent bool) shortage.Usage {
-			if t.IsLow() {
-				s.cfg.Reclaim(t.Path)
-			}
-			d.pool = s.poolOn(t.Path)
-			return s.measureStorage(t, d, all, since, urgent)
-		})
 	}
+}
+
+// lookAtStorage looks at the space or the inodes of a disk. room is space that counts as free although it is allocated.
+func (s *Supervisor) lookAtStorage(t *shortage.Tracker, d *diskWatch, room int64) {
+	t.Starting = s.startingOn(t.Path)
+	level, inodes := gauge.Storage(t.Path)
+	level.Free, level.Size = level.Free+room, level.Size+room
+	if t.Resource == v1.SharedInodes {
+		level = inodes
+	}
+	s.look(t, level, func(all []tenant, since time.Time, urgent bool) shortage.Usage {
+		if t.IsLow() {
+			s.cfg.Reclaim(t.Path)
+		}
+		d.pool = s.poolOn(t.Path)
+		return s.measureStorage(t, d, all, since, urgent)
+	})
 }
 
 // startingOn returns the tasks without a process that need room on a disk. Every start needs some in the data directory.

@@ -86,6 +86,9 @@ type Tracker struct {
 
 	hasNewTask bool // at the last look
 
+	burst     burst
+	suspicion suspicion
+
 	cleanups cleanups
 	presence presence
 	lastStop *Eviction // until there is room for that task again
@@ -117,9 +120,11 @@ func (t *Tracker) Observe(now time.Time, level Level, tasks []Task, measure Meas
 	t.setLevel(now, level)
 	t.hasNewTask = slices.ContainsFunc(tasks, func(task Task) bool { return now.Sub(task.StartedAt).Abs() < tryTime })
 	if isStorage(t.Resource) {
-		tasks = slices.Concat(tasks, t.Starting)
-		t.presence.observe(now, tasks)
-		plan.Evict = t.checkTries(tasks, before)
+		all := slices.Concat(tasks, t.Starting)
+		t.presence.observe(now, all)
+		if plan.Evict = t.checkTries(all, before); plan.Evict == nil {
+			plan.Evict = t.confirmSuspicion(tasks)
+		}
 	}
 	mayCount := len(t.tries) == 0 || t.othersGrow // a count of files keeps the node from watching a try
 	if plan.Evict == nil && mayCount && t.isDue() {
@@ -149,6 +154,7 @@ func (t *Tracker) setLevel(now time.Time, level Level) {
 		earlier := t.rate * max(rateTime-passed, 0).Seconds()
 		t.rate = max((earlier+float64(t.level.Free-level.Free))/max(passed, rateTime).Seconds(), 0)
 	}
+	t.noteBurst(now, level)
 	t.level, t.at = level, now
 	t.cleanups.observe(now, level.Free)
 	if !t.isThrashing() {
@@ -159,6 +165,9 @@ func (t *Tracker) setLevel(now time.Time, level Level) {
 func (t *Tracker) plan(usage Usage) Plan {
 	f := t.gather(usage)
 	plan := Plan{Evict: decide(f)}
+	if e := plan.Evict; e != nil && t.lacksEvidence(f, e.Task) {
+		plan.Evict, t.suspicion = nil, suspicion{task: e.Task, facts: f, took: usage.Took}
+	}
 	t.report.note(f)
 	t.cleanups.noteStop(f, plan.Evict)
 	t.hasOffender = len(f.offenders()) > 0
@@ -240,7 +249,8 @@ func (t *Tracker) Pause(alert bool) time.Duration {
 	if t.level.Size == 0 { // never observed
 		return Interval
 	}
-	if alert && len(t.tries) > 0 { // what a try writes until the next look is lost
+	mayFlood := alert && (len(t.tries) > 0 || t.watchesSuspect())
+	if mayFlood || t.awaitsEvidence() { // what the task writes until the next look is lost
 		return minPause / 4
 	}
 	pause := t.timeLeft(t.rate) / 4

@@ -416,6 +416,34 @@ func TestShortBurstIsNoFlood(t *testing.T) {
 	}
 }
 
+// once takes a number of MiB in an instant, as fallocate does.
+func once(at time.Duration, mib float64) use { return leak(at, forever, mib) }
+
+// A stop frees no disk space, so it helps only against a task that goes on.
+func TestSingleAllocationIsNoFlood(t *testing.T) {
+	for _, left := range []float64{180, 130, 70, 30} {
+		journal := once(minute, 800-left)
+		for name, c := range map[string]struct {
+			queue, db use
+			want      string
+		}{
+			"it never grows again":     {journal, steady(0), ""},
+			"it has written before":    {sum(once(time.Second, 6), once(minute, 794-left)), steady(0), ""},
+			"its neighbour writes":     {journal, once(minute+2*Interval, 10), ""},
+			"it goes on at once":       {sum(journal, leak(minute+200*time.Millisecond, 2000, forever)), steady(0), "Evicted queue"},
+			"it goes on after a pause": {sum(journal, leak(minute+4*Interval, 200, forever)), steady(0), "Evicted queue"},
+			"it goes on slowly":        {sum(journal, leak(minute, 1, forever)), steady(0), "Evicted queue"},
+		} {
+			m := newMachine(v1.SharedDisk, database("db", sum(steady(100), c.db)), database("queue", c.queue))
+			m.tracker.Recheck() // or the journal would count as data that the task has found
+			m.run(10 * minute)
+			if m.ends() != c.want || m.leastFree < min(left/2, 32) {
+				t.Errorf("with %.0f MiB left, %s: ends = %q at %.0f MiB, want %q", left, name, m.ends(), m.leastFree, c.want)
+			}
+		}
+	}
+}
+
 func TestVictimArrivesOnAFullDisk(t *testing.T) {
 	m := newMachine(v1.SharedDisk, app("rec", leak(0, 4, 900)))
 	if m.run(2 * time.Hour); m.ends() != "" {
