@@ -64,13 +64,18 @@ func (s *disks) reportPrimary(v host.Volume, d *volumeData) *host.StandbyState {
 		return nil
 	}
 	var unleased []string
+	checked := true
 	for _, name := range s.machine.Names() {
 		b := s.machine.containers[name]
-		if b.mayWrite(v.ID()) && !slices.Contains(b.leasedVolumes, v.ID()) {
+		switch {
+		case !b.mayWrite(v.ID()) || slices.Contains(b.leasedVolumes, v.ID()):
+		case b.Phase == host.Creating: // it may be about to get its lease
+			checked = false
+		default:
 			unleased = append(unleased, cmp.Or(b.Within, name))
 		}
 	}
-	state := &host.StandbyState{Writer: p.Report(v.Standby, s.machine.uptime(), unleased, true)}
+	state := &host.StandbyState{Writer: p.Report(v.Standby, s.machine.uptime(), unleased, checked)}
 	if state.Writer.Turn == 0 {
 		state.Again = time.Second
 	}

@@ -124,11 +124,15 @@ func (k *Store) reportPrimary(v host.Volume) (state *host.StandbyState) {
 	return state
 }
 
-// NeedsLease reports whether the writers of a volume need a lease.
+// NeedsLease reports whether the writers of a volume need a lease. If not, theirs is lifted for good.
 func (k *Store) NeedsLease(id string) bool {
 	k.mu.Lock()
-	view := k.known[id].Standby
+	v, isKnown := k.known[id]
 	k.mu.Unlock()
+	view := v.Standby
+	if !isKnown { // a new process renews leases before it has reconciled any volume
+		view.AwaitsLeases = true
+	}
 	leased := true
 	_ = k.withPrimary(id, func(p *standby.Primary) { leased = p.NeedsLease(view) }) // if that is unknown, they do
 	return leased

@@ -239,6 +239,26 @@ func TestFirstWriterGetsALeaseBeforeTheTerms(t *testing.T) {
 	}
 }
 
+// Leases are renewed beside the controllers, and each renewal may lift one for good.
+func TestFirstLeaseIsNotLiftedEarly(t *testing.T) {
+	v := host.Volume{Name: "db", UID: 7, Standby: host.Standby{AwaitsLeases: true}}
+	decided := v
+	decided.Standby = host.Standby{Node: "n2", Turn: 10, MaxLoss: time.Minute}
+	for name, known := range map[string][]host.Volume{
+		"the volume is not known yet":   nil,
+		"its terms are not on disk yet": {decided},
+	} {
+		n1 := &machine{t: t, name: "n1", dataDir: t.TempDir(), mesh: new(sync.Map)}
+		n1.start()
+		if leased, err := n1.AdmitWriter(t.Context(), v); err != nil || !leased {
+			t.Fatalf("%s: the first writer gets no lease: %v", name, err)
+		}
+		if n1.setKnown(known); !n1.NeedsLease("db-7") {
+			t.Errorf("%s: the first writer loses its lease", name)
+		}
+	}
+}
+
 func TestOnlyTheStandbyGetsData(t *testing.T) {
 	n1, _, l := pairOf(t, 0)
 	n3 := &machine{t: t, name: "n3", dataDir: t.TempDir(), mesh: n1.mesh}

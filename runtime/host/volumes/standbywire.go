@@ -23,7 +23,8 @@ type Peers struct {
 	Dial func(ctx context.Context, node string) (net.Conn, error)
 	// Confirm asks a majority of the managers for a lease.
 	Confirm func(ctx context.Context, id string, r standby.Request) standby.Verdict
-	// Unleased returns the tasks that write the data in a directory without a lease, or are about to.
+	// Unleased returns the tasks that write the data in a directory without a lease. It also returns an error if there
+	// may be more, as while a writer starts.
 	Unleased func(id, dir string) ([]string, error)
 	// DiskIsBroken reports whether the node or its volumes have a disk that has failed.
 	DiskIsBroken func() bool

@@ -4,6 +4,7 @@ package taskvolumes
 import (
 	"cmp"
 	"context"
+	"errors"
 	"io"
 	"net"
 	"slices"
@@ -192,24 +193,27 @@ func (v *Supervisor) SetVolumePeers(p volumes.Peers) {
 // ServeStandby answers the standby of a volume on this node, or a node whose standby this one is.
 func (v *Supervisor) ServeStandby(node string, conn net.Conn) { v.volumes.Serve(v.ctx, node, conn) }
 
-// unleasedWriters implements volumes.Peers.Unleased.
-func (v *Supervisor) unleasedWriters(id, dir string) (tasks []string, _ error) {
+var errWriterStarts = errors.New("a writer is starting without a lease so far")
+
+// unleasedWriters implements volumes.Peers.Unleased. It names no task that is still starting: that may be about to get
+// its lease, and the leader would replace it.
+func (v *Supervisor) unleasedWriters(id, dir string) (tasks []string, err error) {
 	volume, _ := v1.ParseDataID(id)
 	// Containers that are being created come first: one that finishes meanwhile is then found by its mounts.
-	var writers []string
 	taskOf := map[string]string{}
 	for _, t := range v.cfg.Tasks().Tasks {
 		taskOf[t.Name] = t.State.Within
-		if t.State.Phase == host.Creating && (t.Want == nil || t.Want.Template.Volumes()[volume]) {
-			writers = append(writers, t.Name)
+		mayWriteSoon := t.State.Phase == host.Creating && (t.Want == nil || t.Want.Template.Volumes()[volume])
+		if mayWriteSoon && !v.cfg.Leases.Covers(t.Name, id) {
+			err = errWriterStarts
 		}
 	}
-	running, err := mountUsers{&v.cfg}.Writers(dir)
-	for _, name := range append(writers, running...) {
+	running, unknown := mountUsers{&v.cfg}.Writers(dir)
+	for _, name := range running {
 		if !v.cfg.Leases.Covers(name, id) {
 			tasks = append(tasks, cmp.Or(taskOf[name], name))
 		}
 	}
 	slices.Sort(tasks)
-	return slices.Compact(tasks), err
+	return slices.Compact(tasks), errors.Join(err, unknown)
 }

@@ -120,7 +120,9 @@ func (p *Primary) Accept(v host.Volume) error {
 // NeedsLease reports whether a writer has to hold a lease. The first one starts before there are terms. Without a
 // lease it would be replaced as soon as they arrive, while a database may still be creating its files.
 func (p *Primary) NeedsLease(view host.Standby) bool {
-	return p.Terms.Leased() || p.Terms.Turn == 0 && view.AwaitsLeases
+	awaitsTerms := p.Terms.Turn == 0 && view.AwaitsLeases
+	isAboutToAccept := view.Turn > p.Terms.Turn && view.MaxLoss != 0
+	return p.Terms.Leased() || awaitsTerms || isAboutToAccept
 }
 
 // setExcuse reports whether the excuse is as asked for, also after a power cut.
