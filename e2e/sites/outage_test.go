@@ -33,7 +33,7 @@ func TestSiteWithoutQuorum(t *testing.T) {
 	must(t, a.Cut())
 	anna.awaits(`^shop +NoQuorum .* Unknown `, "site", "ls")
 	anna.sees("FAILED site/shop.*quorum", o.posts.String)
-	bob.prints(`^till`, "get", "services") // a first visit
+	bob.prints(`^till`, "get", "services")                           // a first visit
 	anna.fails("no quorum", "site", "grant", "bob", "viewer", "all") // although he has that role
 	anna.prints(`hello`, "logs", "service/till")
 	anna.Ctl("exec", "service/till", "/hello", "-ask", "8080")
