@@ -45,7 +45,7 @@ type judgement struct {
 	lost      map[*node]loss
 	tasks     map[string]bool      // the incarnations that have had a process
 	writers   map[string]*instance // by replica: the process that has last begun to work on its data
-	lastWrite map[string]int64     // by the ID of a volume
+	lastWrite map[string]int64     // by the name of a volume
 	emptied   map[string]bool      // the volumes that the user has reset
 
 	deletedTasks map[string]bool     // the incarnations that the user has deleted
@@ -116,8 +116,8 @@ func (s *story) started(p *instance) {
 	s.tell("%s starts", p)
 	s.noteLosses()
 	s.checkAlone(p)
+	s.checkData(p)
 	if p.role == mainRole {
-		s.checkData(p)
 		s.checkBeginOfRelease(p)
 		p.history.started = true
 	}
@@ -138,6 +138,7 @@ func (s *story) observe() {
 	}
 	s.checkCauses()
 	s.checkOverrides()
+	s.noteGoodEditions()
 	if set := s.set(); set != nil && set.Spec.Wanted.Number != s.warnedOf {
 		s.warnings, s.warnedOf = s.warnings+strings.Join(set.Spec.Wanted.Files.Warnings, "\n")+"\n", set.Spec.Wanted.Number
 	}

@@ -80,7 +80,7 @@ func writtenByStories(t *testing.T) (all []meta.Object) {
 		p.applications[1], _ = p.applications[1].with("source in its repository")
 		s := newStory(p)
 		s.begin()
-		for _, c := range causes {
+		for _, c := range commonCauses {
 			needsGit := slices.Contains(c.needs, "by git")
 			if way == byGit && needsGit || way == byApply && !needsGit {
 				s.play(scene{c, 0})

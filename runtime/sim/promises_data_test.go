@@ -3,15 +3,47 @@ package sim
 import (
 	"regexp"
 	"slices"
+	"time"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/nilmap"
+	"warren.io/warren/runtime/store"
 )
+
+// replaceObjectsOfData moves a volume. Then its service is renamed, both are pruned for a time, or the volume is written
+// anew from its spec.
+func (s *story) replaceObjectsOfData(a *application) {
+	from := s.nodeOf(a)
+	a.wasMoved = true
+	s.moveTo(a, (from+1+s.rng.IntN(len(s.nodes)-1))%len(s.nodes))
+	s.lasts("the volume is elsewhere", 3*time.Minute+s.upTo(10*time.Minute), func() { s.moveTo(a, from) })
+	s.pass(s.upTo(time.Minute))
+	s.await(3*time.Minute, s.managers.quorate)
+	v, exists := storedObject[v1.Volume](s, a.name)
+	// Only the user can choose among the copies that a failover leaves, and a removed node takes its kept data with it.
+	needsUser := slices.ContainsFunc(s.scenes, func(sc scene) bool { return sc.name == "node removed" || sc.name == "failover turned on" })
+	switch {
+	case !exists, s.chance(300):
+		s.rename(a)
+	case needsUser, a.wanted.features.hasOneOf("standby"), s.chance(300):
+		rewritten := meta.New[v1.Volume](a.name)
+		rewritten.Metadata.Labels, rewritten.Spec = v.Metadata.Labels, v.Spec
+		s.tell("%s is written anew", v.Key())
+		s.commit(store.Op{Verb: store.Put, Key: v.Key(), Object: rewritten, Guard: store.Any})
+		s.restartService(a)
+	default:
+		s.tell("%s is pruned with its volume", a.name)
+		s.withoutVolume = append(s.withoutVolume, a)
+		s.prune(a)
+	}
+}
 
 // wrote checks that a process finds the last write in its volume, and returns the next one.
 func (s *story) wrote(n *node, id string, found int64) int64 {
-	last := s.lastWrite[id]
-	s.lastWrite[id]++
-	name, _ := v1.ParseDataID(id)
+	name, _ := v1.ParseDataID(id) // a later volume of that name gets the data back
+	last := s.lastWrite[name]
+	s.lastWrite[name]++
 	if found == last || s.emptied[name] {
 		return last + 1
 	}
@@ -21,19 +53,26 @@ func (s *story) wrote(n *node, id string, found int64) int64 {
 	return last + 1
 }
 
-// checkData checks that a process has the files and the name of the one before it, and is no older than that.
+// checkData judges each start of each process on data: it must have the files and the name of the one before it, and
+// be no older than those that have written there.
 func (s *story) checkData(p *instance) {
 	fs := p.features
-	if !slices.ContainsFunc(fs, func(f *feature) bool { return f.Data && f.Group != "migration" }) {
+	if p.role == migrationRole {
+		s.checkMigration(p)
+	}
+	if p.role != mainRole || !slices.ContainsFunc(fs, func(f *feature) bool { return f.Data && f.Group != "migration" }) {
 		return
 	}
 	if fs.has("host path") {
 		s.hostData[p.name+" on "+p.on.name] = true
 	}
 	before := s.writers[p.replica()]
-	if s.tasks[p.on.machine.Incarnation(p.task.Name)] { // it is restarted in place
+	// A process that is restarted in place may be on a node that has not heard of its successor, or overlap on request.
+	isRestart := s.tasks[p.on.machine.Incarnation(p.task.Name)]
+	if isRestart && before != nil && (before.on != p.on || fs.has("start first") || before.features.has("start first")) {
 		return
 	}
+	s.checkVersion(p)
 	s.writers[p.replica()] = p
 	if before == nil {
 		return
@@ -50,8 +89,46 @@ func (s *story) checkData(p *instance) {
 	if was, is := before.hostname, p.hostname; was != is && hasOwnName {
 		s.violated(dataStays, "%s has the host name %s, and %s had %s", p, is, before, was)
 	}
-	if p.version < before.version && !s.mayGoBack(before.edition) {
-		s.violated(safeUndo, "%s starts on the data of %s, which has not failed", p, before)
+}
+
+// checkVersion checks that the later editions that have written the data of a process may be taken back. If the last
+// one has failed, the last good one follows it, so of those between only the good ones count.
+func (s *story) checkVersion(p *instance) {
+	all := s.versions[p.replica()]
+	for i, e := range all {
+		counts := i == len(all)-1 || slices.Contains(s.good, e)
+		if counts && p.version < e.version && !s.mayGoBack(e) {
+			s.violated(safeUndo, "%s starts on the data of %s, which has not failed", p, e.image())
+		}
+	}
+	all = slices.DeleteFunc(all, func(e *edition) bool { return e == p.edition })
+	nilmap.Set(&s.versions, p.replica(), append(all, p.edition))
+}
+
+// noteGoodEditions records those that have served alone for a minute.
+func (s *story) noteGoodEditions() {
+	for _, a := range s.apps {
+		running := s.running(a)
+		for _, e := range a.editions {
+			isOther := func(p *instance) bool { return p.edition != e || !p.answers() || p.on.cut }
+			servesAlone := len(running) > 0 && !slices.ContainsFunc(running, isOther)
+			if s.persists("service of "+e.image(), servesAlone) && !slices.Contains(s.good, e) {
+				s.good = append(s.good, e)
+			}
+		}
+	}
+}
+
+// checkMigration checks that no migration starts after a later one. Only a slow one, which nothing waits for, may have
+// been overtaken.
+func (s *story) checkMigration(p *instance) {
+	if p.features.has("slow migration") && !p.history.migrated {
+		return
+	}
+	for _, e := range s.appOf(p.edition).editions[p.version:] {
+		if e.history.migrated && !s.mayGoBack(e) {
+			s.violated(safeUndo, "%s starts on data that was migrated for %s", p, e.image())
+		}
 	}
 }
 

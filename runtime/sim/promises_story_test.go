@@ -48,6 +48,7 @@ type story struct {
 	view      *control.Snapshot
 	viewOf    store.Revision
 	judgement
+	handiwork
 }
 
 // application is a service through all of its editions.
@@ -378,7 +379,7 @@ func (s *story) manifestsOf(r shipment) (docs []json.RawMessage) {
 			}
 		}
 	}
-	return docs
+	return s.amend(docs)
 }
 
 // clusterFile returns the spec of the Cluster as a repository has it, without the settings of nodes.
