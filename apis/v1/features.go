@@ -78,7 +78,7 @@ const (
 
 	FeatureClosedPorts      Feature = "ClosedPorts"      // status.ingress.closedPorts of a node
 	FeatureRevisionSettings Feature = "RevisionSettings" // spec.settings of a revision
-	FeatureDataRecords      Feature = "DataRecords"      // the records of kept data
+	FeatureDataRecords      Feature = "DataRecords"      // the records of kept data, and status.inherited of a volume
 )
 
 // Supports reports whether a node is known to have a feature. A node that has not reported yet supports none.

@@ -96,6 +96,8 @@ type VolumeStatus struct {
 	Step VolumeStep `json:"step,omitzero"`
 	// StepResult is how the last step ended. Since 0.2.1.
 	StepResult VolumeStepResult `json:"stepResult,omitzero"`
+	// Inherited has the records of the data that a step has last brought, in an internal format. Since 0.2.6.
+	Inherited string `json:"inherited,omitempty"`
 	// Backup is the state of the scheduled backups. Since 0.2.
 	Backup VolumeBackupStatus `json:"backup,omitzero"`
 	// Standby is the state of the copy on another node. Since 0.2.2.

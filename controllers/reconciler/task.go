@@ -59,8 +59,7 @@ func (b *taskBuilder) newTask(s slot, count int64) *v1.Task {
 	b.mountImageVolumes(t, s)
 	b.tieToHome(t, s)
 	b.followUnlessListening(t)
-	b.inheritHostname(t)
-	b.keepNodeName(t)
+	b.keepHostname(t)
 	return t
 }
 

@@ -4,22 +4,25 @@ import (
 	"cmp"
 	"encoding/json"
 	"slices"
+	"strings"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/policy"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/policy/provenance"
 )
 
 // A program may keep its data under its host name, as RabbitMQ does. So a replica that is named after its node keeps
-// the name under which it has written its volumes. They carry the record, which thus outlasts the service.
-
-// annotationNamedAfter on a Volume has the nodeNames for each homeName that has written it, as JSON.
-const annotationNamedAfter = "warren.io/named-after"
+// the name under which it has written its volumes. They carry the record, provenance.NamedAfter, which has the nodeNames
+// for each homeName, and stays with the data. A task that has got its name from there has its own entry under that name.
 
 // nodeNames are the names of a node that a host name can contain.
 type nodeNames struct {
 	Name     string `json:"name"`
 	Hostname string `json:"hostname"`
+	// Task is the whole host name of a replica in the host's network that is named after its first task.
+	Task string `json:"task,omitempty"`
 }
 
 func namesOfNode(n *v1.Node) nodeNames {
@@ -39,19 +42,25 @@ func (n nodeNames) expand(hostname string) string {
 	})
 }
 
-func namedAfter(v *v1.Volume) map[string]nodeNames {
+func parseNames(record string) map[string]nodeNames {
 	var all map[string]nodeNames
-	if json.Unmarshal([]byte(v.Metadata.Annotations[annotationNamedAfter]), &all) != nil || all == nil {
+	if json.Unmarshal([]byte(record), &all) != nil || all == nil {
 		return map[string]nodeNames{}
 	}
 	return all
+}
+
+func formatNames(all map[string]nodeNames) string {
+	text, _ := json.Marshal(all) // strings can always be encoded
+	return string(text)
 }
 
 // namers returns the newest task of each slot that takes its host name from its own node, and has to pass it on.
 func (o *observed) namers() map[int]*v1.Task {
 	var all map[int]*v1.Task
 	for _, t := range o.all {
-		if t.Spec.Hostname == "" || o.named[t.Spec.Node] == nil || policy.TiesOf(o.svc, t).Hostname == policy.Untied {
+		isOver := t.Status.Phase.Terminal() && !t.Metadata.Deleted.IsZero() // a restore may have brought another name since
+		if t.Spec.Hostname == "" || isOver || o.named[t.Spec.Node] == nil || policy.TiesOf(o.svc, t).Hostname == policy.Untied {
 			continue
 		}
 		if all == nil {
@@ -64,68 +73,133 @@ func (o *observed) namers() map[int]*v1.Task {
 	return all
 }
 
-// writtenVolumes returns the existing volumes that a task writes, on nodes and on servers.
+// writtenVolumes returns the volumes that a task writes, on nodes and on servers. One that does not exist has no UID.
 func (o *observed) writtenVolumes(t *v1.Task) (all []*v1.Volume) {
 	for m := range t.Spec.AllMounts() {
-		if m.Volume == "" || m.ReadOnly {
+		isListed := slices.ContainsFunc(all, func(v *v1.Volume) bool { return v.Metadata.Name == m.Volume })
+		if m.Volume == "" || m.ReadOnly || isListed {
 			continue
 		}
-		if v, ok := o.volume(m.Volume); ok && !slices.Contains(all, v) {
-			all = append(all, v)
+		v, ok := o.volume(m.Volume)
+		if !ok {
+			v = meta.New[v1.Volume](m.Volume)
 		}
+		all = append(all, v)
 	}
 	return all
 }
 
-// firstNodeOf returns the node after which the replica of a new task is named, if it has had one.
-func (o *observed) firstNodeOf(t *v1.Task) (names nodeNames, known bool) {
-	for _, v := range o.writtenVolumes(t) {
-		if names, known = namedAfter(v)[homeName(t.Spec.Service, t.Spec.Slot)]; known {
-			break
-		}
-	}
-	// The record lags behind a first task, and behind one that a leader of an earlier release has created.
-	if last := o.namers()[t.Spec.Slot]; last != nil && last.Spec.Node != names.Name {
-		return namesOfNode(o.named[last.Spec.Node]), true
-	}
-	return names, known
+func (o *observed) isGone(service string) bool {
+	svc, exists := o.service(service)
+	return !exists || !svc.Metadata.Deleted.IsZero()
 }
 
-// keepNodeName gives a new task the host name that its replica had on its first node.
-func (o *observed) keepNodeName(t *v1.Task) {
+// predecessors returns the entries of the replicas whose place a task has taken, as after a rename.
+func (o *observed) predecessors(t *v1.Task, v *v1.Volume, all map[string]nodeNames) []string {
+	return slices.DeleteFunc(meta.SortedKeys(all), func(replica string) bool {
+		name, _, _ := strings.Cut(replica, "/")
+		writesBeside := !o.isGone(name) && v.Spec.Access != v1.SingleWriter
+		return replica != homeName(name, t.Spec.Slot) || name == t.Spec.Service || writesBeside
+	})
+}
+
+// recordedNames returns the names under which the data of a new task was written, and whether that data is just
+// taking the place of other data.
+func (o *observed) recordedNames(t *v1.Task) (names nodeNames, isArriving bool) {
+	for _, v := range o.writtenVolumes(t) {
+		arriving := provenance.Arriving(v).NamedAfter
+		record := cmp.Or(arriving, provenance.Of(v).NamedAfter)
+		if record == "" && !v.Status.Made {
+			record = provenance.OfKept(v, control.List[v1.Node](o.tx)).NamedAfter
+		}
+		all := parseNames(record)
+		for _, replica := range append([]string{homeName(t.Spec.Service, t.Spec.Slot)}, o.predecessors(t, v, all)...) {
+			if names, ok := all[replica]; ok {
+				return names, arriving != ""
+			}
+		}
+	}
+	for _, last := range o.all { // a manager of an earlier release may have let a write remove the record
+		if names, ok := parseNames(last.Metadata.Annotations[provenance.NamedAfter])[homeName(t.Spec.Service, t.Spec.Slot)]; ok {
+			return names, false
+		}
+	}
+	return nodeNames{}, false
+}
+
+// keepHostname gives a new task the host name under which its replica has written its data.
+func (o *observed) keepHostname(t *v1.Task) {
 	if policy.TiesOf(o.svc, t).Hostname == policy.Untied {
+		o.inheritHostname(t)
 		return
 	}
-	names, known := o.firstNodeOf(t)
-	if !known {
-		return
+	names, isArriving := o.recordedNames(t)
+	// The record lags behind a first task, and behind one that a leader of an earlier release has created.
+	if last := o.namers()[t.Spec.Slot]; last != nil && last.Spec.Node != names.Name && !isArriving {
+		names = namesOfNode(o.named[last.Spec.Node])
 	}
-	t.Spec.Hostname = names.expand(t.Spec.Hostname)
-	if e := t.Spec.Earlier; e != nil && e.Template != nil {
+	switch {
+	case t.Spec.Hostname == "":
+		t.Spec.Hostname = names.Task
+		o.inheritHostname(t)
+	case names.Name != "":
+		t.Spec.Hostname = names.expand(t.Spec.Hostname)
+		t.Metadata.Annotate(provenance.NamedAfter, formatNames(map[string]nodeNames{homeName(t.Spec.Service, t.Spec.Slot): names}))
+	}
+	if e := t.Spec.Earlier; e != nil && e.Template != nil && names.Name != "" {
 		e.Template.Hostname = names.expand(e.Template.Hostname)
 	}
 }
 
-// recordNodeNames notes on volumes after which node their writers are named. It reports whether the commit had room.
+// namesFor returns the entry that a volume should have for the replica of a task, given the one that it has.
+func (o *observed) namesFor(t *v1.Task, isNamer bool, has nodeNames) nodeNames {
+	names := has
+	if isNamer && has.Name != t.Spec.Node {
+		names = namesOfNode(o.named[t.Spec.Node])
+	} else if has.Name == "" {
+		names = parseNames(t.Metadata.Annotations[provenance.NamedAfter])[homeName(t.Spec.Service, t.Spec.Slot)]
+	}
+	names.Task = has.Task
+	if has.Task != "" || t.Spec.Slot == 0 || t.Metadata.Owner.UID != o.svc.Metadata.UID {
+		return names
+	}
+	if first := o.keptHostnames()[hostnameKey(t)]; first != "" {
+		if n := o.named[t.Spec.Node]; n != nil && names.Name == "" { // release 0.2.5 would expand empty names
+			names = namesOfNode(n)
+		}
+		names.Task = cmp.Or(t.Spec.Hostname, first) // restored data may have brought another name
+	}
+	return names
+}
+
+// recordNodeNames notes on volumes after what their writers are named. It reports whether the commit had room.
 func (o *observed) recordNodeNames(tx *control.Tx) bool {
 	namers := o.namers()
 	for _, t := range o.all {
-		if namers[t.Spec.Slot] != t {
+		namer := namers[t.Spec.Slot]
+		hasKeptName := t.Spec.HostNetwork || t.Metadata.Annotations[provenance.NamedAfter] != ""
+		if namer != t && (namer != nil || !hasKeptName || t.Spec.Node == "" || !t.Metadata.Deleted.IsZero()) {
 			continue
 		}
-		replica, names := homeName(t.Spec.Service, t.Spec.Slot), namesOfNode(o.named[t.Spec.Node])
+		replica := homeName(t.Spec.Service, t.Spec.Slot)
 		for _, v := range o.writtenVolumes(t) {
-			if namedAfter(v)[replica].Name == names.Name {
+			all := parseNames(provenance.Of(v).NamedAfter)
+			names := o.namesFor(t, namer == t, all[replica])
+			if names == all[replica] || v.Metadata.UID == 0 || v.Status.Step.Turn != 0 {
 				continue
 			}
 			if tx.Room() == 0 {
 				return false
 			}
 			control.Modify(tx, v, func(v *v1.Volume) {
-				all := namedAfter(v)
+				all := parseNames(provenance.Of(v).NamedAfter)
+				for _, other := range o.predecessors(t, v, all) {
+					if name, _, _ := strings.Cut(other, "/"); o.isGone(name) { // or the two would take turns
+						delete(all, other)
+					}
+				}
 				all[replica] = names
-				text, _ := json.Marshal(all) // strings can always be encoded
-				v.Metadata.Annotate(annotationNamedAfter, string(text))
+				provenance.Set(v, provenance.NamedAfter, formatNames(all))
 			})
 		}
 	}

@@ -29,6 +29,7 @@ func (r *run) begin(v *v1.Volume, op *v1.VolumeOperation, moves []*v1.VolumeOper
 		}
 		step.Turn = r.turn()
 		r.setStep(v, step)
+		r.announce(v, r.recordsOf(op))
 	}
 	if op.Spec.Type != v1.OperationBackup {
 		for _, other := range moves {

@@ -13,6 +13,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/policy/provenance"
 )
 
 // Controller works on all volumes at once, since they compete for kept data.
@@ -24,7 +25,8 @@ func (Controller) Contract() control.Contract {
 		Name: "volumes", Runs: control.OnLeader,
 		Reads: []control.Input{{Kind: "VolumeOperation"}, {Kind: "Volume", Same: control.Same(sameVolume)},
 			{Kind: "Node", Same: control.Same(sameNode)}},
-		Writes: []string{"VolumeOperation", "VolumeOperation.status", "Volume.status.step", "Volume.status.conversion.{operation,step}"},
+		Writes: []string{"VolumeOperation", "VolumeOperation.status", "Volume.status.step", "Volume.status.conversion.{operation,step}",
+			"Volume.status.inherited"},
 	}
 }
 
@@ -146,6 +148,25 @@ func (r *run) adoptKept(v *v1.Volume) {
 	node := all[0].Node.Metadata.Name
 	r.tx.Event(v, "Adopting", "reuses its kept data %s on node %s", all[0].ID, node)
 	r.setStep(v, v1.VolumeStep{Turn: r.turn(), Action: v1.ActionAdopt, Node: node, Data: all[0].ID})
+	r.announce(v, all[0].Records)
+}
+
+// announce notes the records of the data that the step of a volume is to put in place.
+func (r *run) announce(v *v1.Volume, records string) {
+	if records != "" && v1.ManagerLacking(control.List[v1.Node](r.tx), v1.FeatureDataRecords) == nil {
+		control.Modify(r.tx, v, provenance.Decode(records).Announce)
+	}
+}
+
+// recordsOf returns the records of the data that an operation puts in place. Those of a backup come with the operation.
+func (r *run) recordsOf(op *v1.VolumeOperation) string {
+	if n, ok := control.Get[v1.Node](r.tx, op.Spec.Node); ok {
+		i := slices.IndexFunc(n.Status.Kept, func(k v1.KeptData) bool { return k.ID == op.Spec.Data && k.Records != "" })
+		if i >= 0 {
+			return n.Status.Kept[i].Records
+		}
+	}
+	return op.Metadata.Annotations[provenance.Incoming]
 }
 
 // turn returns the number of a new step. Revisions only grow, also across a recovery of the cluster.
@@ -181,6 +202,9 @@ func (r *run) followStep(v *v1.Volume, op *v1.VolumeOperation, moves []*v1.Volum
 				r.fail(other, "it would undo volumeoperation/%s, which has succeeded meanwhile", op.Metadata.Name)
 			}
 		}
+	}
+	if !done || result.Error != "" {
+		control.Modify(r.tx, v, provenance.Withdraw)
 	}
 	r.setStep(v, v1.VolumeStep{})
 }

@@ -97,6 +97,51 @@ func TestLeaseOutlastsWarrenAndShim(t *testing.T) {
 	m.Await("the kernel has ended the writer", func() bool { return !b.runsHello() })
 }
 
+// TestHostnameStaysWithData moves a broker, and then renames it, prunes it with its volume, and restores a backup of
+// it into a new volume.
+func TestHostnameStaysWithData(t *testing.T) {
+	t.Parallel()
+	c, m, _, _ := startTwoWorkers(t)
+	apply := func(service, volume, spec string) {
+		m.Apply(fmt.Sprintf(`{apiVersion: warren.io/v1, kind: Volume, metadata: {name: %[2]s}, spec: {%[3]s}}
+---
+apiVersion: warren.io/v1
+kind: Service
+metadata: {name: %[1]s}
+spec: {image: "warren.io/hello:1", hostname: "mq-{{.Node.Name}}", mounts: [{volume: %[2]s, path: /data}]}
+`, service, volume, spec), "--wait")
+	}
+	check := func(after, service, want string) {
+		t.Helper()
+		m.Ctl("rollout", "status", "service/"+service)
+		name, err := os.ReadFile(fileOf(m.awaitTaskOn("b"), "/etc/hostname"))
+		if got := strings.TrimSpace(string(name)); err != nil || got != want {
+			t.Fatalf("after %s, the host name is %q (%v), want %s", after, got, err, want)
+		}
+	}
+	apply("mq", "data", "node: a")
+	apply("mq", "data", "node: b")
+	check("the move", "mq", "mq-a")
+
+	m.Ctl("delete", "service/mq")
+	apply("broker", "data", "")
+	check("the rename", "broker", "mq-a")
+
+	m.Ctl("delete", "service/broker", "volume/data")
+	m.Await("the volume is gone", func() bool { return len(harness.Items[v1.Volume](m, "volumes")) == 0 })
+	apply("broker", "data", "")
+	check("the prune", "broker", "mq-a")
+
+	pass, file := filepath.Join(t.TempDir(), "passphrase"), filepath.Join(t.TempDir(), "data.backup")
+	c.succeed(os.WriteFile(pass, []byte("correct horse battery staple"), 0o600))
+	m.Ctl("volume", "backup", "data", "-o", file, "--passphrase-file", pass)
+	m.Ctl("delete", "service/broker")
+	apply("fresh", "empty", "node: b")
+	check("a start without data", "fresh", "mq-b")
+	m.Ctl("volume", "restore", "empty", "--from", file, "--passphrase-file", pass)
+	check("the restore", "fresh", "mq-a")
+}
+
 const savesAtStop = `apiVersion: warren.io/v1
 kind: Config
 metadata: {name: conf}

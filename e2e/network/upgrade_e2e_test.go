@@ -18,6 +18,7 @@ import (
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/release"
 	"warren.io/warren/runtime/pki"
+	"warren.io/warren/runtime/policy/provenance"
 )
 
 // TestUpgrade upgrades a cluster of the last release node by node, and downgrades it again. No request is lost, no task is touched, all
@@ -330,6 +331,11 @@ func (u *upgrade) objects(m *machine) map[string]map[string]any {
 			if labels, ok := about["labels"].(map[string]any); ok && k == v1.TaskKind {
 				if delete(labels, v1.SetLabel); len(labels) == 0 { // tasks have it only while all managers are upgraded
 					delete(about, "labels")
+				}
+			}
+			if annotations, ok := about["annotations"].(map[string]any); ok {
+				if delete(annotations, provenance.WrittenBy); len(annotations) == 0 { // an upgraded leader adds it
+					delete(about, "annotations")
 				}
 			}
 			all[k.Name+"/"+about["name"].(string)] = map[string]any{"spec": o["spec"], "labels": about["labels"], "annotations": about["annotations"], "uid": about["uid"]}

@@ -49,7 +49,7 @@ var bans = []struct {
 		importers: "controllers/...",
 		exempt:    "controllers/agent/... controllers/registry",
 		banned:    "runtime/...",
-		allowed:   "runtime/control runtime/nodesettings runtime/policy runtime/why",
+		allowed:   "runtime/control runtime/nodesettings runtime/policy runtime/policy/provenance runtime/why",
 		reason:    "a controller works on resources only",
 	},
 	{
@@ -64,7 +64,7 @@ var bans = []struct {
 	{
 		importers: "controllers/agent/... controllers/registry",
 		banned:    "runtime/...",
-		allowed:   "runtime/control runtime/nodesettings runtime/policy runtime/host",
+		allowed:   "runtime/control runtime/nodesettings runtime/policy runtime/policy/provenance runtime/host",
 		reason:    "an agent reaches the machine only through the interface of the host",
 	},
 	{

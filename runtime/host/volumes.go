@@ -63,6 +63,8 @@ type Volume struct {
 	Used    int64
 	// Conversion asks this node to move the data into its automatic pool.
 	Conversion v1.VolumeConversion
+	// Records, if not empty, are to be stored with the data, and reported once that is kept.
+	Records string
 }
 
 // ID is the name of the data on its node.

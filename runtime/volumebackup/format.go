@@ -48,6 +48,8 @@ type About struct {
 	// Ancestors are the sources of earlier volumes that the data is known to descend from: by kept data, or by a restore. Spaces
 	// separate them: with a slice, About would not be comparable, as it is in 0.2.
 	Ancestors string `json:"ancestors,omitempty"`
+	// Records has the host names and versions of the services that have written the data, in an internal format.
+	Records string `json:"records,omitempty"`
 }
 
 // Source names the volume that was backed up among those of all clusters, as CLUSTER/ID.

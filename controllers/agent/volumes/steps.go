@@ -40,6 +40,9 @@ func reportStep(tx *control.Tx, v *v1.Volume, s host.VolumeState) {
 // to start a volume empty beside older data.
 const maxKept = 500
 
+// maxKeptRecords is how many of those, the newest, are reported with their records.
+const maxKeptRecords = 50
+
 // reportKept reports the kept data of this node, and returns whether there is any. It shares the commit in which a deleted volume
 // goes, so that no new volume of that name can miss the data.
 func (c Controller) reportKept(tx *control.Tx) bool {
@@ -53,6 +56,12 @@ func (c Controller) reportKept(tx *control.Tx) bool {
 		return true
 	}
 	kept = kept[max(0, len(kept)-maxKept):]
+	dropsRecords := len(kept) > 0 && v1.ManagerLacking(control.List[v1.Node](tx), v1.FeatureDataRecords) != nil
+	for i := range kept {
+		if dropsRecords || i < len(kept)-maxKeptRecords {
+			kept[i].Records = ""
+		}
+	}
 	control.Modify(tx, n, func(n *v1.Node) { n.Status.Kept = kept })
 	return len(kept) > 0
 }

@@ -14,6 +14,7 @@ import (
 	"warren.io/warren/controllers/agent/internal/hostvolume"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/policy/provenance"
 )
 
 // Name of the controller and its finalizer. The host enqueues it.
@@ -47,7 +48,7 @@ func sameVolume(a, b *v1.Volume) bool {
 	return a.Spec == b.Spec && a.Status.Node == b.Status.Node && a.Metadata.Deleted.Equal(b.Metadata.Deleted) && v1.SameMove(a, b) &&
 		a.Status.Move.Still == b.Status.Move.Still && slices.Equal(a.Metadata.Finalizers, b.Metadata.Finalizers) && sameStandbyReports(a, b) &&
 		a.Status.Storage() == b.Status.Storage() && a.Status.Conversion == b.Status.Conversion &&
-		damageOf(a).Message == damageOf(b).Message
+		damageOf(a).Message == damageOf(b).Message && provenance.Of(a) == provenance.Of(b)
 }
 
 // taskRemoved triggers a run if a task is gone or has ended, since a deleted volume or a step may have waited for that.
@@ -138,7 +139,7 @@ func (c Controller) requests(tx *control.Tx, all []*v1.Volume) []host.Volume {
 	for i, v := range all {
 		ask[i] = hostvolume.Of(v)
 		ask[i].Damage, ask[i].DamagedSince = damageOf(v).Message, damageOf(v).TransitionTime
-		ask[i].Size = int64(v.Spec.Size)
+		ask[i].Size, ask[i].Records = int64(v.Spec.Size), provenance.Of(v).Encode()
 		ask[i].Pooled, ask[i].Storage, ask[i].Used = hostvolume.Pooled(tx, v, c.Node), v.Status.Storage(), int64(v.Status.Used)
 		if v.Status.Node == c.Node {
 			ask[i].Conversion = v.Status.Conversion

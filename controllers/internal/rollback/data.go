@@ -10,6 +10,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/policy"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/policy/provenance"
 )
 
 // Data says what the versions that a rollback would take back have done to data.
@@ -109,10 +110,29 @@ func (j *Judge) dataOfService(svc *v1.Service, c Change) Data {
 			data, works = Written, true // even if its tasks cannot start now
 		}
 	}
-	if works && !fails && !policy.IsOneShot(svc) { // the earlier version of a migration does not run again
+	if (works && !fails || j.hasReplacedOwner(svc, c)) && !policy.IsOneShot(svc) { // the earlier version of a migration does not run again
 		return Owned
 	}
 	return data
+}
+
+// hasReplacedOwner reports whether the last version that has written the data of a service would be taken back,
+// although it was ready when it made way for one that has not started. Only the record of the data still shows that.
+func (j *Judge) hasReplacedOwner(svc *v1.Service, c Change) bool {
+	if len(c.Revisions) < 2 {
+		return false
+	}
+	site := provenance.Site{Services: []*v1.Service{svc}, Volumes: control.List[v1.Volume](j.Tx)}
+	all := control.Where[v1.Revision](j.Tx, v1.ByService, svc.Metadata.Name)
+	return slices.ContainsFunc(site.WritersFor(svc), func(writers provenance.Writers) bool {
+		last := writers.LastOf(svc)
+		hasImage := func(r *v1.Revision) bool { return r.Spec.Template.Image == last.Image }
+		stays := func(r *v1.Revision) bool {
+			return hasImage(r) && r.Spec.Number < c.Revisions[len(c.Revisions)-1].Spec.Number
+		}
+		isReplaced := last.Image != svc.Spec.Image && slices.ContainsFunc(c.Revisions, hasImage)
+		return last.State != "" && isReplaced && !slices.ContainsFunc(all, stays)
+	})
 }
 
 // annotationLostWriter on a Revision says that a task which could write data has gone before the revision was good.
@@ -122,8 +142,7 @@ const annotationLostWriter = "warren.io/lost-writer"
 // NoteLeavingTask records on its revision that a task has run, if nothing else will show that once the task is gone.
 // Its successor may wait long, as for a backup or a move of the volume.
 func NoteLeavingTask(tx *control.Tx, svc *v1.Service, r *v1.Revision, t *v1.Task) {
-	isWriter := writesData(svc, &t.Spec.TaskTemplate) || t.Status.ChangedFiles
-	if r.Spec.Hash == t.Spec.TemplateHash && isWriter && hasBegun(t) && !hasLostWriter(r) {
+	if r.Spec.Hash == t.Spec.TemplateHash && HasWritten(svc, t) && !hasLostWriter(r) {
 		number := strconv.FormatInt(r.Spec.Number, 10)
 		control.Modify(tx, r, func(r *v1.Revision) { r.Metadata.Annotate(annotationLostWriter, number) })
 	}
@@ -138,6 +157,11 @@ func hasLostWriter(r *v1.Revision) bool {
 func writesData(svc *v1.Service, t *v1.TaskTemplate) bool {
 	hasHome := slices.ContainsFunc(svc.Status.Nodes, func(node string) bool { return node != "" })
 	return t.WritesStorage() || len(svc.Status.ImageVolumes) > 0 || hasHome && t.HasWritableSources()
+}
+
+// HasWritten reports whether a task of a service may have changed data that outlasts it.
+func HasWritten(svc *v1.Service, t *v1.Task) bool {
+	return hasBegun(t) && (writesData(svc, &t.Spec.TaskTemplate) || t.Status.ChangedFiles)
 }
 
 // hasBegun reports whether any container of a task has run. Init containers and sidecars start before the main one.

@@ -117,7 +117,7 @@ func (s *Store) Source(ctx context.Context, data, name string, b *encryption.Blo
 	}
 	return volumebackup.Source{Dir: dir, Blocks: b, About: volumebackup.About{
 		Warren: s.Version, Cluster: s.Cluster, Volume: volume, UID: uid, Node: s.Node, Snapshot: name, Created: all[i].Made.UTC().Truncate(time.Second),
-		Ancestors: strings.Join(volumes.Ancestors(s.DataDir, s.Cluster, data), " "),
+		Ancestors: strings.Join(volumes.Ancestors(s.DataDir, s.Cluster, data), " "), Records: volumes.Records(s.DataDir, data),
 	}}, nil
 }
 

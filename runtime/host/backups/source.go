@@ -55,7 +55,8 @@ func (s *Store) withSource(ctx context.Context, data, snapshot string, b *encryp
 	if direct, ok := s.Snapshots.(host.DirectReader); ok && errors.Is(err, host.ErrNoSpace) {
 		volume, uid := v1.ParseDataID(data)
 		about := volumebackup.About{Warren: s.Version, Cluster: s.Cluster, Volume: volume, UID: uid, Node: s.Node, Snapshot: directSnapshot,
-			Created: time.Now().UTC().Truncate(time.Second), Ancestors: strings.Join(volumes.Ancestors(s.DataDir, s.Cluster, data), " ")}
+			Created: time.Now().UTC().Truncate(time.Second), Ancestors: strings.Join(volumes.Ancestors(s.DataDir, s.Cluster, data), " "),
+			Records: volumes.Records(s.DataDir, data)}
 		failed := direct.ReadDirect(ctx, data, func(ctx context.Context, dir string, unchanged func() error) error {
 			return save(ctx, source{volumebackup.Source{Dir: dir, Blocks: b, About: about}, unchanged})
 		})

@@ -15,6 +15,7 @@ type disks struct {
 	machine *Machine
 	volumes map[string]*volumeData // by ID
 	kept    map[string]int64       // the data of deleted volumes, by ID
+	records map[string]string      // of kept data, by ID
 	hasNews bool                   // a lease or a shortage has changed what there is to report
 }
 
@@ -135,6 +136,7 @@ func (s *disks) reconcile(v host.Volume) (state host.VolumeState) {
 		}
 		if v.Ends == host.KeepData && d.made {
 			s.Keep(v.ID(), d.data)
+			nilmap.Set(&s.records, v.ID(), v.Records)
 		}
 		delete(s.volumes, v.ID())
 		return host.VolumeState{Ended: true}
@@ -204,7 +206,7 @@ func (s *disks) Keep(id string, data int64) {
 // KeptData implements host.Volumes.
 func (s *disks) KeptData() (all []v1.KeptData, _ error) {
 	for _, id := range meta.SortedKeys(s.kept) {
-		all = append(all, v1.KeptData{ID: id})
+		all = append(all, v1.KeptData{ID: id, Records: s.records[id]})
 	}
 	return all, nil
 }

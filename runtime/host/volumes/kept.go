@@ -82,7 +82,7 @@ func (k *Store) KeptData() ([]v1.KeptData, error) {
 			if label, whole := k.wholeCopy(id); whole && dir == k.copyDir(id) {
 				since = max(since, label.time.Unix())
 			}
-			all = append(all, v1.KeptData{ID: id, Since: time.Unix(since, 0).UTC(), Form: form})
+			all = append(all, v1.KeptData{ID: id, Since: time.Unix(since, 0).UTC(), Form: form, Records: readMark(dir).Records})
 		}
 	}
 	slices.SortStableFunc(all, func(a, b v1.KeptData) int { return cmp.Compare(a.Since.Unix(), b.Since.Unix()) })

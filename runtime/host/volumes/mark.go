@@ -37,6 +37,8 @@ type markContent struct {
 	WasCopy bool `json:"wasCopy,omitempty"`
 	// Ancestors are the IDs under which earlier volumes had this data, oldest first. Those from a backup have "CLUSTER/" in front.
 	Ancestors []string `json:"ancestors,omitempty"`
+	// Records are those of the volume, for a later one that gets the data.
+	Records string `json:"records,omitempty"`
 }
 
 // maxAncestors keeps marks and the headers of backups small.
@@ -60,6 +62,23 @@ func Ancestors(dataDir, cluster, id string) []string {
 		}
 	}
 	return all
+}
+
+// Records returns what is stored with the data with an ID for a later volume, or "".
+func Records(dataDir, id string) string { return readMark(foldersOf(dataDir).find(id)).Records }
+
+// storeRecords writes the records of a volume into the mark of its data, if they have changed. The caller has the
+// lock of the volume. Data that cannot be marked, as on a full disk, is in use or is kept all the same.
+func (k *Store) storeRecords(v host.Volume) {
+	top := k.find(v.ID())
+	if v.Records == "" || v.Records == readMark(top).Records || k.check(top) != nil {
+		return
+	}
+	mark := readMark(top) // check may have changed it
+	mark.Records = v.Records
+	if err := writeMark(top, mark); err != nil {
+		k.log.Error(err, "cannot store the records of a volume with its data", "volume", v.Name)
+	}
 }
 
 // readMark returns the mark in a directory, or a zero one.

@@ -55,7 +55,9 @@ func (k *Store) retire(v host.Volume) (string, error) {
 	}
 	from, name := k.find(v.ID()), filepath.Join(keptDir, v.ID())
 	keep := v.Ends != host.RemoveData
-	if !keep {
+	if keep {
+		k.storeRecords(v)
+	} else {
 		name = removedPrefix + v.ID()
 	}
 	if _, err := os.Stat(from); err == nil {

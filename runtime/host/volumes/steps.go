@@ -92,6 +92,7 @@ func (s *Snapshots) replace(v host.Volume, x *volume) (snapshot string, err erro
 	}
 	mark := markContent{Volume: v.Name, UID: v.UID, Made: time.Now().UTC().Truncate(time.Second), Step: v.Step.Turn,
 		Turn: max(old.Turn, v.Standby.Failover), Adopted: v.Adopt, Unfilled: v.Step.Action == v1.ActionEmpty || readMark(from).Unfilled, Ancestors: ancestorsOf(from, v)}
+	mark.Records = readMark(from).Records
 	hasData, err := s.release(top)
 	if err != nil {
 		return "", err

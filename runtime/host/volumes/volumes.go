@@ -256,7 +256,7 @@ func (k *Store) create(v host.Volume, fill func(string) error) (err error) {
 	if err := fill(filepath.Join(tmp, contentDir)); err != nil {
 		return err
 	}
-	about, err := json.Marshal(markContent{Volume: v.Name, UID: v.UID, Made: time.Now().UTC().Truncate(time.Second)})
+	about, err := json.Marshal(markContent{Volume: v.Name, UID: v.UID, Made: time.Now().UTC().Truncate(time.Second), Records: v.Records})
 	if err != nil {
 		return err
 	}
@@ -339,6 +339,10 @@ func (k *Store) ReconcileVolumes(_ context.Context, all []host.Volume) []host.Vo
 				k.warnNotEnforced(err)
 			}
 			k.measure(v.ID(), v.Size, x, &s)
+			if x.mu.TryLock() { // otherwise the next call stores them, within a minute
+				k.storeRecords(v)
+				x.mu.Unlock()
+			}
 		}
 		out[i] = s
 	}

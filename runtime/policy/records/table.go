@@ -60,11 +60,15 @@ var annotations = map[string]class{
 	"warren.io/compose-project":     origin,
 	"warren.io/image-volume-of":     state,
 	"warren.io/image-volume-path":   state,
+	"warren.io/records-of-step":     state,
+	"warren.io/written-by":          state, // also of a Service
+	"warren.io/incoming-records":    state, // of a VolumeOperation
 	"warren.io/named-after":         state,
 	"warren.io/restored":            state,
 
 	// GitSource, Bundle, Set and Trial
 	"warren.io/after-revision":   state,
+	"warren.io/applied-images":   state,
 	"warren.io/applied-revision": state,
 	"warren.io/before-revision":  state,
 	"warren.io/compare-at":       state,

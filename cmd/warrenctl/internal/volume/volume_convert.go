@@ -48,7 +48,7 @@ func convertVolume(p *ctl.Program, c *cli.Context) error {
 	}
 	p.Note("copying the data on node %s; the tasks that use volume %s restart at the end", v.Status.Node, name)
 	spec := v1.VolumeOperationSpec{Volume: name, Type: v1.OperationConvert, Node: v.Status.Node}
-	if err := replaceData(p, c.Context, s, ctl.Timeout{Limit: c.Duration("timeout"), Total: true}, spec); err != nil {
+	if err := replaceData(p, c.Context, s, ctl.Timeout{Limit: c.Duration("timeout"), Total: true}, newOperation(spec)); err != nil {
 		return fmt.Errorf("volume convert %s: %w", name, err)
 	}
 	p.Printf("volume/%s converted\n", name)

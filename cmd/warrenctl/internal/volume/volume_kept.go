@@ -248,7 +248,8 @@ func resetVolume(p *ctl.Program, c *cli.Context) error {
 		err = x.checkRelease(t.node)
 	}
 	if err == nil {
-		err = replaceData(p, c.Context, s, ctl.TimeoutOf(c), v1.VolumeOperationSpec{Volume: name, Type: v1.OperationReset, Node: t.node})
+		reset := newOperation(v1.VolumeOperationSpec{Volume: name, Type: v1.OperationReset, Node: t.node})
+		err = replaceData(p, c.Context, s, ctl.TimeoutOf(c), reset)
 	}
 	if err != nil {
 		return fmt.Errorf("volume reset %s: %w", name, err)

@@ -76,7 +76,7 @@ func moveVolume(p *ctl.Program, c *cli.Context) error {
 
 // startMove asks for a move, and returns when it has been accepted.
 func startMove(p *ctl.Program, c *cli.Context, s *client.Store, volume, to string) (*v1.VolumeOperation, error) {
-	op, err := startOperation(p, c.Context, s, v1.VolumeOperationSpec{Volume: volume, Type: v1.OperationMove, Node: to})
+	op, err := startOperation(p, c.Context, s, newOperation(v1.VolumeOperationSpec{Volume: volume, Type: v1.OperationMove, Node: to}))
 	if err != nil {
 		return nil, err
 	}

@@ -58,9 +58,8 @@ type operation struct {
 }
 
 // startOperation creates an operation, in one commit with other changes.
-func startOperation(p *ctl.Program, ctx context.Context, s *client.Store, spec v1.VolumeOperationSpec, with ...store.Op) (*operation,
+func startOperation(p *ctl.Program, ctx context.Context, s *client.Store, op *v1.VolumeOperation, with ...store.Op) (*operation,
 	error) {
-	op := newOperation(spec)
 	_, err := s.Commit(ctx, append(with, store.CreateOp(op))...)
 	return &operation{p, s, op}, err
 }
@@ -103,9 +102,10 @@ func (o *operation) ref() string { return ctl.RefName(v1.VolumeOperationKind.Nam
 func hasSucceeded(s v1.VolumeOperationStatus) bool { return s.Phase == v1.OperationSucceeded }
 
 // replaceData carries out a Restore, a Reset or a Convert, and says where the previous data is.
-func replaceData(p *ctl.Program, ctx context.Context, s *client.Store, most ctl.Timeout, spec v1.VolumeOperationSpec,
+func replaceData(p *ctl.Program, ctx context.Context, s *client.Store, most ctl.Timeout, request *v1.VolumeOperation,
 	with ...store.Op) error {
-	op, err := startOperation(p, ctx, s, spec, with...)
+	spec := request.Spec
+	op, err := startOperation(p, ctx, s, request, with...)
 	if err != nil {
 		return err
 	}
@@ -137,7 +137,8 @@ func duringBackup(p *ctl.Program, ctx context.Context, s *client.Store, v *v1.Vo
 		err = x.checkRelease(v.Status.Node)
 	}
 	if err == nil {
-		op, err = startOperation(p, ctx, s, v1.VolumeOperationSpec{Volume: v.Metadata.Name, Type: v1.OperationBackup, StopTasks: stopTasks})
+		spec := v1.VolumeOperationSpec{Volume: v.Metadata.Name, Type: v1.OperationBackup, StopTasks: stopTasks}
+		op, err = startOperation(p, ctx, s, newOperation(spec))
 	}
 	if err != nil {
 		if !stopTasks { // a backup matters more than its record

@@ -23,6 +23,7 @@ import (
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/policy/provenance"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/volumebackup"
 	"warren.io/warren/runtime/why"
@@ -131,6 +132,8 @@ type target struct {
 	volume *v1.Volume
 	exists bool
 	node   string
+	// records are those of the backup that is restored.
+	records string
 }
 
 // findTarget looks up a volume, which need not exist. wish is the node that the user has named, and previous one that had the data once.
@@ -215,7 +218,9 @@ func (t target) put(p *ctl.Program, c *cli.Context, s *client.Store, data, from 
 		with = append(with, store.CreateOp(t.volume))
 	}
 	spec := v1.VolumeOperationSpec{Volume: t.volume.Metadata.Name, Type: v1.OperationRestore, Node: t.node, Data: data, File: from}
-	if err := replaceData(p, c.Context, s, ctl.TimeoutOf(c), spec, with...); err != nil {
+	op := newOperation(spec)
+	op.Metadata.Annotate(provenance.Incoming, t.records)
+	if err := replaceData(p, c.Context, s, ctl.TimeoutOf(c), op, with...); err != nil {
 		return err
 	}
 	if at := t.volume.Spec.Node; at != "" && at != t.node && at != t.volume.Status.Standby.Left {
@@ -293,6 +298,7 @@ func (t target) restore(p *ctl.Program, c *cli.Context, s *client.Store, b resto
 	if err := (transfer{p, c, s, t, b}).run(); err != nil {
 		return restoreError(name, err)
 	}
+	t.records = b.about.Records
 	if err := t.put(p, c, s, b.staged, b.name); err != nil {
 		return restoreError(name, err)
 	}

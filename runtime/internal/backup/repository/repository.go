@@ -48,6 +48,7 @@ type About struct {
 	// Turn grows when the data goes to another node.
 	Turn      int64           `json:"turn,omitempty"`
 	Ancestors []string        `json:"ancestors,omitempty"`
+	Records   string          `json:"records,omitempty"` // see volumebackup.About
 	Time      time.Time       `json:"time"`
 	Meta      json.RawMessage `json:"meta,omitempty"`
 }

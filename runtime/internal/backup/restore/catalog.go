@@ -73,6 +73,8 @@ type Backup struct {
 	// UID and Ancestors tell volumes of one name apart.
 	UID       int64    `json:"uid,omitempty"`
 	Ancestors []string `json:"ancestors,omitempty"`
+	// Records are as in the header of a backup file.
+	Records string `json:"records,omitempty"`
 	volumebackup.Totals
 	// Problem is why it cannot be restored.
 	Problem string `json:"problem,omitempty"`
@@ -85,7 +87,7 @@ type Backup struct {
 // About describes the backup of a volume as the header of a backup file does.
 func (b Backup) About() volumebackup.About {
 	return volumebackup.About{Cluster: b.Site.Cluster(), Volume: b.Of.Volume(), UID: b.UID, Node: b.Node,
-		Created: b.Time, Ancestors: strings.Join(b.Ancestors, " ")}
+		Created: b.Time, Ancestors: strings.Join(b.Ancestors, " "), Records: b.Records}
 }
 
 // Made returns the time of the backup for messages.
@@ -110,7 +112,7 @@ func catalogOf(l repository.Listing) Catalog {
 	c := Catalog{Backups: []Backup{}}
 	for _, b := range l.Backups {
 		one := Backup{ID: b.ID, Site: Site(b.Cluster + "@" + cmp.Or(b.Epoch, "0")), SiteName: b.Site,
-			Of: subjectOf(b.Series), Time: b.Time, Node: b.Node, UID: b.UID, Ancestors: b.Ancestors,
+			Of: subjectOf(b.Series), Time: b.Time, Node: b.Node, UID: b.UID, Ancestors: b.Ancestors, Records: b.Records,
 			Totals: volumebackup.Totals{Entries: b.Files, Bytes: b.Bytes}, stored: b}
 		if b.Problem != nil {
 			one.Problem, one.Archived = b.Problem.Error(), b.Archived()

@@ -212,6 +212,7 @@ func (n *Node) about(r backupseries.Round) repository.About {
 	case r.Volume != nil:
 		a.Turn = r.Volume.Status.Move.Turn
 		a.Ancestors = volumes.Ancestors(n.DataDir, n.Cluster(), v1.DataID(spec.Volume, spec.VolumeUID))
+		a.Records = volumes.Records(n.DataDir, v1.DataID(spec.Volume, spec.VolumeUID))
 	case spec.Content == v1.BackupOfVolume: // this node only counts, whoever has made the backups
 		a.Turn = math.MaxInt64
 	default: // a takeover creates the series anew, at a revision that the former leader never reaches
