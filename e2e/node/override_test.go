@@ -67,6 +67,45 @@ func TestHotfixOutsideWindow(t *testing.T) {
 	shows("ready, waits for")
 }
 
+// TestVersionByHandOutlastsRollback follows the manual: override, mend by hand, commit, resume. Then web crashes.
+func TestVersionByHandOutlastsRollback(t *testing.T) {
+	t.Parallel()
+	w := startNode(t)
+	const v2 = "warren.io/hello:2"
+	w.Ctl("image", "tag", "warren.io/hello:1", v2)
+	repo := w.serveGit()
+	commit := func(dbImage, web string) {
+		repo.Commit(map[string]string{"shop.yaml": web +
+			service("db", "image: "+dbImage+"\n"+shortProbation+"mounts: [{volume: db, path: /data}]") +
+			"---\napiVersion: warren.io/v1\nkind: Volume\nmetadata: {name: db}\nspec: {}\n"})
+	}
+	commit("warren.io/hello:1", versioned("web", 1, 8071, ""))
+	w.followWithPrune(repo)
+	w.Ctl("gitops", "sync", "site", "--proven")
+
+	w.Ctl("gitops", "suspend", "--object", "service/db")
+	w.Ctl("set", "image", "service/db", "db="+v2)
+	w.Ctl("rollout", "status", "service/db")
+	mended := w.awaitTask("db", "runs version 2", func(t *v1.Task) bool { return ready(t) && t.Spec.Image == v2 })
+
+	commit(v2, versioned("web", 2, 8071, "args: [-fail-after, 8s]"))
+	w.Ctl("gitops", "sync", "site")
+	w.awaitPage("http://127.0.0.1:8071/env", "web-v2")
+	if r := w.try("gitops", "resume", "--object", "service/db"); r.code != 0 || r.err != "" {
+		t.Fatalf("resume: %+v", r)
+	}
+	w.exits(3, "except for service/db", "wait", "gitsource/site", "--proven")
+	w.awaitPage("http://127.0.0.1:8071/env", "web-v1")
+	w.checkAlive(mended)
+
+	const v3 = "warren.io/hello:3"
+	w.Ctl("image", "tag", v2, v3)
+	w.Ctl("gitops", "suspend", "--object", "service/db")
+	w.Ctl("set", "image", "service/db", "db="+v3)
+	w.Ctl("rollout", "status", "service/db")
+	w.exits(0, v2+", which will start on data that "+v3+" has written", "gitops", "resume", "--object", "service/db")
+}
+
 // TestKioskOverride replaces a Secret of the kiosk directory as after a theft, and restarts the node.
 func TestKioskOverride(t *testing.T) {
 	t.Parallel()

@@ -346,7 +346,7 @@ var mutants = []mutant{
 
 	// what a rollback knows
 	{"undo: a stopped writer is forgotten", "controllers/internal/rollback/data.go",
-		"isWriter && hasBegun(t) && !hasLostWriter(r) {", "isWriter && hasBegun(t) && false {", "StoppedWriterKeepsItsVersion$"},
+		"HasWritten(svc, t) && !hasLostWriter(r) {", "HasWritten(svc, t) && false {", "StoppedWriterKeepsItsSetting$"},
 	{"status: a restart is taken for a commit", "controllers/sets/origins.go",
 		"title = latest", "title = r.revisionOfOutdated(svc, t)", "RestartThatWaitsForLockKeepsRevision$"},
 
@@ -363,11 +363,11 @@ var mutants = []mutant{
 	{"undo: a version that owns data goes back", "controllers/internal/rollback/policy.go", "case c.Data == Owned:", "case c.Data > Owned:",
 		"OwnRollbackPassesNoVersionWithData$"},
 	{"undo: a replaced version has written nothing", "controllers/internal/rollback/data.go", "case hasServed && i > 0:", "case hasServed && i < 0:",
-		"RollbackPassesNoVersionWithData$"},
+		"OwnRollbackPassesNoVersionWithData$"},
 	{"undo: a shared value goes back", "runtime/internal/undo/values.go", "return p.stays(reader) && p.differs[reader]", "return false && p.differs[reader]",
 		"SharedValueStaysWithDatabase$"},
 	{"undo: a trial opens a route", "runtime/internal/undo/plan.go", "p.protectRoutes()", "_ = p", "UnconfirmedCommitOpensNoRoute$"},
-	{"sets: a source changes what is overridden", "runtime/sets/override.go", "return slices.Contains(overridden, key) }", "return false }",
+	{"sets: a source changes what is overridden", "runtime/sets/override.go", "return slices.Contains(all.keys, key) }", "return false }",
 		"OverrideOutlastsItsSource$"},
 	{"gate: the locks of guests do not count", "runtime/policy/gate.go", "guest.Spec.NetworkTask == t.Metadata.Name && mayWork(guest)",
 		`guest.Spec.NetworkTask == "-" && mayWork(guest)`, "OwnerWaitsForTheLocksOfItsGuests$"},
@@ -377,6 +377,8 @@ var mutants = []mutant{
 		"s.number > 0", "UpdateLockDefersAnotherMode$"},
 	{"one at a time: a deleted service starts its successor", "controllers/scheduler/round.go", "case hasLostService(r.tx, t):",
 		"case hasLostService(r.tx, t) && false:", "SuccessorOfADeletedServiceDoesNotStart$"},
+	{"sets: a version by hand has written nothing", "runtime/sets/undocheck.go", "all.LastOf(svc).Image == later.Spec.Image", "all.LastOf(svc).Image == later.Kind",
+		"VersionByHandKeepsItsData$"},
 	{"sets: a release begins during a sale", "controllers/sets/switch.go", "return r.takeLocks(ready.replaces)", "return r.takeLocks(nil)",
 		"ReleaseWaitsForLockAsAWhole$"},
 	{"sets: the next commit is blamed", "controllers/sets/apply.go", "recordOrigins(st, v, c)", "_ = v", "NextCommitIsNotBlamed$"},

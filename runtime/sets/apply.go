@@ -14,6 +14,7 @@ import (
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/internal/undo"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/policy/provenance"
 	"warren.io/warren/runtime/store"
 )
 
@@ -127,9 +128,16 @@ func (s Store) commit(ctx context.Context, j sets.Job, to revision) error {
 		j.Record(&set.Status, c)
 		set.Status.Commits++
 		sets.RecordMembers(set, resultsOf(whole))
+		if len(to.objects) > 0 {
+			provenance.NoteApplied(set, to.objects)
+		}
 		own = store.UpdateOp(set)
 	}
-	extra := append([]store.Op{own}, note(source, set, plan)...)
+	inherited, err := s.takeOverOverrides(ctx, j, to.objects, plan)
+	if err != nil {
+		return err
+	}
+	extra := slices.Concat([]store.Op{own}, note(source, set, plan), inherited)
 	if !plan.IsEmpty() {
 		_, err = plan.Commit(ctx, s.Admit(withOps{s.Store, extra}))
 	} else if j.Record != nil {

@@ -47,9 +47,16 @@ func (s Store) planRollback(ctx context.Context, j sets.Job, to *revision) error
 	for _, name := range j.Keep.Services {
 		in.Touched = append(in.Touched, meta.Key{Kind: v1.ServiceKind.Name, Name: name})
 	}
+	check, err := s.undoCheckOf(ctx, j)
+	if err != nil {
+		return err
+	}
+	if j.Back {
+		in.Touched = append(in.Touched, check.writers(in)...)
+	}
 	plan := undo.New(in)
 	if j.Back { // otherwise a trial has restored the objects already
-		if err := s.checkUndo(ctx, in.Wanted, plan.Objects); err != nil {
+		if err := check.judge(in, in.Wanted, plan.Objects); err != nil {
 			return err
 		}
 	}
@@ -71,6 +78,11 @@ func (s Store) planAfterFailure(ctx context.Context, j sets.Job, to *revision) e
 	}
 	in.Wanted = undo.Index(to.objects)
 	to.Repeated = slices.DeleteFunc(undo.Keys(in.Wanted), func(key meta.Key) bool { return !in.Repeats(key) })
+	check, err := s.undoCheckOf(ctx, j)
+	if err != nil {
+		return err
+	}
+	in.Touched = check.writers(in)
 	plan, leftOut := leaveOut(in, j.Known)
 	switch {
 	case len(leftOut) == 0:
@@ -78,34 +90,11 @@ func (s Store) planAfterFailure(ctx context.Context, j sets.Job, to *revision) e
 	case j.Known.Unsettled:
 		return errUnsettled
 	}
-	if err := s.checkUndo(ctx, in.Good, plan.Objects); err != nil {
+	if err := check.judge(in, in.Good, plan.Objects); err != nil {
 		return err
 	}
 	to.Steps, to.LeftOut = plan.Steps, leftOut
 	return s.writeMix(ctx, j, to, plan)
-}
-
-// checkUndo refuses the result of an undo if the checks of apply find that an object lacks a key which it has now.
-// The plan cannot know of Secrets and Configs outside the set. Admission makes the other checks that refuse a change.
-func (s Store) checkUndo(ctx context.Context, applied, result undo.Objects) error {
-	var change, noChange manifest.Plan
-	for _, key := range undo.Keys(result) {
-		step := manifest.Step{Key: key, Action: manifest.Configured, From: applied[key], To: result[key]}
-		change.Steps = append(change.Steps, step)
-		if step.To = step.From; step.To != nil {
-			noChange.Steps = append(noChange.Steps, step)
-		}
-	}
-	state := manifest.StateOf(ctx, s.Store)
-	before := manifest.Check(noChange, manifest.Options{}, state)
-	var problems []error
-	for _, f := range manifest.Check(change, manifest.Options{}, state) {
-		isOld := slices.ContainsFunc(before, func(was manifest.Finding) bool { return was.Reason == f.Reason && was.Object == f.Object })
-		if f.Reason == manifest.KeyMissing && !isOld {
-			problems = append(problems, errors.New(f.Message))
-		}
-	}
-	return errors.Join(problems...)
 }
 
 // leaveOut plans a revision without a known failure, which may be nil, and names what it lacks.

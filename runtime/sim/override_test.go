@@ -232,3 +232,65 @@ func TestOverrideOutlastsTrialOfItsSource(t *testing.T) {
 	must(t, s.until(2*time.Minute, s.runs(second)), s.takesOver(meta.Key{Kind: v1.ConfigKind.Name, Name: "web"}))
 	must(t, s.Run(8*time.Minute), s.runs(release{image: first.image, config: second.config})())
 }
+
+// A version that has come by hand has written the data, although no commit has changed its service.
+func TestVersionByHandKeepsItsData(t *testing.T) {
+	begin := func(t *testing.T, way string, db app) (s *appSite, next, web app) {
+		web = app{name: "web", version: 1}
+		s = runningSite(t, way, db, web)
+		must(t, s.takesOver(keyOfService("db")), s.setsImage(db.migrating()), s.Run(time.Minute))
+		return s, db.migrating(), web
+	}
+	db := app{name: "db", version: 1, data: "db", volume: true}
+	t.Run("the commit fails before the release", func(t *testing.T) {
+		s, db, web := begin(t, byGit, db)
+		must(t, s.ship(db, web.next(crashesAtStart)), s.Run(3*time.Minute), s.givesBack(keyOfService("db")), s.Run(3*time.Minute))
+		must(t, s.serving("web:1")(), s.neverStarted("db:1"))
+	})
+	t.Run("its successor fails", func(t *testing.T) {
+		s, db, _ := begin(t, byKiosk, app{name: "db", version: 1, data: "db", hostPath: true})
+		must(t, s.ship(db.next(crashesSoon)), s.Run(20*time.Second), s.givesBack(keyOfService("db")), s.ship(db.next(crashesSoon)))
+		must(t, s.Run(15*time.Minute), s.neverStarted("db:1"))
+	})
+	t.Run("without an override", func(t *testing.T) {
+		web := app{name: "web", version: 1}
+		s := runningSite(t, byBundle, db, web)
+		must(t, s.setsImage(db.migrating()), s.Run(time.Minute), s.ship(db.migrating().next(crashesAtStart)), s.Run(10*time.Minute))
+		must(t, s.serving("db:2")(), s.neverStarted("db:1"), s.shows(v1.ConditionApplied, "db:1 would start on data that db:2 has written")())
+	})
+}
+
+func TestRenameOfOverriddenWriterIsRefused(t *testing.T) {
+	db := app{name: "db", version: 1, hostPath: true}
+	s := runningSite(t, byGit, db, app{name: "web", version: 1})
+	db = db.next("")
+	db.renamed = true
+	must(t, s.takesOver(keyOfService("db")), s.ship(db), s.Run(2*time.Minute), s.exists(keyOfService("db-renamed"), false))
+	must(t, s.shows(v1.ConditionApplied, "service db-renamed takes the place of service db, which an override keeps")())
+	must(t, s.givesBack(keyOfService("db")), s.Run(3*time.Minute), s.serving("db:2")(), s.exists(keyOfService("db"), false))
+}
+
+func TestCommitNeedsKeyThatOverrideLacks(t *testing.T) {
+	web := app{name: "web", version: 1}
+	s := runningBeside(t, byGit, shopValues(v1.SecretKind, map[string]string{"a": "1"}), web.reading(v1.SecretKind, "a"))
+	secret, both := meta.Key{Kind: v1.SecretKind.Name, Name: "shop"}, shopValues(v1.SecretKind, map[string]string{"a": "1", "b": "2"})
+	must(t, s.takesOver(secret), s.shipBeside(both, web.next("").reading(v1.SecretKind, "b")), s.Run(2*time.Minute))
+	must(t, s.serving("web:1")(), s.shows(v1.ConditionApplied, "due to the override of secret/shop")())
+	must(t, s.givesBack(secret), s.Run(3*time.Minute), s.serving("web:2")())
+}
+
+func TestOverrideGoesToRenamedSource(t *testing.T) {
+	s := runningSite(t, byGit, app{name: "till", version: 1})
+	must(t, s.takesOver(keyOfService("till")), s.setsImage(app{name: "till", version: 99}))
+	shop := meta.New[v1.GitSource]("shop")
+	shop.Spec = v1.GitSourceSpec{URL: "https://git.example.org/site.git", Prune: true}
+	site := meta.Key{Kind: v1.GitSourceKind.Name, Name: "site"}
+	must(t, s.User(store.Op{Verb: store.Delete, Key: site, Guard: store.Any}, store.CreateOp(shop)))
+	must(t, s.Run(3*time.Minute), s.serving("till:99")())
+	stored, err := s.store.Get(t.Context(), shop.Key())
+	must(t, err)
+	if c := stored.(*v1.GitSource).Status.Conditions.Find(v1.ConditionOverridden); !strings.Contains(c.Message, "service/till") {
+		t.Errorf("the new source says %+v, want the override", c)
+	}
+	must(t, s.givesBack(keyOfService("till")), s.Run(3*time.Minute), s.serving("till:1")())
+}

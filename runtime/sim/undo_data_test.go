@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -277,4 +278,32 @@ func TestStoppedWriterKeepsItsVersion(t *testing.T) {
 		must(t, s.Run(10*time.Millisecond))
 	}
 	must(t, s.User(store.CreateOp(backup)), s.Run(10*time.Minute), s.neverStarted("db:1"), s.serving("db:2", "web:1")())
+}
+
+// The same holds for a new setting, which the volume's record of images does not show.
+func TestStoppedWriterKeepsItsSetting(t *testing.T) {
+	db, web := app{name: "db", version: 1, volume: true}, app{name: "web", version: 1}
+	s := runningSite(t, byGit, db, web)
+	backup := meta.New[v1.VolumeOperation]("backup")
+	backup.Spec = v1.VolumeOperationSpec{Type: v1.OperationBackup, Volume: "db", Node: s.tasksOf("db")[0].Spec.Node, StopTasks: true, Renewals: 1}
+	db.change = func(svc *v1.Service) { svc.Spec.Args = []string{"--upgrade"} }
+	must(t, s.ship(db, web.next(crashesAtStart)))
+	hasStarted := func(task *v1.Task) bool { return len(task.Spec.Args) > 0 && !task.Status.StartedAt.IsZero() }
+	for end := s.now.Add(time.Minute); !slices.ContainsFunc(s.tasksOf("db"), hasStarted) && s.now.Before(end); {
+		must(t, s.Run(10*time.Millisecond))
+	}
+	must(t, s.User(store.CreateOp(backup)), s.Run(10*time.Minute), s.serving("db:1", "web:1")())
+	if len(s.check.services["db"].Spec.Args) == 0 {
+		t.Error("db has lost the setting with which it has written")
+	}
+}
+
+// The service and the volume that knew of the new version are gone, and only the kept data can tell.
+func TestRollbackRestoresNoEarlierVersionOnKeptData(t *testing.T) {
+	db, web := app{name: "db", version: 1, volume: true, data: "rows", schema: 1}, app{name: "web", version: 1}
+	s := runningSite(t, byGit, db, web, app{name: "sign", version: 1}, app{name: "till", version: 1})
+	must(t, s.ship(db.migrating(), web.next(neverAnswers)), s.Run(time.Minute), s.serving("db:2")())
+	delete(s.wanted, "db")
+	must(t, s.ship(), s.Run(time.Minute), s.exists(meta.Key{Kind: v1.VolumeKind.Name, Name: "db"}, false))
+	must(t, s.Run(20*time.Minute), s.neverStarted("db:1"), s.serving("web:1")())
 }

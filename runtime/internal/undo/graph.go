@@ -102,7 +102,7 @@ func newGraph(in Input) *graph {
 		g.addHeirs(key)
 	}
 	for _, key := range Keys(g.others) {
-		for _, need := range needsOf(g.others[key]) {
+		for _, need := range NeedsOf(g.others[key]) {
 			if in.Good[need] == nil {
 				g.neededBy[need] = append(g.neededBy[need], key)
 			}
@@ -183,7 +183,7 @@ func (objects Objects) reachable(from meta.Key, ends func(meta.Key) bool) []meta
 		if i > 0 && ends(all[i]) {
 			continue
 		}
-		for _, need := range needsOf(objects[all[i]]) {
+		for _, need := range NeedsOf(objects[all[i]]) {
 			if !slices.Contains(all, need) {
 				all = append(all, need)
 			}
@@ -192,8 +192,8 @@ func (objects Objects) reachable(from meta.Key, ends func(meta.Key) bool) []meta
 	return all[1:]
 }
 
-// needsOf returns what an object, which may be nil, mounts, reads, waits for, routes to or is declared by.
-func needsOf(o meta.Object) []meta.Key {
+// NeedsOf returns what an object, which may be nil, mounts, reads, waits for, routes to or is declared by.
+func NeedsOf(o meta.Object) []meta.Key {
 	keys := referencesOf(o)
 	for _, on := range v1.DependenciesOf(o) {
 		keys = append(keys, on.Key())

@@ -186,7 +186,7 @@ func (p *planner) isRest(key meta.Key) (v1.UndoReason, meta.Key) {
 	}
 	missesIt := func(other meta.Key) bool {
 		mayReplace := other.Kind == key.Kind && p.Good[other] == nil && p.Failed[other] == nil
-		return p.goesBack(other) && (mayReplace || slices.Contains(needsOf(p.Good[other]), key))
+		return p.goesBack(other) && (mayReplace || slices.Contains(NeedsOf(p.Good[other]), key))
 	}
 	if other, ok := first(p.changed, missesIt); ok {
 		return v1.UndoNeeded, other

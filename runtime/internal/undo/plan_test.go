@@ -60,7 +60,7 @@ func TestRollbackKeepsSecretsThatWarrenUses(t *testing.T) {
 		secret.Spec.StringData.Values = map[string]string{"password": "new"}
 		later := Index([]meta.Object{web, secret})
 		plan := New(Input{Good: earlier, Failed: later, Wanted: later, Cluster: cluster, Faulty: []meta.Key{web.Key()}})
-		if got := has(plan.Objects[secretKey(name)], "password"); got != want {
+		if got := HasValue(plan.Objects[secretKey(name)], "password"); got != want {
 			t.Errorf("secret %s stays = %t, want %t", name, got, want)
 		}
 	}

@@ -99,7 +99,7 @@ func (o outcome) passesApply() error {
 	var plan manifest.Plan
 	for _, key := range Keys(o.Objects) {
 		plan.Steps = append(plan.Steps, manifest.Step{Key: key, Action: manifest.Created, To: o.Objects[key]})
-		if missing, found := first(needsOf(o.Objects[key]), func(need meta.Key) bool { return o.Objects[need] == nil }); found {
+		if missing, found := first(NeedsOf(o.Objects[key]), func(need meta.Key) bool { return o.Objects[need] == nil }); found {
 			return fmt.Errorf("%s lacks %s", key, missing)
 		}
 	}
@@ -113,7 +113,7 @@ func (o outcome) passesApply() error {
 func (o outcome) keepsValues(key meta.Key) error {
 	source := referencesOf(o.Wanted[key])[0]
 	for _, v := range changedValues(source, o.Objects[source], o.Wanted[source]) {
-		if reads(o.Wanted[key], v) && has(o.Wanted[source], v.name) {
+		if reads(o.Wanted[key], v) && HasValue(o.Wanted[source], v.name) {
 			return fmt.Errorf("%s runs on its data with an earlier %v", key, v)
 		}
 	}

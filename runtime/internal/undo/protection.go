@@ -127,7 +127,7 @@ func (p Plan) UndoneCredentials(later Objects, variables func(later, restored v1
 		if p.Objects[key] == nil {
 			continue
 		}
-		isRestored := func(v value) bool { return has(p.Objects[key], v.name) }
+		isRestored := func(v value) bool { return HasValue(p.Objects[key], v.name) }
 		if key.Kind == v1.SecretKind.Name && slices.ContainsFunc(changedValues(key, later[key], p.Objects[key]), isRestored) {
 			names = append(names, Ref(key))
 		}

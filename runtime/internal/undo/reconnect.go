@@ -29,7 +29,7 @@ func successors(key meta.Key, from, to Objects) []meta.Key {
 			continue
 		}
 		all[other] = o
-		if repository(v1.TemplateOf(o).Image) == repository(svc.Spec.Image) {
+		if Repository(v1.TemplateOf(o).Image) == Repository(svc.Spec.Image) {
 			same[other] = o
 		}
 	}
@@ -39,7 +39,8 @@ func successors(key meta.Key, from, to Objects) []meta.Key {
 	return Keys(all)
 }
 
-func repository(image string) string {
+// Repository returns an image without its tag and digest.
+func Repository(image string) string {
 	image, _, _ = strings.Cut(image, "@")
 	if colon := strings.LastIndex(image, ":"); colon > strings.LastIndex(image, "/") {
 		return image[:colon]

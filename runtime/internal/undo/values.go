@@ -37,7 +37,8 @@ func contentOf(source meta.Object) map[string]string {
 	return content
 }
 
-func has(source meta.Object, name string) bool {
+// HasValue reports whether the manifest of a Secret or Config has a key.
+func HasValue(source meta.Object, name string) bool {
 	_, ok := contentOf(source)[name]
 	return ok
 }
@@ -107,8 +108,8 @@ func (p *planner) stepOfValue(v value, required map[value]meta.Key) v1.UndoStep 
 		return v1.UndoStep{Object: v.source, Stays: stays, Reason: v1.UndoNeeded, Cause: cause}
 	}
 	user, isRequired := required[v]
-	if isRequired && has(p.Good[v.source], v.name) != has(p.Wanted[v.source], v.name) {
-		return step(has(p.Wanted[v.source], v.name), user)
+	if isRequired && HasValue(p.Good[v.source], v.name) != HasValue(p.Wanted[v.source], v.name) {
+		return step(HasValue(p.Wanted[v.source], v.name), user)
 	}
 	if p.isTakenBack(v) {
 		reader, _ := first(slices.Concat(p.earlierReaders[v], p.readers[v]), p.goesBack)

@@ -13,6 +13,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/policy/provenance"
 	"warren.io/warren/runtime/store"
 )
 
@@ -35,11 +36,39 @@ func withOverride(p *ctl.Program, suspend *cli.Command) *cli.Command {
 
 // withRelease gives the command resume its form for single objects.
 func withRelease(p *ctl.Program, resume *cli.Command) *cli.Command {
-	resume.Description = "With --object, the source restores that object at once, as the applied revision has it."
+	resume.Description = "With --object, the source restores that object at once, as the applied revision has it. If that would start an earlier\n" +
+		"version on the data of a later one, the command warns, and on a terminal asks first."
 	resume.Flags = []cli.Flag{&cli.StringSliceFlag{Name: "object", Usage: "release the override of this `KIND/NAME`"}}
 	return forObjects(p, resume, "released", func(c *cli.Context, s *client.Store, keys []meta.Key) error {
+		if warnOfEarlierVersions(p, c, s, keys) && p.Interactive && !p.Confirm(c.Context) {
+			return ctl.WithHint(errors.New("nothing was released"), "commit the version that runs, and wait until it is applied")
+		}
 		return manifest.ReleaseOverride(c.Context, s, keys...)
 	})
+}
+
+// warnOfEarlierVersions names the services that their sources would take back past a version that has written their
+// data, and reports whether there are any.
+func warnOfEarlierVersions(p *ctl.Program, c *cli.Context, s *client.Store, keys []meta.Key) (found bool) {
+	kinds := []string{v1.ServiceKind.Name, v1.VolumeKind.Name, v1.SetKind.Name}
+	objects, _ := manifest.ListKinds(c.Context, s, kinds...) // the release reports a store that does not answer
+	site := provenance.SiteOf(objects)
+	for _, o := range resource.OfKind(v1.SetKind, objects) {
+		for _, svc := range site.Services {
+			if !slices.Contains(keys, svc.Key()) || svc.Metadata.Labels[v1.SetLabel] != o.Meta().Name {
+				continue
+			}
+			restored := meta.CloneOf(svc)
+			restored.Spec.Image = provenance.AppliedImage(o.(*v1.Set), svc.Metadata.Name)
+			later, ok := site.LaterWriter(restored, func(w provenance.Writer) bool { return w.Service == svc.Metadata.Name })
+			if ok && restored.Spec.Image != svc.Spec.Image {
+				p.Note("warning: service/%s: the applied revision has %s, which will start on data that %s has written",
+					svc.Metadata.Name, restored.Spec.Image, later.Image)
+				found = true
+			}
+		}
+	}
+	return found
 }
 
 // forObjects makes a command call change if it has the flag --object. done is printed after each of them.
