@@ -19,7 +19,7 @@ import (
 const annotation = "warren.io/removed-nodes"
 
 // maxEntries keeps the record below 64 KiB. Beyond it the oldest entries go, whose keys are still in no Node.
-const maxEntries = 500
+const maxEntries = 400
 
 var authorityKey = meta.Key{Kind: v1.AuthorityKind.Name, Name: v1.AuthorityName}
 
