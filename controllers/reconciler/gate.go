@@ -177,10 +177,22 @@ func (o *observed) isAboutToBeReplaced(t *v1.Task) bool {
 	}
 	isStillHeld := t.Status.UpdateLock == v1.LockHeld && !t.Status.StopRequest.Deadline.IsZero()
 	isOutdated := t.Spec.TemplateHash != o.templateHash()
-	if isStillHeld && isOutdated && !o.paused() {
+	if isStillHeld && (isOutdated && !o.paused() || o.hasOutdatedOwner(t)) {
 		return true
 	}
 	return slices.Contains(lockwait.AskedFor(o.tx, t.Spec.Service), t.Metadata.Name)
+}
+
+// hasOutdatedOwner reports whether an update is going to replace the task whose namespaces a task shares.
+func (o *observed) hasOutdatedOwner(t *v1.Task) bool {
+	owner, hasOwner := control.Get[v1.Task](o.tx, t.Spec.NetworkTask)
+	svc, hasService := o.service(t.Spec.NamespaceOwner())
+	if !hasOwner || !hasService {
+		return false
+	}
+	isUnseen := svc.Status.ObservedGeneration < svc.Metadata.Generation
+	goesOn := svc.Status.Rollout != nil && svc.Status.Rollout.Phase == v1.RolloutProgressing
+	return isUnseen || goesOn && owner.Spec.TemplateHash != svc.Status.Image.Template
 }
 
 // ownerOfLocker returns the service that may wait for the lock of a task that shares its namespaces.

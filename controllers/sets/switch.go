@@ -9,7 +9,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/internal/download"
 	"warren.io/warren/controllers/internal/lockwait"
 	"warren.io/warren/runtime/control"
 	gate "warren.io/warren/runtime/policy"
@@ -154,7 +153,7 @@ func (t lockedTask) isTaken() bool {
 func (r *run) lockedTasks(services []*v1.Service, waited time.Duration) (awaited, overdue []lockedTask) {
 	g := gate.GateOf(r.tx).After(services...)
 	for _, t := range lockersOf(r.tx, g, services) {
-		if n := g.Node(t.Spec.Node); n == nil || download.IsOff(n) {
+		if n := g.Node(t.Spec.Node); n == nil || n.Status.State == v1.NodeDown || v1.DiskFaultOf(n).PreventsTasks() {
 			continue // its update waits for the lock when the node is back
 		}
 		if left := g.LockTimeout(t) - waited; left > 0 {

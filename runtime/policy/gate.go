@@ -158,12 +158,13 @@ func isAtWork(t *v1.Task, cause StopCause) bool {
 	if !endsByItself || hasToStop || st.Phase.Terminal() {
 		return false
 	}
+	hasProcess := st.PID != 0 || st.Reason == v1.ReasonInitializing
 	if cause == Maintenance {
-		isAboutToStart := st.Reason == "" || st.Reason == v1.ReasonInitializing
-		return MustFinish(t) && (st.PID != 0 || isAboutToStart)
+		isAboutToStart := st.Reason == ""
+		return MustFinish(t) && (hasProcess || isAboutToStart)
 	}
 	isStarting := st.Phase == v1.TaskStarting && st.Reason == "" // the report of its process may be on its way
-	return st.PID != 0 || isStarting
+	return hasProcess || isStarting
 }
 
 // needs reports whether a client is at work, and would fail without a task.
@@ -209,30 +210,28 @@ func (g Gate) LockTimeout(t *v1.Task) time.Duration {
 	return time.Duration(timeout)
 }
 
-// awaitLocks measures all timeouts from the beginning of the wait. The request of the task keeps that beginning, since
-// it ends with the longest timeout.
+// awaitLocks gives each lock its own deadline. A task without a lock gets the last one for its request.
 func (g Gate) awaitLocks(t *v1.Task) (v Verdict) {
-	lockers, longest := g.Lockers(t), time.Duration(0)
-	if len(lockers) == 0 {
-		return Verdict{}
-	}
+	lockers := g.Lockers(t)
 	for _, locker := range lockers {
-		longest = max(longest, g.LockTimeout(locker))
-	}
-	v.Request.Deadline = g.deadline(t.Status.StopRequest, longest)
-	for _, locker := range lockers {
-		timeout := g.LockTimeout(locker)
-		deadline := v.Request.Deadline.Add(timeout - longest)
-		if own := g.deadline(locker.Status.StopRequest, timeout); own.Before(deadline) { // an earlier wait goes on
-			deadline = own
-		}
+		deadline := g.LockDeadline(locker)
 		v.Locks = append(v.Locks, Lock{Task: locker, Deadline: deadline, IsOverdue: !deadline.After(g.Now)})
+	}
+	switch {
+	case len(lockers) == 0:
+	case lockers[0] == t:
+		v.Request.Deadline = v.Locks[0].Deadline
+	case !t.Status.StopRequest.Deadline.IsZero(): // it only has to be there
+		v.Request = t.Status.StopRequest
+	default:
+		v.Request.Deadline = slices.MaxFunc(v.Locks, func(a, b Lock) int { return a.Deadline.Compare(b.Deadline) }).Deadline
 	}
 	return v
 }
 
-// deadline returns when a wait ends that has a stored request, or begins now.
-func (g Gate) deadline(request v1.StopRequest, timeout time.Duration) time.Time {
+// LockDeadline returns when the lock of a task ceases to count. Without a stored request, the wait begins now.
+func (g Gate) LockDeadline(t *v1.Task) time.Time {
+	timeout, request := g.LockTimeout(t), t.Status.StopRequest
 	if request.Remaining > 0 { // a leader of release 0.2.4 has waited in an earlier window
 		timeout = min(timeout, time.Duration(request.Remaining))
 	}
@@ -241,11 +240,6 @@ func (g Gate) deadline(request v1.StopRequest, timeout time.Duration) time.Time 
 		return latest
 	}
 	return request.Deadline
-}
-
-// LockDeadline returns when the lock of a task ceases to count, if something waits for that task alone.
-func (g Gate) LockDeadline(t *v1.Task) time.Time {
-	return g.deadline(t.Status.StopRequest, g.LockTimeout(t))
 }
 
 // RunningJob returns a job or a migration that the end of some tasks, such as those of a node, has to wait for, or nil.

@@ -74,6 +74,29 @@ func TestLockOfAGuestTimesOut(t *testing.T) {
 	till.wantRunning(false)
 }
 
+// A guest that is unready for a moment must not use up the timeout of its owner.
+func TestEachLockHasItsOwnTimeout(t *testing.T) {
+	w := New(Config{Seed: 1, Nodes: 1, Lag: 50 * time.Millisecond, StepTime: time.Second})
+	vpn := func(image string) *v1.Service {
+		return Service("vpn", image, 1, func(s *v1.Service) {
+			s.Spec.UpdateLock = &v1.UpdateLock{Timeout: new(meta.Duration(30 * time.Minute))}
+		})
+	}
+	put(t, w, vpn("vpn:1"))
+	put(t, w, lockedGuest("till"))
+	advance(t, w, time.Minute)
+	owner := sale{t, w.nodes[0], "vpn-1-1"}
+	owner.on.machine.BeginWork(owner.task)
+	put(t, w, vpn("vpn:2"))
+	advance(t, w, time.Minute)
+	owner.on.machine.Crash("till-1-1", 1)
+	owner.on.wake()
+	advance(t, w, 25*time.Minute)
+	owner.wantRunning(true)
+	advance(t, w, 10*time.Minute)
+	owner.wantRunning(false)
+}
+
 // Wherever the link fails between the end of one sale and the stop, the next sale keeps its network.
 func TestOwnerOutlastsALockThatWasGivenBack(t *testing.T) {
 	for delay := time.Duration(0); delay < 400*time.Millisecond; delay += 20 * time.Millisecond {
@@ -199,6 +222,18 @@ func TestNoJobStartsOnANodeThatReboots(t *testing.T) {
 	s.Reboot(0, usualBoot)
 	run(10 * time.Minute)
 	l.want(t, "late", v1.ConditionComplete, 1)
+}
+
+func TestFailedJobHoldsUpNoReboot(t *testing.T) {
+	l, run := calm(t, 1)
+	s := withRebootWindow(t, l.w, alwaysOpen)
+	l.put(Service("web", "hello:1", 1, nil))
+	run(time.Minute)
+	l.put(simJob("migrate", "1s", "1", func(j *v1.JobSpec) { j.BackoffLimit = number(0) }))
+	put(t, l.w, Service("web", "hello:2", 1, func(svc *v1.Service) { svc.Spec.DependsOn = []v1.Dependency{{Job: "migrate"}} }))
+	run(time.Minute)
+	s.RequireReboot(0, usualBoot)
+	s.after(10*time.Minute, 1)
 }
 
 func TestRebootWaitsForAnUpdate(t *testing.T) {

@@ -332,6 +332,7 @@ func (s *story) releaseAsWindowCloses(a *application) {
 	s.addWindow(closedFor, 12*time.Hour)
 	s.windows[0].Days = []string{"Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"}
 	s.lasts(windowCloses, closedFor, nil)
+	s.after(closedFor-time.Minute, func() {}) // it opens at a full minute, which is an event
 	s.release()
 	s.pass(10*time.Second + s.upTo(time.Minute))
 	if a.wanted.features.has("update lock") {

@@ -44,6 +44,7 @@ var exceptions = []exception{
 		t := s.taskOf(p)
 		return p.role == mainRole && t != nil && live(t) && !t.Status.Ready
 	}},
+	{name: "Late start", holds: func(s *story, p *instance) bool { return p.role != mainRole && p.isLate }},
 	{name: "Shortage", reasons: []string{v1.ReasonEvicted, host.ReasonOOMKilled, host.ReasonDiskLimit},
 		holds: func(s *story, p *instance) bool {
 			t := s.taskOf(p)
@@ -64,6 +65,7 @@ type signals struct {
 	isDecided, isExcused bool
 	// isAsked is set once something has waited for its lock.
 	isAsked      bool
+	isLate       bool // its stop was decided before the cluster could know of its start
 	hasLostOwner bool // the process whose namespaces it shares has ended, and an exception allowed that
 }
 
@@ -161,10 +163,14 @@ func (s *story) noteExcuses(p *instance) {
 		}
 		p.isAsked, s.lastLockWait = true, s.now
 	}
+	hasToStop := t == nil || !live(t) || t.Spec.Stop != ""
+	if hasToStop && !p.isDecided && t != nil && t.Status.StartedAt.IsZero() {
+		p.isLate = p.began.IsZero() || s.now.Sub(p.began) <= decisionLag
+	}
 	if slices.ContainsFunc(exceptions, func(e exception) bool { return e.holds != nil && e.holds(s, p) }) {
 		p.excusedAt = s.now
 	}
-	if !p.isDecided && (t == nil || !live(t) || t.Spec.Stop != "") {
+	if hasToStop && !p.isDecided {
 		p.isDecided, p.isExcused = true, s.now.Sub(p.excusedAt) <= decisionLag
 	}
 }

@@ -51,3 +51,8 @@ func (v *Input) awaitsRestore(t *v1.Task) bool {
 	}
 	return false
 }
+
+// defersReboots reports whether a job or a migration runs, or is about to.
+func (v *Input) defersReboots(t *v1.Task) bool {
+	return v.gate().MayStop(t, policy.Maintenance).Job == t
+}

@@ -98,7 +98,7 @@ func (v *Input) changeUnderWay() string {
 		}
 	}
 	for _, t := range objectsOf[v1.Task](v) {
-		if policy.IsMigrating(t) && !v.isAway(meta.Key{Kind: v1.NodeKind.Name, Name: t.Spec.Node}) { // its data may be anywhere
+		if policy.IsMigration(t) && v.defersReboots(t) { // its data may be on any node
 			return "migration " + t.Metadata.Name + " has not ended"
 		}
 	}
@@ -113,7 +113,12 @@ func (v *Input) changeUnderWay() string {
 // isHalfUpdated reports whether an update or a rollback of a service goes on by itself. One that is paused may stay so.
 func (v *Input) isHalfUpdated(svc *v1.Service) bool {
 	r := svc.Status.Rollout
-	if svc.Status.ObservedGeneration < svc.Metadata.Generation || r != nil && r.Phase == v1.RolloutProgressing {
+	switch {
+	case svc.Status.ObservedGeneration < svc.Metadata.Generation:
+		return true
+	case v1.AwaitedUpdates(svc) != "": // what it waits for is an obstacle itself, unless that has failed or is suspended
+		return false
+	case r != nil && r.Phase == v1.RolloutProgressing:
 		return true
 	}
 	goesBack := func(t *v1.Task) bool {

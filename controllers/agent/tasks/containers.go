@@ -164,6 +164,7 @@ func (c *containers) add(x *v1.Container, begins, once bool) bool {
 	}
 	d.want.Earlier, d.want.NeedsImageVolumes, d.want.Healthcheck = c.given.Earlier, false, nil // only the main container gets them
 	d.want.Within, d.want.Sources, d.want.Volumes = c.t.Metadata.Name, c.given.Sources, c.given.Volumes
+	d.want.MustFinish = c.given.MustFinish && once // a sidecar runs until it is stopped
 	c.want, c.last = append(c.want, d.want), d
 	if begins || !once {
 		c.d.after = trigger.Sooner(c.d.after, d.after)

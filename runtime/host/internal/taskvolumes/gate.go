@@ -38,6 +38,7 @@ func (m mountUsers) AwaitIdle(ctx context.Context, id, dir string) (release func
 		obstacle := ""
 		if len(jobs) > 0 {
 			obstacle = "until " + strings.Join(jobs, ", ") + " has ended"
+			began = time.Now() // nobody has asked for the locks yet
 		} else if holders := m.Locks.TakeLocksOf(concerned, time.Since(began)); len(holders) > 0 {
 			obstacle = "for the update lock of " + strings.Join(holders, ", ")
 		}
@@ -56,14 +57,19 @@ func (m mountUsers) AwaitIdle(ctx context.Context, id, dir string) (release func
 	}
 }
 
-// concernedBy returns some containers with those that share their namespaces, and which of all these have to finish.
-func (m mountUsers) concernedBy(stopped []string) (concerned, jobs []string) {
+// concernedBy returns the tasks of some containers with those that share their namespaces, and which containers of all
+// these have to finish.
+func (m mountUsers) concernedBy(containers []string) (concerned, jobs []string) {
+	var stopped []string
+	for _, name := range containers {
+		stopped = append(stopped, v1.TaskOf(name))
+	}
 	for _, t := range m.Tasks().Tasks {
 		if t.Want == nil {
 			continue
 		}
 		isGuest := slices.Contains(stopped, t.Want.NetworkOf) || slices.Contains(stopped, t.Want.Namespaces.Owner)
-		if !isGuest && !slices.Contains(stopped, t.Name) {
+		if !isGuest && !slices.Contains(stopped, v1.TaskOf(t.Name)) {
 			continue
 		}
 		concerned = append(concerned, t.Name)
