@@ -131,6 +131,7 @@ func TestCrossings(t *testing.T) {
 		{"update lock, namespaces of another service, by kiosk", "owner updated, drain, mode changed"},
 		{"update lock, volume, by apply", "volume backup, failover turned on, volume reset"},
 		{"update lock, start first, by apply", "rebalancing, rebalancing"},
+		{"migration job, volume, by git", "update, rename, rollout undo, rename"},
 		{"migration job, cron job, by git", "reboot window, update"},
 	} {
 		t.Run(c.features, func(t *testing.T) {

@@ -71,8 +71,8 @@ func isStopping(tx *control.Tx, t *v1.Task) bool {
 // RecheckInterval is how often to ask Superseded again. No index leads from a migration to the next one.
 const RecheckInterval = 5 * time.Second
 
-// Superseded returns a running migration that one of some services has waited for and no longer does, or nil. Their
-// next migration must not run beside it.
+// Superseded returns a running migration that one of some services has waited for and no longer does, or nil. That may
+// have been under another name. Their next migration must not run beside it.
 func Superseded(tx *control.Tx, clients []string) *v1.Task {
 	if len(clients) == 0 {
 		return nil
@@ -89,7 +89,21 @@ func Superseded(tx *control.Tx, clients []string) *v1.Task {
 			if slices.Contains(clients, name) && !slices.Contains(present, name) {
 				return t
 			}
+			if len(present) == 0 && mayBeRenamed(tx, name, clients, t) {
+				return t
+			}
 		}
 	}
 	return nil
+}
+
+// mayBeRenamed reports whether a client of a migration is gone, and one of some services has come since that began.
+func mayBeRenamed(tx *control.Tx, client string, services []string, t *v1.Task) bool {
+	if _, exists := control.Get[v1.Service](tx, client); exists {
+		return false
+	}
+	return slices.ContainsFunc(services, func(name string) bool {
+		svc, ok := control.Get[v1.Service](tx, name)
+		return ok && svc.Metadata.UID > t.Metadata.UID
+	})
 }
