@@ -230,7 +230,12 @@ func (u *update) bypassFaultyDisks() int {
 // replaceMisdirected replaces a task that should follow its predecessor on a node, if the predecessor is gone or
 // has to move, or the task's data is not there.
 func (u *update) replaceMisdirected() bool {
-	for _, t := range u.unready {
+	// A task that waits for a node that is down is not among the unready ones, but its volume may have failed over.
+	isInPlace := func(t *v1.Task) bool {
+		on := t.Metadata.Annotations[v1.AnnotationFollowsOn]
+		return t.Spec.Node != "" || on == "" || cmp.Or(u.nodeOfVolumes(t), on) == on
+	}
+	for _, t := range slices.Concat(u.unready, slices.DeleteFunc(slices.Clone(u.ready), isInPlace)) {
 		s := slotOf(t)
 		old := u.slots.leaving[s]
 		on := cmp.Or(t.Metadata.Annotations[v1.AnnotationFollowsOn], t.Metadata.Annotations[v1.AnnotationHome])

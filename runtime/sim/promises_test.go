@@ -132,6 +132,7 @@ func TestCrossings(t *testing.T) {
 		{"update lock, volume, by apply", "volume backup, failover turned on, volume reset"},
 		{"update lock, start first, by apply", "rebalancing, rebalancing"},
 		{"migration job, volume, by git", "update, rename, rollout undo, rename"},
+		{"stop first, automatic failover, by apply", "revert, volume promote"},
 		{"migration job, cron job, by git", "reboot window, update"},
 	} {
 		t.Run(c.features, func(t *testing.T) {
