@@ -106,6 +106,7 @@ func (o *observed) predecessors(t *v1.Task, v *v1.Volume, all map[string]nodeNam
 // recordedNames returns the names under which the data of a new task was written, and whether that data is just
 // taking the place of other data.
 func (o *observed) recordedNames(t *v1.Task) (names nodeNames, isArriving bool) {
+	hasPredecessor := false // whose names count only if no volume has the replica's own
 	for _, v := range o.writtenVolumes(t) {
 		arriving := provenance.Arriving(v).NamedAfter
 		record := cmp.Or(arriving, provenance.Of(v).NamedAfter)
@@ -113,11 +114,15 @@ func (o *observed) recordedNames(t *v1.Task) (names nodeNames, isArriving bool) 
 			record = provenance.OfKept(v, control.List[v1.Node](o.tx)).NamedAfter
 		}
 		all := parseNames(record)
-		for _, replica := range append([]string{homeName(t.Spec.Service, t.Spec.Slot)}, o.predecessors(t, v, all)...) {
-			if names, ok := all[replica]; ok {
-				return names, arriving != ""
-			}
+		if own, ok := all[homeName(t.Spec.Service, t.Spec.Slot)]; ok {
+			return own, arriving != ""
 		}
+		if earlier := o.predecessors(t, v, all); len(earlier) > 0 && !hasPredecessor {
+			names, isArriving, hasPredecessor = all[earlier[0]], arriving != "", true
+		}
+	}
+	if hasPredecessor {
+		return names, isArriving
 	}
 	for _, last := range o.all { // a manager of an earlier release may have let a write remove the record
 		if names, ok := parseNames(last.Metadata.Annotations[provenance.NamedAfter])[homeName(t.Spec.Service, t.Spec.Slot)]; ok {
