@@ -18,9 +18,13 @@ func (d *decision) recordWriters(tx *control.Tx, o *observed) bool {
 		return t.Metadata.Owner.UID != o.svc.Metadata.UID || !hasHadProcess || !rollback.HasWritten(o.svc, t)
 	})
 	slices.SortFunc(writers, func(a, b *v1.Task) int { return cmp.Compare(countOf(b), countOf(a)) })
+	exists := func(w provenance.Writer) bool {
+		svc, ok := o.service(w.Service)
+		return ok && svc.Metadata.UID == w.UID
+	}
 	withTask := func(record string, t *v1.Task) string {
 		had := provenance.ParseWriters(record)
-		return had.With(o.svc, t.Spec.Image, d.stateOf(o, t, had.LastOf(o.svc))).String()
+		return had.With(o.svc, t.Spec.Image, d.stateOf(o, t, had.LastOf(o.svc)), exists).String()
 	}
 
 	hasOtherData := func(t *v1.Task) bool { return len(t.Spec.DataPaths()) > 0 || t.Spec.HasWritableSources() }

@@ -30,8 +30,12 @@ const (
 // Writers are those of some data, in the order in which they have last started on it.
 type Writers []Writer
 
-// maxWriters is enough for a database, its backup and the versions between two good releases.
-const maxWriters = 8
+const (
+	// maxVersions of one service are enough for those between two good releases.
+	maxVersions = 8
+	// maxWriters keeps the record small, which a node reports for all its kept data.
+	maxWriters = 32
+)
 
 // ParseWriters reads the annotation WrittenBy.
 func ParseWriters(text string) (all Writers) {
@@ -58,7 +62,9 @@ func (all Writers) LastOf(svc *v1.Service) Writer {
 }
 
 // With returns the writers with the one that works now. Services that write side by side keep their order.
-func (all Writers) With(svc *v1.Service, image string, state State) Writers {
+// exists reports whether the service of a writer does. Such a service never loses its last entry to another, since it
+// would add it again, and so on for ever. If all entries are of that kind, a further service is not recorded.
+func (all Writers) With(svc *v1.Service, image string, state State, exists func(Writer) bool) Writers {
 	all = slices.Clone(all)
 	w := Writer{Service: svc.Metadata.Name, UID: svc.Metadata.UID, Image: image, State: state}
 	if last := all.LastOf(svc); last.Image == image {
@@ -66,11 +72,31 @@ func (all Writers) With(svc *v1.Service, image string, state State) Writers {
 		return all
 	}
 	all = slices.DeleteFunc(all, func(old Writer) bool { return old.Service == w.Service && old.Image == image })
-	if len(all) >= maxWriters { // a series of bad versions must not push out the good one before them
-		i := max(slices.IndexFunc(all, func(old Writer) bool { return old.State != Good }), 0)
-		all = slices.Delete(all, i, i+1)
+	var own, spare []int
+	for i, old := range all {
+		isSame := func(later Writer) bool { return later.Service == old.Service && later.UID == old.UID }
+		if old.Service == w.Service {
+			own = append(own, i)
+		}
+		if old.Service == w.Service || slices.ContainsFunc(all[i+1:], isSame) || !exists(old) {
+			spare = append(spare, i)
+		}
 	}
-	return append(all, w)
+	switch {
+	case len(own) >= maxVersions:
+		return append(all.withoutOneOf(own), w)
+	case len(all) < maxWriters:
+		return append(all, w)
+	case len(spare) > 0:
+		return append(all.withoutOneOf(spare), w)
+	}
+	return all
+}
+
+// withoutOneOf deletes the oldest of some entries. A series of bad versions must not push out the good one before them.
+func (all Writers) withoutOneOf(indexes []int) Writers {
+	i := indexes[max(slices.IndexFunc(indexes, func(i int) bool { return all[i].State != Good }), 0)]
+	return slices.Delete(all, i, i+1)
 }
 
 // After returns the last good writer if that has another image, and has come after one with this image.
