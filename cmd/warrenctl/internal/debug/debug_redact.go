@@ -117,6 +117,8 @@ func redactStruct(v reflect.Value, withEnv bool) {
 		x.Spec, x.Status.JSONObject = v1.CustomResourceSpec{}, v1.JSONObject{}
 	case *v1.TrialSpec: // whole objects, compressed
 		x.Objects = nil
+	case *v1.GitSourceStatus: // the last diff, which quotes Configs and environment variables
+		x.Changes = nil
 	case *v1.ConfigSpec: // whole files, in which secrets cannot be recognized
 		for name := range x.Data {
 			x.Data[name] = redacted
