@@ -101,6 +101,29 @@ func TestServiceIsLimitedToItsKinds(t *testing.T) {
 	}
 }
 
+func TestServiceSeesDiffsOnlyWithConfigs(t *testing.T) {
+	for read, want := range map[string]bool{"GitSource": false, "GitSource Config": true} {
+		a, source := withGrant(t, read, ""), meta.New[v1.GitSource]("site")
+		source.Status.Changes = []string{"+pw s3cr3t"}
+		view, _ := viewOfTask(t, a)
+		rev, _ := a.Store.Commit(t.Context(), overwrite(source))
+		one, _ := view.Get(t.Context(), source.Key())
+		all, _, _ := view.List(t.Context())
+		raw, _, _ := store.ListRaw(t.Context(), view, source.Key().Kind)
+		listed := all[slices.IndexFunc(all, func(o meta.Object) bool { return o.Key() == source.Key() })]
+		watched := (<-view.Watch(t.Context(), rev-1)).Changes[0].Object
+		hasDiff := func(o meta.Object) bool { return len(o.(*v1.GitSource).Status.Changes) > 0 }
+		for how, sees := range map[string]bool{
+			"Get": hasDiff(one), "List": hasDiff(listed), "Watch": hasDiff(watched),
+			"ListRaw": strings.Contains(string(raw[0].JSON), "s3cr3t"),
+		} {
+			if sees != want {
+				t.Errorf("with a grant for %s, %s shows the diff: %t", read, how, sees)
+			}
+		}
+	}
+}
+
 func TestServiceIsNoMoreThanAnOperator(t *testing.T) {
 	view, _ := viewOfTask(t, withGrant(t, "", "Cluster User Node Job Task"))
 	manager, debugger := meta.New[v1.Node]("w1"), meta.New[v1.Job]("debug")

@@ -47,6 +47,21 @@ func (v serviceView) canRead(key meta.Key) bool {
 	return key.Kind == v1.CustomResourceDefinitionKind.Name && v.reads(key.Name)
 }
 
+// hidesDiffs reports whether the service may read GitSources, but not the Configs that their last diff quotes.
+func (v serviceView) hidesDiffs() bool {
+	return v.reads(v1.GitSourceKind.Name) && !v.reads(v1.ConfigKind.Name)
+}
+
+// visible returns what the service sees of an object that it can read, or of nil.
+func (v serviceView) visible(o meta.Object) meta.Object {
+	if g, ok := o.(*v1.GitSource); ok && v.hidesDiffs() {
+		g = meta.CloneOf(g)
+		g.Status.Changes = nil
+		return g
+	}
+	return o
+}
+
 func (v serviceView) checkRead(key meta.Key) error {
 	if !v.canRead(key) {
 		return v.denied("read", key.Unwrap().Kind)
@@ -139,17 +154,24 @@ func (v serviceView) Get(ctx context.Context, key meta.Key) (meta.Object, error)
 	if err := v.checkRead(key); err != nil {
 		return nil, err
 	}
-	return v.operator.Get(ctx, key)
+	o, err := v.operator.Get(ctx, key)
+	return v.visible(o), err
 }
 
 // List implements store.Store.
 func (v serviceView) List(ctx context.Context) ([]meta.Object, store.Revision, error) {
 	all, rev, err := v.operator.List(ctx)
+	for i, o := range all {
+		all[i] = v.visible(o)
+	}
 	return slices.DeleteFunc(all, func(o meta.Object) bool { return !v.canRead(o.Key()) }), rev, err
 }
 
 // ListRaw implements store.RawLister.
 func (v serviceView) ListRaw(ctx context.Context, kinds ...string) ([]store.RawObject, store.Revision, error) {
+	if v.hidesDiffs() && (len(kinds) == 0 || hasKind(kinds, v1.GitSourceKind.Name)) {
+		return store.ListRaw(ctx, struct{ store.Store }{v}, kinds...) // by way of List
+	}
 	all, rev, err := v.operator.ListRaw(ctx, kinds...)
 	return slices.DeleteFunc(all, func(o store.RawObject) bool { return !v.canRead(o.Key) }), rev, err
 }
@@ -171,6 +193,9 @@ func (v serviceView) Watch(ctx context.Context, after store.Revision) <-chan sto
 				return
 			}
 			b.Changes = slices.DeleteFunc(slices.Clone(b.Changes), func(c store.Change) bool { return !v.canRead(c.Key) })
+			for i, c := range b.Changes {
+				b.Changes[i].Object = v.visible(c.Object)
+			}
 			if !chans.Send(ctx, out, b) {
 				return
 			}
