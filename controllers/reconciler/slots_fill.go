@@ -64,7 +64,9 @@ func (rs *replicas) fillSlot(s slot) {
 	case rs.slots.failsWithDisk(s, t):
 		rs.standInOrReplace(s, t)
 	case lacksImageVolumes(t):
-		rs.giveImageVolumes(s, t)
+		rs.replaceUnstarted(s, t, happened("the image declares a volume at %s", strings.Join(t.Status.Unmounted, " and ")))
+	case rs.isMisnamed(t):
+		rs.replaceUnstarted(s, t, happened("the data of %s was written under another host name", t.Metadata.Name))
 	case rs.mustMove(t): // a drain, or a constraint that no longer holds
 		rs.move(s, t)
 	case rs.cannotPull(s, t):
@@ -194,10 +196,9 @@ func (rs *replicas) retry(s slot, t *v1.Task) {
 	}
 }
 
-// giveImageVolumes replaces a task that has not started by one with the volumes of its image. If it was to succeed
-// another task, the update or the move creates a successor again.
-func (rs *replicas) giveImageVolumes(s slot, t *v1.Task) {
-	why := happened("the image declares a volume at %s", strings.Join(t.Status.Unmounted, " and "))
+// replaceUnstarted replaces a task that has not started. If it was to succeed another task, the update or the move
+// creates a successor again.
+func (rs *replicas) replaceUnstarted(s slot, t *v1.Task, why cause) {
 	if old := rs.slots.leaving[s]; old == nil {
 		rs.replace(s, why)
 	} else if rs.plan.writesLeft > 0 {

@@ -156,6 +156,26 @@ func (o *observed) keepHostname(t *v1.Task) {
 	}
 }
 
+// isMisnamed reports whether a task that has not started has another host name than a new one would get, as
+// after a restore that has failed. A new task can only confirm its own name, so its successor stays.
+func (want *target) isMisnamed(t *v1.Task) bool {
+	hasBegun := !t.Status.StartedAt.IsZero() || t.Status.Initialized > 0 || t.Status.Ready || t.Status.Phase.Terminal()
+	if hasBegun || t.Spec.Slot == 0 || len(want.writtenVolumes(t)) == 0 || want.outdated(t) {
+		return false
+	}
+	next := &v1.Task{Spec: t.Spec}
+	next.Spec.Hostname, next.Spec.Node, next.Spec.Earlier = want.svc.Spec.Hostname, "", nil
+	if policy.TiesOf(want.svc, next).Hostname == policy.Untied {
+		return false
+	}
+	want.keepHostname(next)
+	has := cmp.Or(t.Spec.Hostname, t.Metadata.Name)
+	if n := want.named[t.Spec.Node]; n != nil {
+		has = namesOfNode(n).expand(has)
+	}
+	return next.Spec.Hostname != t.Spec.Hostname && next.Spec.Hostname != has
+}
+
 // namesFor returns the entry that a volume should have for the replica of a task, given the one that it has.
 func (o *observed) namesFor(t *v1.Task, isNamer bool, has nodeNames) nodeNames {
 	names := has

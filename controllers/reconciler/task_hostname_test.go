@@ -39,3 +39,24 @@ func TestOwnHostnameBeatsThatOfPredecessor(t *testing.T) {
 		t.Errorf("the tasks are %+v, want one with the host name own", w.all)
 	}
 }
+
+func TestFailedRestoreLeavesNoForeignHostname(t *testing.T) {
+	v := volumeWrittenAs("data", "mq", "own")
+	v.Status.Step.Turn = 5
+	provenance.Records{NamedAfter: namedAfter("mq", "foreign")}.Announce(v)
+	w := brokerOn(v)
+	check := func(task, hostname string) {
+		t.Helper()
+		for range 3 {
+			w = step(w, "sha256:a")
+			if namesOf(w.all) != task || w.all[0].Spec.Hostname != hostname {
+				t.Fatalf("the tasks are %+v, want %s with the host name %s", w.all, task, hostname)
+			}
+			w.all[0].Spec.Node, w.all[0].Status = "", v1.TaskStatus{Phase: v1.TaskPending}
+		}
+	}
+	check("mq-1-1", "foreign")
+	provenance.Withdraw(v)
+	v.Status.Step = v1.VolumeStep{}
+	check("mq-1-2", "own")
+}
