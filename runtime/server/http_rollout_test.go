@@ -15,7 +15,9 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host/fake"
+	"warren.io/warren/runtime/policy/rollouts"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/memstore"
 )
 
 // rolledOut stores the service web with a task that has run its template, and the digest sha256:old, for an hour.
@@ -111,6 +113,22 @@ func TestWaitFollowsTheStore(t *testing.T) {
 		rolledOut(t, f.store, func(s *v1.Service) { s.Status.ObservedGeneration = 0 })
 		watched.onWatch.Store(&c.meanwhile)
 		f.site(t).expect(t, exchange{rollout, "", "", c.code, c.want})
+	}
+}
+
+func TestWaitConfirmsWhatItHasJudged(t *testing.T) {
+	s := memstore.New()
+	rolledOut(t, s, asItIs)
+	w := &waiter{Judge: rollouts.NewJudge([]meta.Key{aService("web").Key()}, time.Now, nil), view: s}
+	if _, err := w.list(t.Context(), filter{kinds: rollouts.Kinds}); err != nil {
+		t.Fatal(err)
+	}
+	if err := w.confirm(t.Context()); err != nil {
+		t.Errorf("nothing has changed: %v", err)
+	}
+	rolledOut(t, s, rolledBack)
+	if err := w.confirm(t.Context()); !errors.Is(err, rollouts.ErrOutdated) {
+		t.Errorf("after a rollback that no watch has reported: %v", err)
 	}
 }
 

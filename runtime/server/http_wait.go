@@ -134,7 +134,7 @@ func (w *waiter) run(ctx context.Context, out *rolloutJSON) error {
 		w.OnProgress = func() { timeout.Reset(w.limit + w.LongestProbation()) }
 	}
 	err := w.follow(ctx, timeout.C)
-	for errors.Is(err, errWatchEnded) && delay.Sleep(ctx, time.Second) {
+	for (errors.Is(err, errWatchEnded) || errors.Is(err, rollouts.ErrOutdated)) && delay.Sleep(ctx, time.Second) {
 		err = w.follow(ctx, timeout.C)
 	}
 	if ctx.Err() != nil {
@@ -201,9 +201,12 @@ func (w *waiter) list(ctx context.Context, f filter) (store.Revision, error) {
 	return revision, nil
 }
 
-// confirm fails if the majority was lost during the wait. The watch may not have ended yet, and its silence would pass
-// for tasks that keep running.
+// confirm fails if the majority was lost during the wait, or has other services than the judged ones. The watch may not
+// have ended yet, and its silence would pass for tasks that keep running.
 func (w *waiter) confirm(ctx context.Context) error {
+	if len(w.Keys) > 0 {
+		return w.Confirm(ctx, w.view)
+	}
 	_, err := w.view.Get(ctx, meta.Key{Kind: v1.ClusterKind.Name, Name: v1.ClusterName})
 	if errors.Is(err, store.ErrNotFound) {
 		return nil

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"warren.io/warren/apis/meta"
@@ -133,35 +132,11 @@ func (w *Waiter) check(ctx context.Context, s store.Store) error {
 		return nil
 	}
 	verdict := w.Verdict()
-	if verdict.IsDone && !w.isConfirmed(ctx, s) {
+	if verdict.IsDone && w.Confirm(ctx, s) != nil {
 		w.recheck(time.Second)
 		return nil
 	}
 	return w.conclude(verdict)
-}
-
-// parallelGets limits the requests of isConfirmed, whose node may be far away.
-const parallelGets = 32
-
-// isConfirmed reports whether a majority has the services as they were judged. A manager that is cut off sends no
-// changes either, and its silence must not pass for tasks that keep running.
-func (w *Waiter) isConfirmed(ctx context.Context, s store.Store) bool {
-	ctx = store.WithMajority(ctx, true)
-	var differs atomic.Bool
-	for keys := range slices.Chunk(w.Keys, parallelGets) {
-		var gets sync.WaitGroup
-		for _, key := range keys {
-			judged := w.Service(key)
-			gets.Go(func() {
-				o, err := s.Get(ctx, key)
-				if err != nil || judged == nil || o.Meta().Revision != judged.Metadata.Revision {
-					differs.Store(true)
-				}
-			})
-		}
-		gets.Wait()
-	}
-	return !differs.Load()
 }
 
 func (w *Waiter) takeCommit(changes []store.Change) error {
