@@ -96,6 +96,8 @@ func (Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (con
 		if earlier := migration.Superseded(tx, clients); earlier != nil {
 			in.Migration = why.DescribeMigrationWait(earlier)
 			tx.RequeueAfter(migration.RecheckInterval)
+		} else if client := migration.MovedOn(tx, tasks); len(clients) == 0 && client != "" {
+			in.Migration = "it is not retried, since service " + client + " waits for another migration now"
 		}
 		in.InTheWay = func(t *v1.Task) bool { return blocksService(tx, t) }
 		in.Home = func(t *v1.Task) string { return homeOf(tx, j, t) }

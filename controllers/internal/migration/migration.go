@@ -107,3 +107,17 @@ func mayBeRenamed(tx *control.Tx, client string, services []string, t *v1.Task) 
 		return ok && svc.Metadata.UID > t.Metadata.UID
 	})
 }
+
+// MovedOn returns a service that has waited for some tasks of a migration, and still waits for a migration, or "". If
+// that is another one, the earlier one must not run again: it would do so beside or after its successor.
+func MovedOn(tx *control.Tx, tasks []*v1.Task) string {
+	isMigration := func(on v1.Dependency) bool { return on.Condition == v1.DependsCompleted }
+	for _, t := range tasks {
+		for name := range strings.SplitSeq(t.Metadata.Annotations[v1.AnnotationAwaitedBy], ",") {
+			if svc, ok := control.Get[v1.Service](tx, name); ok && slices.ContainsFunc(svc.Spec.DependsOn, isMigration) {
+				return name
+			}
+		}
+	}
+	return ""
+}
