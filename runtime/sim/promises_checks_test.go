@@ -381,7 +381,8 @@ func (s *story) checkNamedReleases(a *application) {
 		}
 		isOwn := strings.Contains(claim, "revision") || strings.Contains(claim, "override") || a.isEditedByHand
 		t := s.check.tasks[p.task.Name]
-		if p.answers() && t != nil && live(t) && !isOwn && !slices.ContainsFunc(releaseNames.FindAllStringSubmatch(claim, -1), isOfRelease) {
+		isReported := t != nil && live(t) && t.Status.Phase == v1.TaskRunning
+		if p.answers() && isReported && !isOwn && !slices.ContainsFunc(releaseNames.FindAllStringSubmatch(claim, -1), isOfRelease) {
 			unnamed = p
 		}
 	}

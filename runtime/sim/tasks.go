@@ -190,7 +190,8 @@ func (c *checker) checkSlot(t *v1.Task) {
 func (c *checker) surpassed(t, next *v1.Task) bool {
 	s := c.services[t.Spec.Service]
 	older := t.Spec.TemplateHash != next.Spec.TemplateHash || t.Status.ImageDigest != next.Spec.ImageDigest
-	return s != nil && (older || slices.ContainsFunc(s.Spec.DependsOn, func(d v1.Dependency) bool { return d.Restart }))
+	endsTrial := t.Spec.Earlier != nil && next.Spec.Earlier == nil // the undo has left its template as it is
+	return s != nil && (older || endsTrial || slices.ContainsFunc(s.Spec.DependsOn, func(d v1.Dependency) bool { return d.Restart }))
 }
 
 // isInTrouble reports whether a node is down or has a disk fault, as far as the leader knows.
