@@ -9,7 +9,11 @@ import (
 // lineOf returns the line of an object. Releases up to 0.2.3 refuse unknown fields in an object, but not beside it.
 func (b *Backup) lineOf(o store.RawObject) line {
 	if downgraded, ok := b.Downgraded[o.Key]; ok {
-		if whole, err := decode(v1.Kinds, o); err == nil && len(v1.UnreadableFields(whole, "0.2.4")) > 0 {
+		switch whole, err := decode(v1.Kinds, o); {
+		case err != nil:
+		case len(v1.UnreadableFields(whole, "0.2.5")) > 0:
+			return line{Object: downgraded, Newest: o.JSON}
+		case len(v1.UnreadableFields(whole, "0.2.4")) > 0:
 			return line{Object: downgraded, Latest: o.JSON}
 		}
 		return line{Object: downgraded, Whole: o.JSON}
@@ -21,6 +25,9 @@ func (b *Backup) lineOf(o store.RawObject) line {
 func (b *Backup) addObject(key meta.Key, l line) {
 	if l.Latest != nil {
 		l.Whole = l.Latest
+	}
+	if l.Newest != nil {
+		l.Whole = l.Newest
 	}
 	o := store.RawObject{Key: key, JSON: l.Object}
 	if l.Whole != nil {

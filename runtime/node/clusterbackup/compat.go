@@ -26,6 +26,9 @@ func downgrade(objects []meta.Object) (map[meta.Key][]byte, error) {
 			o.Status.Reboot, o.Status.RebootOrder = v1.RebootReport{}, v1.RebootOrder{}
 			o.Status.ImageOrders, o.Status.ImageReports, o.Status.Platforms = nil, nil, nil
 			o.Status.FullVolumes, o.Status.CannotRestart, o.Status.Upgrade.Reason = nil, false, ""
+			for i := range o.Status.Kept {
+				o.Status.Kept[i].Records = ""
+			}
 			if o.Status.Ingress != nil {
 				o.Status.Ingress.WrongProtocols, o.Status.Ingress.ClosedPorts = nil, nil
 			}
@@ -44,7 +47,7 @@ func downgrade(objects []meta.Object) (map[meta.Key][]byte, error) {
 		case *v1.VIP:
 			o.Spec.SourceNAT, o.Spec.DefaultPort, o.Spec.LAN = nil, 0, nil
 		case *v1.Volume:
-			o.Status.Standby.Writer.Delegation = 0
+			o.Status.Standby.Writer.Delegation, o.Status.Inherited = 0, ""
 		case *v1.Trial:
 			o.Status.WaitsFor, o.Status.Restarted = "", time.Time{}
 		case *v1.Set:
