@@ -48,8 +48,9 @@ type judgement struct {
 	lastWrite map[string]int64     // by the name of a volume
 	emptied   map[string]bool      // the volumes that the user has reset
 
-	deletedTasks map[string]bool     // the incarnations that the user has deleted
-	rebootedAt   map[*node]time.Time // in its window
+	hasOverridden bool                // at any time so far
+	deletedTasks  map[string]bool     // the incarnations that the user has deleted
+	rebootedAt    map[*node]time.Time // in its window
 	// firstLockWait and lastLockWait are the ends of the latest time in which something has waited for locks.
 	firstLockWait, lastLockWait time.Time
 
@@ -130,6 +131,7 @@ func (s *story) observe() {
 		s.ledSince = s.now
 	}
 	s.noteLosses()
+	s.hasOverridden = s.hasOverridden || len(s.overridden) > 0
 	for _, p := range s.instances {
 		s.noteExcuses(p)
 	}
@@ -214,7 +216,7 @@ func (s *story) checkAlone(p *instance) {
 // mustBeApart reports whether two processes of a replica must not run at once, whichever manifest is in force.
 func (s *story) mustBeApart(a, b *instance) bool {
 	if a.role != mainRole {
-		return a.role == cronRole || a.role == migrationRole && !a.features.has("slow migration")
+		return a.role == cronRole || s.isDeclaredMigration(a) && s.isDeclaredMigration(b)
 	}
 	if a.task.Service != b.task.Service && (a.features.has("volume") || a.features.has("host path")) {
 		return true // after a rename, the storage ties the two together in any order of update
@@ -304,6 +306,17 @@ func (s *story) checkBeginOfRelease(p *instance) {
 	}
 }
 
+// isDeclaredMigration reports whether a service waits for a process. One that is overridden does not wait for the jobs
+// of later releases, so those are ordinary jobs.
+func (s *story) isDeclaredMigration(p *instance) bool {
+	if p.role != migrationRole || p.features.has("slow migration") {
+		return false
+	}
+	t := s.taskOf(p)
+	isUnmarked := t != nil && t.Metadata.Annotations[v1.AnnotationAwaitedBy] == ""
+	return !isUnmarked || !s.hasOverridden
+}
+
 // checkNoChangeUnderWay checks that a node that reboots in its window does so in no migration and no update.
 func (s *story) checkNoChangeUnderWay(n *node) {
 	for _, p := range s.instances {
@@ -314,7 +327,7 @@ func (s *story) checkNoChangeUnderWay(n *node) {
 			t := s.taskOf(old)
 			return old.version < p.version && t != nil && live(t) && !old.on.cut
 		})
-		if p.role == migrationRole && !p.features.has("slow migration") || p.role == mainRole && isHalfDone && !s.isPaused(p) {
+		if s.isDeclaredMigration(p) || p.role == mainRole && isHalfDone && !s.isPaused(p) {
 			s.violated(noSurprise, "%s reboots in the middle of the change that has started %s", n.name, p)
 		}
 	}

@@ -199,7 +199,7 @@ func (s *story) isDeleted(p *instance) bool {
 		return true
 	}
 	a := s.appOf(p.edition)
-	return p.features.has("slow migration") && (a.wanted != p.edition || a.dropped || a.undone >= p.version)
+	return !s.isDeclaredMigration(p) && (a.wanted != p.edition || a.dropped || a.undone >= p.version)
 }
 
 // hasOwner reports whether the service or job of a task exists.
