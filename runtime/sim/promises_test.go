@@ -133,6 +133,7 @@ func TestCrossings(t *testing.T) {
 		{"update lock, start first, by apply", "rebalancing, rebalancing"},
 		{"migration job, volume, by git", "update, rename, rollout undo, rename"},
 		{"stop first, automatic failover, by apply", "revert, volume promote"},
+		{"migration job, by apply", "trial decided, update"},
 		{"migration job, cron job, by git", "reboot window, update"},
 	} {
 		t.Run(c.features, func(t *testing.T) {

@@ -39,10 +39,22 @@ func revert(c v1.TrialChange, now meta.Object) (meta.Object, error) {
 	*out.Meta() = *now.Clone().Meta()
 	out.Meta().Labels, out.Meta().Annotations = texts(merged, "labels"), texts(merged, "annotations")
 	meta.CopyStatus(out, now)
+	if svc, ok := out.(*v1.Service); ok {
+		keepLaterMigrations(svc, c.Is.(*v1.Service), now.(*v1.Service))
+	}
 	if x, y := out.Meta(), now.Meta(); !meta.SpecChanged(out, now) && maps.Equal(x.Labels, y.Labels) && maps.Equal(x.Annotations, y.Annotations) {
 		return nil, nil
 	}
 	return out, nil
+}
+
+// keepLaterMigrations brings no earlier job back into the dependsOn of a service if a later change has replaced the job
+// of the trial. The service has that later version, and would wait for ever for a job that has been pruned.
+func keepLaterMigrations(reverted, tried, now *v1.Service) {
+	isReplaced := func(on v1.Dependency) bool { return on.Job != "" && !slices.Contains(now.Spec.DependsOn, on) }
+	if slices.ContainsFunc(tried.Spec.DependsOn, isReplaced) {
+		reverted.Spec.DependsOn = slices.DeleteFunc(reverted.Spec.DependsOn, isReplaced)
+	}
 }
 
 func texts(tree any, field string) map[string]string {
