@@ -38,10 +38,15 @@ func describeLockWait(holder *v1.Task) string {
 
 // addUpdateLocks says which tasks make something wait, and how to override that.
 func (s *explainer) addUpdateLocks(tasks ...*v1.Task) {
+	named := map[*v1.Task]bool{} // a guest also stands for its owner
 	for _, t := range tasks {
 		if defersStop(t) {
 			t = s.awaitedLocker(t)
 		}
+		if named[t] {
+			continue
+		}
+		named[t] = true
 		holds := t.Status.UpdateLock == v1.LockHeld && t.Status.Ready && t.Spec.UpdateLock != nil
 		switch name := t.Metadata.Name; {
 		case !holds, s.lost(t), !t.Metadata.Deleted.IsZero():
