@@ -393,6 +393,7 @@ func (s *story) checkNamedReleases(a *application) {
 			})
 		}
 		isOwn := strings.Contains(claim, "revision") || strings.Contains(claim, "override") || a.isEditedByHand
+		isOwn = isOwn || a.dropped // it stays for an overridden service, and no release has it
 		t := s.check.tasks[p.task.Name]
 		isReported := t != nil && live(t) && t.Status.Phase == v1.TaskRunning
 		if p.answers() && isReported && !isOwn && !slices.ContainsFunc(releaseNames.FindAllStringSubmatch(claim, -1), isOfRelease) {

@@ -106,6 +106,7 @@ func (s *story) overrideVersion(a *application, d time.Duration) *edition {
 	objects, _ := parseManifests(edited.manifests()) // with has parsed them
 	i := slices.IndexFunc(objects, func(o meta.Object) bool { return o.Key() == svc.Key() })
 	s.tell("%s is applied by hand, and has: %s", e.image(), e.features)
+	e.history.stumbled = e.features.has("slow migration") // it cannot answer, since its migration does not come with it
 	s.byHand, a.isEditedByHand = append(s.byHand, e), true
 	editObject(s, svc.Metadata.Name, func(svc *v1.Service) {
 		svc.Spec = objects[i].(*v1.Service).Spec
