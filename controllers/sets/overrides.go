@@ -10,6 +10,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/rollback"
 	"warren.io/warren/runtime/control"
 )
 
@@ -62,6 +63,56 @@ func (r *run) restore(released []meta.Key) control.Progress[struct{}] {
 	}
 	v.Prune, v.Force = v.Prune && v.Number == r.set.Spec.Wanted.Number, true
 	return r.want(fmt.Sprint("restore", released), Job{Version: v, Only: released}, time.Minute)
+}
+
+// Unrestored returns the objects that may differ from the applied revision of a set because of an override.
+func Unrestored(set *v1.Set) (keys []meta.Key) {
+	(&run{set: set}).readNote(annotationOverridden, &keys)
+	return keys
+}
+
+// RecordRelease has the services judged that a commit changes by restoring released objects. changed is as in Commit.
+func RecordRelease(set *v1.Set, changed map[string]string, now time.Time) {
+	st, released := &set.Status, rollback.Released(set)
+	maps.Copy(released, changed)
+	rollback.SetReleased(set, released)
+	if st.FailureOf(st.Applied) != nil || standingFailure(st) != nil { // another verdict would displace that failure
+		return
+	}
+	c := Commit{Changed: maps.Clone(changed)}
+	for entry, text := range st.Changed {
+		if strings.HasPrefix(entry, JobPrefix) { // they still count
+			c.Changed[entry] = text
+		}
+	}
+	st.AppliedAt = now
+	watch(st, c, now)
+}
+
+// ForgetReleases makes the set the way back again for the services that a commit changes. objects are its manifests.
+func ForgetReleases(set *v1.Set, c Commit, objects []meta.Object) {
+	released := rollback.Released(set)
+	maps.DeleteFunc(released, func(name, _ string) bool {
+		isPruned := len(objects) > 0 && !slices.ContainsFunc(objects, func(o meta.Object) bool { return o.Key() == keyOf(name) })
+		return c.Changed[name] != "" || isPruned
+	})
+	rollback.SetReleased(set, released)
+}
+
+// isReleased reports whether a member was last changed by the end of an override, so that it goes back by itself.
+func (r *run) isReleased(key meta.Key) bool { return rollback.IsReleased(r.set, r.service(key)) }
+
+// failRelease records that a released service has failed. The revision stays: an earlier one would pass over the
+// version that ran during the override.
+func (r *run) failRelease(f v1.SetFailure, message string) {
+	const note = "it has failed after its override, so only that service is rolled back, if it can be"
+	st := r.status
+	if st.FailureOf(st.Applied) != nil || standingFailure(st) != nil {
+		return
+	}
+	r.fail(st.Applied, v1.SourceUnhealthy, st.Applied.About()+": "+message+"; "+note)
+	st.Failed[0].Cause, st.Failed[0].Template = f.Cause, f.Template
+	r.hold(note)
 }
 
 // reportOverrides sets the condition Overridden, or removes it if the message is empty.

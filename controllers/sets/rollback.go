@@ -22,7 +22,7 @@ func (r *run) caseOf(f v1.SetFailure) rollback.Case {
 		Fails:      clock.verdict.state == failed,
 		FailingFor: r.tx.Now().Sub(clock.failingSince),
 		Recovering: clock.verdict.recovering,
-		Hold:       r.policy.onFailure == v1.SourceHold || st.Good.Content == "",
+		Hold:       r.policy.onFailure == v1.SourceHold || st.Good.Content == "" || r.isReleased(f.Cause),
 		Data:       r.dataOf(f.Cause),
 		Traits:     r.judge.TraitsOf(f.Cause, f.Template),
 	}
@@ -69,6 +69,10 @@ func (r *run) handleFailure(clock *clock, hasRun bool) {
 		r.setPhase(notRunning, v.message)
 	}
 	if waits {
+		return
+	}
+	if r.isReleased(v.key) {
+		r.failRelease(f, v.message)
 		return
 	}
 	version := st.Applied
@@ -246,7 +250,7 @@ func wayForward(st *v1.SetStatus, restored meta.Key) (f *v1.SetFailure) {
 func (r *run) goesForward() bool {
 	st, now, verdict := r.status, r.tx.Now(), r.clock().verdict
 	failure := verdict.member
-	fails := verdict.state == failed && probationOf(st, failure.entry) < 0 // others go further back
+	fails := verdict.state == failed && probationOf(st, failure.entry) < 0 && !r.isReleased(failure.key) // others go further back
 	f := wayForward(st, failure.key)
 	if f == nil || f.Version.Content == "" {
 		return false

@@ -128,9 +128,19 @@ func (s Store) commit(ctx context.Context, j sets.Job, to revision) error {
 		j.Record(&set.Status, c)
 		set.Status.Commits++
 		sets.RecordMembers(set, resultsOf(whole))
+		sets.ForgetReleases(set, c, to.objects)
 		if len(to.objects) > 0 {
 			provenance.NoteApplied(set, to.objects)
 		}
+		own = store.UpdateOp(set)
+	}
+	restored, err := s.restoredBy(ctx, j, set, plan)
+	if err != nil {
+		return err
+	}
+	if len(restored) > 0 {
+		set = meta.CloneOf(set)
+		sets.RecordRelease(set, restored, s.Now())
 		own = store.UpdateOp(set)
 	}
 	inherited, err := s.takeOverOverrides(ctx, j, to.objects, plan)

@@ -268,6 +268,17 @@ func (s Store) takeOverOverrides(ctx context.Context, j sets.Job, objects []meta
 	return ops, nil
 }
 
+// restoredBy returns the services whose tasks a plan concerns because it gives released objects their state in the
+// applied revision. The correction of drift or a sync may do that before the job that is meant to.
+func (s Store) restoredBy(ctx context.Context, j sets.Job, set *v1.Set, plan manifest.Plan) (map[string]string, error) {
+	if j.Back || j.Keep != nil || !j.Version.Same(j.Set.Status.Applied) {
+		return nil, nil
+	}
+	plan.Steps = slices.Clone(plan.Steps)
+	limitTo(&plan, sets.Unrestored(set))
+	return s.changed(ctx, plan)
+}
+
 // limitTo drops the steps of a plan that are not about one of some objects.
 func limitTo(plan *manifest.Plan, objects []meta.Key) {
 	plan.Steps = slices.DeleteFunc(plan.Steps, func(step manifest.Step) bool { return !slices.Contains(objects, step.Key) })

@@ -260,6 +260,44 @@ func TestVersionByHandKeepsItsData(t *testing.T) {
 	})
 }
 
+// What a commit has brought during an override first runs after the release. No commit has the version to return to.
+func TestChangeAfterOverrideIsJudged(t *testing.T) {
+	begin := func(t *testing.T, way string, b bug, others ...app) (*appSite, app) {
+		db := app{name: "db", version: 1, data: "db", volume: true, unchecked: true}
+		s := runningSite(t, way, db, app{name: "web", version: 1})
+		db = db.next("").migrating()
+		must(t, s.takesOver(keyOfService("db")), s.setsImage(db), s.Run(time.Minute))
+		db = db.next(b)
+		must(t, s.ship(append(others, db)...), s.Run(time.Minute), s.reports(v1.SourceApplied, true)(), s.givesBack(keyOfService("db")))
+		return s, db
+	}
+	goesBack := func(t *testing.T, s *appSite, web string) {
+		t.Helper()
+		must(t, s.Run(4*time.Minute), s.serving("db:3", web)(), s.neverStarted("db:1"))
+		must(t, s.reports(v1.SourceUnhealthy, false)(), s.shows(v1.ConditionApplied, "service db: ")())
+	}
+	fromEverySource(t, func(t *testing.T, way string) {
+		s, db := begin(t, way, crashesAtStart)
+		goesBack(t, s, "web:1")
+		must(t, s.Run(v1.DefaultMonitor), s.writesNothing(3*time.Minute), s.reports(v1.SourceUnhealthy, false)())
+		must(t, s.ship(db.next("")), s.Run(2*time.Minute), s.serving("db:5")(), s.reports(v1.SourceApplied, true)())
+	})
+	t.Run("the commit is on probation", func(t *testing.T) {
+		s, _ := begin(t, byGit, crashesSoon, app{name: "web", version: 2})
+		goesBack(t, s, "web:2")
+	})
+	t.Run("later commits do not mend it", func(t *testing.T) {
+		s, db := begin(t, byGit, crashesAtStart)
+		goesBack(t, s, "web:1")
+		must(t, s.ship(app{name: "web", version: 2}), s.Run(2*time.Minute), s.serving("db:3", "web:2")())
+		must(t, s.ship(db.next(crashesAtStart)), s.Run(10*time.Minute), s.serving("db:3", "web:2")(), s.neverStarted("db:1"))
+	})
+	t.Run("it works", func(t *testing.T) {
+		s, _ := begin(t, byGit, "")
+		must(t, s.Run(2*time.Minute), s.serving("db:4")(), s.reports(v1.SourceApplied, true)())
+	})
+}
+
 func TestRenameOfOverriddenWriterIsRefused(t *testing.T) {
 	db := app{name: "db", version: 1, hostPath: true}
 	s := runningSite(t, byGit, db, app{name: "web", version: 1})

@@ -84,6 +84,8 @@ func (j *Judge) GoesBackAlone(svc *v1.Service, isStranded bool) bool {
 		return wants && explicit
 	case suspended, st.Trial != "", st.Good.Content == "":
 		return wants
+	case IsReleased(set, svc):
+		return wants || !explicit
 	case st.Conditions.Find(ConditionHeld).Status == meta.True:
 		exhausted := FailedRollbacks(st.Retry) >= MaxRetries
 		return (wants || !explicit) && !(judged && exhausted)

@@ -77,6 +77,7 @@ var annotations = map[string]class{
 	"warren.io/members":          state,
 	"warren.io/overridden":       state,
 	"warren.io/pushed-at":        state,
+	"warren.io/released":         state,
 	"warren.io/retry-at":         state,
 	"warren.io/revision":         state,
 	"warren.io/suspended":        state,
