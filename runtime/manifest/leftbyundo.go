@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"regexp"
-	"slices"
 	"strings"
 
 	"warren.io/warren/apis/meta"
@@ -17,11 +16,14 @@ import (
 func LeftByUndo(svc *v1.Service, all []*v1.Revision, to *v1.Revision, lastChange meta.Object) (left []string) {
 	now, earlier := v1.RevisionSettings(svc), map[string]string{}
 	// The first revision of a service has no settings, and neither have those of release 0.2.5. What followed such a
-	// revision is known only from the description of a change.
+	// revision is known only from the description of a change. So is a return to the value that a revision began with.
 	var described []string
 	next := ""
 	if e, ok := lastChange.(*v1.Event); ok && !e.Status.Last.Before(svc.Metadata.Created) {
 		next = e.Status.Message
+		if current := all[0]; next != current.Spec.Cause && !e.Status.Last.Before(current.Metadata.Created) {
+			described = append(described, next)
+		}
 	}
 	for _, r := range all {
 		if r.Spec.Number < to.Spec.Number {
@@ -37,10 +39,13 @@ func LeftByUndo(svc *v1.Service, all []*v1.Revision, to *v1.Revision, lastChange
 	for _, path := range meta.SortedKeys(earlier) {
 		left = append(left, visible(path+" "+cmp.Or(earlier[path], "-")+" -> "+cmp.Or(now[path], "-")))
 	}
-	for _, description := range slices.Compact(described) {
-		isUnlisted := func(path string) bool { _, listed := earlier[path]; return !listed }
-		if slices.ContainsFunc(settingsNamedIn(description), isUnlisted) {
-			left = append(left, "what is outside the template in this change by "+visible(description))
+	named := map[string]bool{} // only the newest change of a field stays
+	for _, description := range described {
+		for _, change := range settingsNamedIn(description) {
+			path, _, _ := strings.Cut(change, " ")
+			if _, isListed := earlier[settingName.FindString(path)]; !isListed && !named[path] {
+				left, named[path] = append(left, visible(change)), true
+			}
 		}
 	}
 	return left
@@ -57,17 +62,29 @@ func addDifferences(found, then, now map[string]string) {
 	}
 }
 
-var namedField = regexp.MustCompile(`[:,] (spec\.\w+|metadata\.labels|and \d+ more fields)`)
+var (
+	// nextPart matches a separator in the description of a change, and the beginning of the part that follows it.
+	nextPart    = regexp.MustCompile(`[:,] (spec\.|metadata\.|\w+ requested|and \d+ more fields)`)
+	settingName = regexp.MustCompile(`^(spec\.\w+|metadata\.labels)`)
+)
 
-// settingsNamedIn returns the paths outside the template that the description of a change names. Fields that it only
-// counts may be such paths, so the count is returned too.
-func settingsNamedIn(description string) (paths []string) {
-	for _, match := range namedField.FindAllStringSubmatch(description, -1) {
-		if name, isSpec := strings.CutPrefix(match[1], "spec."); !isSpec || !isTemplateField(name) {
-			paths = append(paths, match[1])
+// settingsNamedIn returns the parts of the description of a change that are about fields outside the template. Fields
+// that it only counts may be such fields, so the count is returned too.
+func settingsNamedIn(description string) (changes []string) {
+	matches := nextPart.FindAllStringSubmatchIndex(description, -1)
+	for i, match := range matches {
+		end := len(description)
+		if i+1 < len(matches) {
+			end = matches[i+1][0]
+		}
+		part := description[match[2]:end]
+		if count, isCount := strings.CutPrefix(part, "and "); isCount {
+			changes = append(changes, "perhaps some of "+count+", whose names were not recorded")
+		} else if name := settingName.FindString(part); name != "" && !isTemplateField(strings.TrimPrefix(name, "spec.")) {
+			changes = append(changes, part)
 		}
 	}
-	return paths
+	return changes
 }
 
 func isTemplateField(name string) bool {

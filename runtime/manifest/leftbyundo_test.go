@@ -4,6 +4,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -28,7 +29,7 @@ func TestLeftByUndo(t *testing.T) {
 		return all
 	}
 	const image, both = "ann: spec.image a -> b", `ann: spec.image a -> b, spec.networks ["a"] -> ["b"]`
-	const described = "what is outside the template in this change by "
+	const networks = `spec.networks ["a"] -> ["b"]`
 	a, b := service("a", 1), service("b", 1)
 	for name, c := range map[string]struct {
 		now        *v1.Service
@@ -40,16 +41,35 @@ func TestLeftByUndo(t *testing.T) {
 		"with the image":   {b, history(both, a, b), both, `spec.networks ["a"] -> ["b"]`},
 		"there and back":   {a, history(both, a, b), "", `spec.networks ["b"] -> ["a"]`},
 		"before the goal":  {b, history(image, a, b, b), image, ""},
-		"first revision":   {b, history(both, nil, b), both, described + both},
-		"earlier release":  {b, history(image, nil, nil), "ann: spec.networks removed", described + "ann: spec.networks removed"},
+		"first revision":   {b, history(both, nil, b), both, networks},
+		"earlier release":  {b, history(image, nil, nil), "ann: spec.networks removed", "spec.networks removed"},
 		"only its image":   {b, history(image, nil, nil), image, ""},
-		"described twice":  {b, history(both, nil, nil), both, described + both},
-		"uncounted fields": {b, history(image+", and 3 more fields", nil, b), "", described + image + ", and 3 more fields"},
+		"described twice":  {b, history(both, nil, nil), both, networks},
+		"uncounted fields": {b, history(image+", and 3 more fields", nil, b), "", "perhaps some of 3 more fields, whose names were not recorded"},
+		"made again":       {b, history(image, b, b), "ann: " + networks, networks},
+		"changed again":    {a, history(both, nil, nil), `ann: spec.networks ["b"] -> ["a"]`, `spec.networks ["b"] -> ["a"]`},
+		"among others": {b, history(`ann: metadata.labels.x removed, undo requested, spec.aliases set to ["a", "b"], spec.image a -> b`, nil, b),
+			"", `metadata.labels.x removed|spec.aliases set to ["a", "b"]`},
 	} {
 		last := &v1.Event{Status: v1.EventStatus{Message: c.last}}
 		if got := strings.Join(LeftByUndo(c.now, c.all, c.all[1], last), "|"); got != c.want {
 			t.Errorf("%s:\n got %s\nwant %s", name, got, c.want)
 		}
+	}
+}
+
+// A revision for a changed Secret leaves the event about an earlier change of the service as it is.
+func TestUndoLeavesOutAnOlderChange(t *testing.T) {
+	s := meta.New[v1.Service]("web")
+	last := &v1.Event{Status: v1.EventStatus{Message: "ann: spec.networks removed", Last: time.Unix(1, 0)}}
+	var all []*v1.Revision
+	for _, n := range []int64{3, 2} {
+		r := &v1.Revision{Spec: v1.RevisionSpec{Number: n, Cause: "secret/db was changed", Settings: v1.RevisionSettings(s)}}
+		r.Metadata.Created = time.Unix(n, 0)
+		all = append(all, r)
+	}
+	if got := LeftByUndo(s, all, all[1], last); len(got) > 0 {
+		t.Errorf("left = %q, want nothing", got)
 	}
 }
 

@@ -171,7 +171,11 @@ func planUndo(ctx context.Context, view store.Store, name string, to int64, with
 	} else if err != nil {
 		return nil, fmt.Errorf("%w: %w", store.ErrNotFound, err)
 	}
-	if left := manifest.LeftByUndo(svc, history, target, nil); len(left) > 0 {
+	lastChange, err := view.Get(ctx, meta.Key{Kind: v1.EventKind.Name, Name: v1.EventName(svc.Key(), v1.ReasonChanged)})
+	if err != nil && !errors.Is(err, store.ErrNotFound) {
+		return nil, err
+	}
+	if left := manifest.LeftByUndo(svc, history, target, lastChange); len(left) > 0 {
 		note = strings.TrimPrefix(note+"; these newer changes stay: "+strings.Join(left, "; "), "; ")
 	}
 	plan := manifest.Plan{Steps: []manifest.Step{{Key: svc.Key(), Action: manifest.Configured, From: was, To: svc}}}

@@ -69,6 +69,7 @@ func undoError(s *v1.Service, err error) error {
 	const history = "warrenctl rollout history service/%s"
 	switch {
 	case errors.Is(err, manifest.ErrNothingToUndo):
+		err = fmt.Errorf("%w; to take back a change outside the task template, such as in networks, apply the earlier file", err)
 		return &ctl.ExitError{Err: err, Code: ctl.CodeNegative}
 	case errors.Is(err, manifest.ErrNoGoodRevision):
 		return ctl.WithHint(fmt.Errorf("%w; select one with --to", err), history, s.Metadata.Name)
