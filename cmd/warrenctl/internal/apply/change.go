@@ -39,6 +39,7 @@ type change struct {
 	images  *appliedImages
 	// volumes has the volumes and nodes before the change, if it may prune.
 	volumes []meta.Object
+	tasks   []*v1.Task // likewise
 	plan    manifest.Plan
 }
 
@@ -64,6 +65,9 @@ func makeChange(p *ctl.Program, c *cli.Context, m mode) (x *change, err error) {
 	}
 	if x.images, err = x.pullImages(c); err != nil {
 		return nil, err
+	}
+	if x.options.Prune {
+		x.tasks = resource.TasksIfReadable(c.Context, x.s)
 	}
 	if m == realRun {
 		err = x.commit(c.Context)
@@ -127,6 +131,13 @@ func (x *change) warn(ctx context.Context) {
 		x.p.Note("this change would be undone after %s unless you confirm it", t.Spec.Within)
 	}
 	resource.Warn(x.p, x.plan.Findings)
+	var deleted []meta.Key
+	for _, step := range x.plan.Steps {
+		if step.Action == manifest.Deleted {
+			deleted = append(deleted, step.Key)
+		}
+	}
+	resource.Warn(x.p, resource.IgnoredLocks(deleted, x.tasks))
 	resource.NoteFindings(x.p, x.plan.CheckSources(ctx, x.s, x.options.Set))
 }
 

@@ -103,8 +103,7 @@ func Consequences(s manifest.Step, there []meta.Object) (out [][2]string) {
 	now, _ := s.To.(*v1.Service)
 	updated := now != nil && manifest.ReplacesTasks(was, now)
 	unfit := unfitNodes(now, there)
-	var stopped []string
-	var replaced []*v1.Task
+	var stopped, replaced []*v1.Task
 	for _, o := range printer.SortedByKind(v1.TaskKind,
 		resource.SelectIndexed(v1.TaskKind, there, meta.IndexEntry{Index: v1.ByService, Value: s.Key.Name})) {
 		t := o.(*v1.Task)
@@ -112,22 +111,40 @@ func Consequences(s manifest.Step, there []meta.Object) (out [][2]string) {
 		case !t.Metadata.Deleted.IsZero():
 		case now == nil, now.Spec.Mode != was.Spec.Mode, now.Spec.Mode == v1.Replicated && t.Spec.Slot > *now.Spec.Replicas,
 			now.Spec.Mode == v1.Global && unfit[t.Spec.Node], wantsNoTasks(now):
-			stopped = append(stopped, t.Metadata.Name)
+			stopped = append(stopped, t)
 		case updated, unfit[t.Spec.Node]:
 			replaced = append(replaced, t)
 		}
 	}
 	if len(stopped) > 0 {
-		out = [][2]string{{"stops", strings.Join(stopped, ", ")}}
+		out = [][2]string{{"stops", ctl.CommaList(stopped, func(t *v1.Task) string { return t.Metadata.Name })}}
 	}
+	out = append(out, guestLines("stops", stopped, there)...)
 	out = append(out, interruptions(s, there)...)
 	if now != nil && was.Metadata.Annotations[v1.AnnotationRestoredSources] != now.Metadata.Annotations[v1.AnnotationRestoredSources] {
 		out = append(out, [2]string{"replaces", "the tasks whose Secrets or Configs change to another version"})
 	}
 	if updated && hasOwnStrategy(now) {
-		return append(out, strategyLines(now, replaced, there)...)
+		out = append(out, strategyLines(now, replaced, there)...)
+	} else {
+		out = append(out, replacementLines(replaced, func(t *v1.Task) string { return orderOf(now, t, updated, there) })...)
 	}
-	return append(out, replacementLines(replaced, func(t *v1.Task) string { return orderOf(now, t, updated, there) })...)
+	return append(out, guestLines("replaces", replaced, there)...)
+}
+
+// guestLines lists the tasks of services that share the namespaces of some tasks, and so end with them.
+func guestLines(verb string, owners []*v1.Task, there []meta.Object) (out [][2]string) {
+	if len(owners) == 0 {
+		return nil
+	}
+	for _, t := range resource.Sorted[*v1.Task](v1.TaskKind, there) {
+		isOwner := func(owner *v1.Task) bool { return owner.Metadata.Name == t.Spec.NetworkTask }
+		isLiveGuest := t.Spec.NetworkTask != "" && t.Spec.Job == "" && t.Metadata.Deleted.IsZero() && !t.Status.Phase.Terminal()
+		if isLiveGuest && slices.ContainsFunc(owners, isOwner) && !slices.Contains(owners, t) {
+			out = append(out, [2]string{verb, t.Metadata.Name + " together with " + t.Spec.NetworkTask + ", whose namespaces it shares"})
+		}
+	}
+	return out
 }
 
 // interruptions returns a line for each running migration that a step does not leave to finish.
@@ -161,7 +178,8 @@ func consequencesOfContent(s manifest.Step, there []meta.Object) [][2]string {
 	}
 	var rolling []*v1.Task
 	others := map[string][]*v1.Task{} // by service
-	for _, t := range tasksUsing(s, there) {
+	users := tasksUsing(s, there)
+	for _, t := range users {
 		if svc := services[t.Spec.Service]; svc != nil && hasOwnStrategy(svc) {
 			others[t.Spec.Service] = append(others[t.Spec.Service], t)
 		} else {
@@ -172,7 +190,7 @@ func consequencesOfContent(s manifest.Step, there []meta.Object) [][2]string {
 	for _, name := range meta.SortedKeys(others) {
 		out = append(out, strategyLines(services[name], others[name], there)...)
 	}
-	return out
+	return append(out, guestLines("replaces", users, there)...)
 }
 
 func hasOwnStrategy(svc *v1.Service) bool { return svc.Spec.EffectiveUpdate().Strategy != v1.Rolling }

@@ -36,7 +36,11 @@ func Check(ctx context.Context, s store.Store, steps []manifest.Step) []manifest
 
 // CheckDeletion is like Check for objects that are about to be deleted.
 func CheckDeletion(ctx context.Context, s *client.Store, keys []meta.Key) []manifest.Finding {
-	return manifest.CheckDeletion(keys, manifest.StateOf(ctx, byKind{s}))
+	findings := manifest.CheckDeletion(keys, manifest.StateOf(ctx, byKind{s}))
+	if slices.ContainsFunc(keys, isService) {
+		findings = append(findings, IgnoredLocks(keys, TasksIfReadable(ctx, s))...)
+	}
+	return findings
 }
 
 // Warn prints findings.
