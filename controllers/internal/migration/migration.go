@@ -59,9 +59,10 @@ func DescribeInterruption(t *v1.Task) string {
 	return "migration " + t.Metadata.Name + " was interrupted, and may have done only part of its work"
 }
 
-// isStopping reports whether a migration still has a process on a node that will report its end.
+// isStopping reports whether a migration may still have a process on a node that will report its end.
 func isStopping(tx *control.Tx, t *v1.Task) bool {
-	if !policy.IsMigration(t) || t.Status.PID == 0 {
+	mayHaveBegun := !t.Metadata.Deleted.IsZero() && !t.Status.Phase.Terminal() // its node may not have reported that
+	if !policy.IsMigration(t) || t.Status.PID == 0 && !mayHaveBegun {
 		return false
 	}
 	n, ok := control.Get[v1.Node](tx, t.Spec.Node)
