@@ -578,6 +578,11 @@ func (s *story) unset(what string, needs func(*v1.TaskTemplate) bool, change fun
 		}
 		return err
 	})
+	for _, a := range s.apps {
+		if svc := s.serviceOf(a); svc != nil && needs(&svc.Spec.TaskTemplate) && !a.wanted.history.started {
+			a.wanted.history.stumbled = true // it cannot become ready
+		}
+	}
 	s.lasts("the "+what+" are unset", s.upTo(4*time.Minute), func() {
 		editObject(s, v1.ClusterName, func(c *v1.Cluster) { s.grantAll(&c.Spec) })
 	})

@@ -299,7 +299,7 @@ func (s *story) checkBeginOfRelease(p *instance) {
 	}
 	for _, old := range s.instances {
 		isReplaced := old.edition != r.wanted[old.index-1] && slices.Contains(r.changed, r.wanted[old.index-1])
-		isAtWork := !old.locksSince.IsZero() && !old.locksSince.After(r.at) && old.answers()
+		isAtWork := !old.locksSince.IsZero() && !old.locksSince.After(r.at) && old.answers() && !s.isOutOfReach(old)
 		if isReplaced && isAtWork && old.name != p.name && s.onlyLasting(saleGoesOn, windowCloses) {
 			s.violated(wholeRelease, "%s starts while %s holds its lock", p, old)
 		}

@@ -22,12 +22,13 @@ func (s *story) replaceObjectsOfData(a *application) {
 	s.await(3*time.Minute, s.managers.quorate)
 	v, exists := storedObject[v1.Volume](s, a.name)
 	// Only the user can choose among the copies that a failover leaves, and a removed node takes its kept data with it.
-	// A volume that is gone cannot be moved back to where its constraint holds, either.
+	// A volume that is gone cannot be moved back to where its service has to run, either.
 	needsUser := slices.ContainsFunc(s.scenes, func(sc scene) bool { return sc.name == "node removed" || sc.name == "failover turned on" })
+	isTiedToNode := a.wanted.features.has("constraint") || a.wanted.features.has("host path")
 	switch {
 	case !exists, s.chance(300):
 		s.rename(a)
-	case needsUser, a.wanted.features.has("constraint"), a.wanted.features.hasOneOf("standby"), s.chance(300):
+	case needsUser, isTiedToNode, a.wanted.features.hasOneOf("standby"), s.chance(300):
 		rewritten := meta.New[v1.Volume](a.name)
 		rewritten.Metadata.Labels, rewritten.Spec = v.Metadata.Labels, v.Spec
 		s.tell("%s is written anew", v.Key())
