@@ -59,9 +59,10 @@ func DescribeInterruption(t *v1.Task) string {
 	return "migration " + t.Metadata.Name + " was interrupted, and may have done only part of its work"
 }
 
-// isStopping reports whether a migration may still have a process on a node that will report its end.
-func isStopping(tx *control.Tx, t *v1.Task) bool {
-	mayHaveBegun := !t.Metadata.Deleted.IsZero() && !t.Status.Phase.Terminal() // its node may not have reported that
+// mayRun reports whether a migration may have a process on a node that will report its end.
+func mayRun(tx *control.Tx, t *v1.Task) bool {
+	// The report of a start may be on its way. One that waits for its image or its data has a reason.
+	mayHaveBegun := !t.Status.Phase.Terminal() && (t.Status.Reason == "" || !t.Metadata.Deleted.IsZero())
 	if !policy.IsMigration(t) || t.Status.PID == 0 && !mayHaveBegun {
 		return false
 	}
@@ -79,7 +80,7 @@ func Superseded(tx *control.Tx, clients []string) *v1.Task {
 		return nil
 	}
 	for _, t := range control.List[v1.Task](tx) {
-		if !policy.IsMigrating(t) && !isStopping(tx, t) {
+		if !policy.IsMigrating(t) && !mayRun(tx, t) {
 			continue
 		}
 		var present []string
