@@ -46,7 +46,7 @@ func TestFlappingLink(t *testing.T) {
 		w := smallSite(seed, 2)
 		apply := func(image, paused string) {
 			for _, s := range immobileServices(image) {
-				s.Metadata.Annotate(v1.AnnotationPaused, paused)
+				s.Metadata.Annotations = map[string]string{v1.AnnotationPaused: paused} // an empty value removes it
 				put(t, w, s)
 			}
 		}
