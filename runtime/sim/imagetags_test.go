@@ -43,7 +43,9 @@ func restartWith(t *testing.T, w *Cluster, policy v1.PullPolicy, want, what stri
 	t.Helper()
 	put(t, w, Service("web", "hello:1", 3, func(s *v1.Service) {
 		s.Metadata.Annotate(v1.AnnotationRestartedAt, w.now.Format(time.RFC3339Nano))
-		s.Metadata.Annotations[v1.AnnotationPullPolicy] = string(policy) // an empty value removes it
+		if policy != "" || w.check.services["web"] != nil { // an empty value removes it
+			s.Metadata.Annotations[v1.AnnotationPullPolicy] = string(policy)
+		}
 	}))
 	settle(t, w, 10*time.Minute)
 	for _, x := range w.check.tasks {
