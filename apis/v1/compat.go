@@ -73,9 +73,8 @@ var featureSince = map[Feature]string{
 	FeatureHTTPSBackends:    "0.2.5",
 	FeatureReboots:          "0.2.5",
 
-	FeatureClosedPorts:      "0.2.6",
-	FeatureRevisionSettings: "0.2.6",
-	FeatureDataRecords:      "0.2.6",
+	FeatureClosedPorts: "0.2.6",
+	FeatureDataRecords: "0.2.6",
 }
 
 // versionHas reports whether the release of a version came with a feature.

@@ -76,9 +76,8 @@ const (
 	FeatureHTTPSBackends    Feature = "HTTPSBackends"    // the protocol HTTPS, and status.ingress.wrongProtocols
 	FeatureReboots          Feature = "Reboots"          // the setting reboot-window, and status.reboot and rebootOrder of a node
 
-	FeatureClosedPorts      Feature = "ClosedPorts"      // status.ingress.closedPorts of a node
-	FeatureRevisionSettings Feature = "RevisionSettings" // spec.settings of a revision
-	FeatureDataRecords      Feature = "DataRecords"      // the records of kept data, and status.inherited of a volume
+	FeatureClosedPorts Feature = "ClosedPorts" // status.ingress.closedPorts of a node
+	FeatureDataRecords Feature = "DataRecords" // the records of kept data, and status.inherited of a volume
 )
 
 // Supports reports whether a node is known to have a feature. A node that has not reported yet supports none.

@@ -35,10 +35,6 @@ type RevisionSpec struct {
 	Inputs string `json:"inputs,omitempty"`
 	// Template is the template of the tasks.
 	Template TaskTemplate `json:"template"`
-	// Settings has the labels of the service and its fields outside the template, as they were when the revision was
-	// last numbered. The keys are paths, and the values JSON. An undo does not restore them, but warns if they have
-	// changed. Since 0.2.6.
-	Settings map[string]string `json:"settings,omitempty"`
 }
 
 // RevisionStatus is written by the reconciler.
@@ -81,7 +77,27 @@ func (r *RevisionSpec) Restore(s *Service) {
 	s.Metadata.Annotate(AnnotationRestartedAt, r.RestartedAt)
 }
 
-// RevisionSettings returns spec.settings for a new revision of a service.
+// AnnotationSettings on a Revision is the RevisionSettings of its service as JSON, from when the revision was last
+// numbered. An undo does not restore them, but warns if they have changed. It is not a field, because release 0.2.5
+// could then make no backup after a downgrade.
+const AnnotationSettings = "warren.io/settings"
+
+// RecordSettings writes AnnotationSettings.
+func RecordSettings(r *Revision, s *Service) {
+	data, _ := json.Marshal(RevisionSettings(s)) // strings can always be encoded
+	r.Metadata.Annotate(AnnotationSettings, string(data))
+}
+
+// RecordedSettings returns what RecordSettings has written, or nil.
+func RecordedSettings(r *Revision) (settings map[string]string) {
+	if json.Unmarshal([]byte(r.Metadata.Annotations[AnnotationSettings]), &settings) != nil {
+		return nil
+	}
+	return settings
+}
+
+// RevisionSettings returns the labels of a service and its fields outside the template. The keys are paths, and the
+// values JSON.
 func RevisionSettings(s *Service) map[string]string {
 	fieldsOf := func(spec ServiceSpec) (fields map[string]json.RawMessage) {
 		data, _ := json.Marshal(spec) // plain data can always be encoded

@@ -2,7 +2,6 @@ package reconciler
 
 import (
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/control"
 )
 
 // inputsCanWait reports whether status.inputs is left out for now. A manager of 0.2 cannot back up a service that
@@ -19,14 +18,6 @@ func (s *references) inputsCanWait(svc *v1.Service, nodes []*v1.Node) bool {
 // imageChangesCanWait reports whether status.image has to do without the fields that a manager does not know.
 func (o *observed) imageChangesCanWait() bool {
 	return v1.ManagerLacking(o.managers, v1.FeatureImageChanges) != nil
-}
-
-// settingsOf returns spec.settings for a new revision, or nil while a manager does not know the field.
-func settingsOf(tx *control.Tx, svc *v1.Service) map[string]string {
-	if v1.ManagerLacking(control.List[v1.Node](tx), v1.FeatureRevisionSettings) != nil {
-		return nil
-	}
-	return v1.RevisionSettings(svc)
 }
 
 // canWait reports whether a node lets a task wait for the end of another one. Nodes of 0.1 do not.

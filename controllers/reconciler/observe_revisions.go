@@ -103,7 +103,8 @@ func (h *history) record(tx *control.Tx, svc *v1.Service, tasks []*v1.Task, s *r
 	r, sources := meta.New[v1.Revision](v1.RevisionName(svc.Metadata.Name, h.wanted)), s.sources
 	r.Spec = v1.RevisionSpec{Hash: h.wanted, Cause: h.cause(tx, svc, sources), RestartedAt: svc.Metadata.Annotations[v1.AnnotationRestartedAt],
 		Sources: sources, Inputs: inputsOf(s.inputs, h.wanted), Template: *meta.CloneOf(&svc.Spec.TaskTemplate)}
-	r.Spec.Settings, r.Status = settingsOf(tx, svc), served
+	r.Status = served
+	v1.RecordSettings(r, svc)
 	if old := h.of(h.wanted); old != nil && isRestoredBySet(tx, svc) { // nobody has asked to try it again
 		r.Status.Failure = old.Status.Failure
 	}
@@ -176,8 +177,11 @@ func (h *history) write(tx *control.Tx, r *v1.Revision) {
 	}
 	again := old.Clone().(*v1.Revision)
 	again.Spec.Number, again.Spec.Cause, again.Spec.Sources, again.Status.Failure = number, r.Spec.Cause, r.Spec.Sources, r.Status.Failure
-	again.Spec.Inputs, again.Spec.Settings = r.Spec.Inputs, r.Spec.Settings
-	control.Modify(tx, old, func(r *v1.Revision) { r.Spec, r.Status = again.Spec, again.Status })
+	again.Spec.Inputs = r.Spec.Inputs
+	again.Metadata.Annotate(v1.AnnotationSettings, r.Metadata.Annotations[v1.AnnotationSettings])
+	control.Modify(tx, old, func(r *v1.Revision) {
+		r.Metadata.Annotations, r.Spec, r.Status = again.Metadata.Annotations, again.Spec, again.Status
+	})
 	h.all = append([]*v1.Revision{again}, slices.DeleteFunc(h.all, func(r *v1.Revision) bool { return r == old })...)
 }
 

@@ -29,10 +29,10 @@ func LeftByUndo(svc *v1.Service, all []*v1.Revision, to *v1.Revision, lastChange
 		if r.Spec.Number < to.Spec.Number {
 			break
 		}
-		if r.Spec.Settings == nil {
+		if then := v1.RecordedSettings(r); then == nil {
 			described = append(described, next)
 		} else {
-			addDifferences(earlier, r.Spec.Settings, now)
+			addDifferences(earlier, then, now)
 		}
 		next = r.Spec.Cause
 	}

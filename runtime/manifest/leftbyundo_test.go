@@ -21,7 +21,7 @@ func TestLeftByUndo(t *testing.T) {
 		for i, s := range services {
 			r := &v1.Revision{Spec: v1.RevisionSpec{Number: int64(i + 1)}}
 			if s != nil {
-				r.Spec.Settings = v1.RevisionSettings(s)
+				v1.RecordSettings(r, s)
 			}
 			all = append([]*v1.Revision{r}, all...)
 		}
@@ -64,7 +64,8 @@ func TestUndoLeavesOutAnOlderChange(t *testing.T) {
 	last := &v1.Event{Status: v1.EventStatus{Message: "ann: spec.networks removed", Last: time.Unix(1, 0)}}
 	var all []*v1.Revision
 	for _, n := range []int64{3, 2} {
-		r := &v1.Revision{Spec: v1.RevisionSpec{Number: n, Cause: "secret/db was changed", Settings: v1.RevisionSettings(s)}}
+		r := &v1.Revision{Spec: v1.RevisionSpec{Number: n, Cause: "secret/db was changed"}}
+		v1.RecordSettings(r, s)
 		r.Metadata.Created = time.Unix(n, 0)
 		all = append(all, r)
 	}

@@ -23,7 +23,7 @@ func putRevisions(t *testing.T, s store.Store) {
 		r := meta.New[v1.Revision](fmt.Sprint("web-", n))
 		r.Spec = v1.RevisionSpec{Service: "web", Number: n, Template: web.Spec.TaskTemplate}
 		r.Spec.Sources, r.Status.Good = []v1.Source{{Kind: "Config", Name: "gone", Version: 1}}, true
-		r.Spec.Settings = v1.RevisionSettings(web)
+		v1.RecordSettings(r, web)
 		commit(t, s, put(r))
 	}
 	web.Metadata.Labels = map[string]string{v1.SetLabel: "shop"}

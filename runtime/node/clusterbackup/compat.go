@@ -38,7 +38,6 @@ func downgrade(objects []meta.Object) (map[meta.Key][]byte, error) {
 				downgradeRetry(o.Status.Rollout.Retry)
 			}
 		case *v1.Revision:
-			o.Spec.Settings = nil
 			downgradeImage(&o.Status.Image)
 		case *v1.Task:
 			reconciler.Downgrade(o)

@@ -117,6 +117,7 @@ var annotations = map[string]class{
 	"warren.io/moved-from":               state,
 	"warren.io/returns-to":               state,
 	"warren.io/run-uid":                  state,
+	"warren.io/settings":                 state,
 	"warren.io/shared-network-node":      state,
 	"warren.io/stands-in-for":            state,
 	"warren.io/tried-nodes":              state,

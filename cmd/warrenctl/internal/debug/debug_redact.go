@@ -115,6 +115,8 @@ func redactStruct(v reflect.Value, withEnv bool) {
 		}
 	case *v1.CustomResource: // any of its own fields may be a secret
 		x.Spec, x.Status.JSONObject = v1.CustomResourceSpec{}, v1.JSONObject{}
+	case *v1.Revision: // the labels of its service, quoted so that secrets cannot be recognized
+		x.Metadata.Annotate(v1.AnnotationSettings, "")
 	case *v1.TrialSpec: // whole objects, compressed
 		x.Objects = nil
 	case *v1.GitSourceStatus: // the last diff, which quotes Configs and environment variables

@@ -118,7 +118,7 @@ func TestRedactCopiesOfOtherObjects(t *testing.T) {
 	source, revision, svc := meta.New[v1.GitSource]("site"), meta.New[v1.Revision]("web-1"), meta.New[v1.Service]("web")
 	source.Status.Changes = []string{"~ config/web", "      +pw hunter2"}
 	svc.Metadata.Labels = map[string]string{"password": "hunter2"}
-	revision.Spec.Settings = v1.RevisionSettings(svc)
+	v1.RecordSettings(revision, svc)
 	for _, o := range []meta.Object{source, revision} {
 		if text, err := meta.Encode(redact(o, true)); err != nil || strings.Contains(string(text), "hunter2") {
 			t.Errorf("%s: %v", text, err)
