@@ -134,8 +134,15 @@ func (u *upgrade) checkWiki(m *machine, service string) {
 		env, err := u.ask(m, service, http.MethodGet, "/env")
 		return err == nil && strings.Contains(env+"\n", "PASSWORD="+u.password+"\n")
 	})
-	if got, err := u.ask(m, service, http.MethodGet, "/rows"); err != nil || got != strconv.Itoa(u.rows) {
-		u.T.Errorf("%s has %q rows, want %d: %v", service, got, u.rows, err)
+	// After a cold start, the task may have answered while its status was still that from before the reboot.
+	var got string
+	u.Await(service+" tells its rows", func() bool {
+		var err error
+		got, err = u.ask(m, service, http.MethodGet, "/rows")
+		return err == nil
+	})
+	if got != strconv.Itoa(u.rows) {
+		u.T.Errorf("%s has %q rows, want %d", service, got, u.rows)
 	}
 }
 
