@@ -75,6 +75,8 @@ var featureSince = map[Feature]string{
 
 	FeatureClosedPorts: "0.2.6",
 	FeatureDataRecords: "0.2.6",
+
+	FeatureDepartureBackups: "0.2.6",
 }
 
 // versionHas reports whether the release of a version came with a feature.

@@ -78,6 +78,8 @@ const (
 
 	FeatureClosedPorts Feature = "ClosedPorts" // status.ingress.closedPorts of a node
 	FeatureDataRecords Feature = "DataRecords" // the records of kept data, and status.inherited of a volume
+
+	FeatureDepartureBackups Feature = "DepartureBackups" // as the leader, it asks a node for backups before a reboot
 )
 
 // Supports reports whether a node is known to have a feature. A node that has not reported yet supports none.

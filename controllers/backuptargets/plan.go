@@ -40,6 +40,8 @@ func (p *plan) carryOut() error {
 		if err := p.writeSeries(); err != nil || p.tx.Room() == 0 {
 			return err
 		}
+	} else {
+		p.requestWithFormerSettings()
 	}
 	accepted.Type = v1.ConditionBackupAccepted
 	control.Modify(p.tx, p.target, func(t *v1.BackupTarget) {
@@ -63,7 +65,7 @@ func (p *plan) acceptLoss() (deleted bool) {
 		return false
 	}
 	for _, s := range seriesOf(p.tx, p.target) {
-		if s.Spec.Request != request && p.tx.Room() > 0 {
+		if !strings.HasSuffix(s.Spec.Request, request) && p.tx.Room() > 0 {
 			p.tx.Delete(s)
 			deleted = true
 		}
@@ -158,6 +160,7 @@ func (p *plan) complete(s *v1.BackupSeriesSpec, old *v1.BackupSeries) error {
 		return nil
 	}
 	s.Node = node.Metadata.Name
+	p.requestBeforeDeparture(s)
 	s.SealedFrom = digest(p.secrets, s.Node, node.Status.SealKey)
 	about := s.Source().AssociatedData(s.Node)
 	intact := p.Intact == nil || p.Intact(old.Spec.Sealed, about)

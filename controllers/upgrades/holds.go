@@ -6,6 +6,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/why"
 )
 
@@ -88,4 +89,15 @@ func (r *run) managersHold(next *v1.Node) (v1.UpgradeWait, bool) {
 func (r *run) rebootHolds() (v1.UpgradeWait, bool) {
 	n := r.first(func(n *v1.Node) bool { return v1.HasRebootTurn(n) && !isAway(n) && !n.Status.RebootOrder.Overdue })
 	return waitFor(v1.UpgradeWaitRestart, n, "has its turn to reboot"), n != nil
+}
+
+// backupsHold lets the next node make its backups. The stored wait is what asks for them.
+func (r *run) backupsHold(next *v1.Node) (v1.UpgradeWait, bool) {
+	backups := policy.DepartureBackupsOf(r.tx, next.Metadata.Name)
+	if failing := backups.Failing(); failing != "" && !r.upgrade.Spec.IgnoreHealth {
+		r.tx.RequeueAfter(clockInterval)
+		return waitFor(v1.UpgradeWaitUnhealthy, next, "waits, because %s", failing), true
+	}
+	areMade := backups.AreAttempted(policy.UpgradeDeparture(r.upgrade, next))
+	return waitFor(v1.UpgradeWaitRestart, next, "makes its backups before it tries %s", r.status.Version), !areMade
 }

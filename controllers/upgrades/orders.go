@@ -124,6 +124,9 @@ func (r *run) goForward(pending []*v1.Node) v1.UpgradeWait {
 	if wait, held := r.managersHold(next); held {
 		return wait
 	}
+	if wait, held := r.backupsHold(next); held {
+		return wait
+	}
 	r.give(next, r.order(v1.UpgradeTry))
 	return r.awaitTurn(next)
 }

@@ -29,6 +29,7 @@ func (Controller) Contract() control.Contract {
 			{Kind: "Cluster"},
 			{Kind: "ImageCopy", Dependents: ifUnderWay},
 			{Kind: "Node", Dependents: ifUnderWay},
+			{Kind: "BackupSeries", Dependents: ifUnderWay},
 		}),
 		Writes: []string{"Upgrade.status", "Node.status.upgradeOrder"},
 	}

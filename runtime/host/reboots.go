@@ -29,4 +29,9 @@ type RebootFacts struct {
 	Begun bool
 	// Requested is set while a reboot that an administrator has asked for is deferred or under way.
 	Requested bool
+	// Stalled is set if the machine has accepted a reboot some time ago, and has not begun to shut down.
+	Stalled bool
 }
+
+// RebootStalled describes RebootFacts.Stalled.
+const RebootStalled = "the machine has accepted a reboot, but has not begun to shut down within a minute"

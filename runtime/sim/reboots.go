@@ -19,6 +19,8 @@ type system struct {
 	busy string
 	// hangs keeps the machine up after a reboot has begun.
 	hangs, begun bool
+	// ignores keeps it from even beginning to shut down, and stalled is set once warren has noticed that.
+	ignores, stalled bool
 	// bootTime is how long a reboot in the window takes.
 	bootTime time.Duration
 	// reboots counts those, and onReboot is called as one begins. It may be nil.
@@ -35,7 +37,7 @@ func (w *Cluster) RequireReboot(node int, bootTime time.Duration) {
 
 // stopped is called when warren ends, with its machine if power is set.
 func (s *system) stopped(power bool) {
-	s.begun = false
+	s.begun, s.stalled = false, false
 	if power && !s.keepsFile {
 		s.file = time.Time{}
 	}
@@ -43,7 +45,7 @@ func (s *system) stopped(power bool) {
 
 // RebootFacts implements host.Rebooter.
 func (s *system) RebootFacts() host.RebootFacts {
-	return host.RebootFacts{Boot: s.n.machine.BootID(), File: s.file, Busy: s.busy, Begun: s.begun}
+	return host.RebootFacts{Boot: s.n.machine.BootID(), File: s.file, Busy: s.busy, Begun: s.begun, Stalled: s.stalled}
 }
 
 // RebootRefusal implements host.Rebooter.
@@ -63,8 +65,14 @@ func (s *system) BeginReboot(time.Duration) {
 		return
 	}
 	s.begun = true
+	if s.ignores {
+		w.timers.set(w.now.Add(time.Minute), func() {
+			s.stalled = s.begun
+			n.trigger(reboot.Name, "")
+		})
+	}
 	w.timers.set(w.now, func() {
-		if s.hangs || !s.begun { // or warren was killed
+		if s.hangs || s.ignores || !s.begun { // or warren was killed
 			return
 		}
 		for _, other := range w.nodes {

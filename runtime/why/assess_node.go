@@ -32,6 +32,12 @@ func (v *Input) nodeAspects(n *v1.Node) []Assessment {
 	return all
 }
 
+// hasRebootStalled reports whether a node says that a reboot which it has begun has no effect.
+func hasRebootStalled(n *v1.Node) bool {
+	report := n.Status.Reboot
+	return report.Message != "" && (report.State == v1.RebootRebooting || report.State == v1.RebootRequested)
+}
+
 func (v *Input) assessNode(n *v1.Node) Assessment {
 	st := &n.Status
 	shortage, isShort := worstShortage(n, isNotStorage)
@@ -40,6 +46,8 @@ func (v *Input) assessNode(n *v1.Node) Assessment {
 		return assessed(Failing, string(v1.NodeDown), "%s: %s", notBack, ready.Message).since(ready.TransitionTime)
 	case st.State == v1.NodeDown:
 		return assessed(Failing, string(v1.NodeDown), "%s", ready.Message).since(ready.TransitionTime)
+	case hasRebootStalled(n):
+		return assessed(Degraded, "RebootStalled", "%s", st.Reboot.Message)
 	case st.RebootOrder.Overdue:
 		return assessed(Degraded, "RebootOverdue", "%s", notBack)
 	case isUnfit(n):

@@ -31,6 +31,10 @@ func (s *explainer) node(n *v1.Node) {
 		s.setCause("has not been assessed by the leader yet")
 	case n.Status.State != v1.NodeReady:
 		s.silentNode(n, tasks)
+	case hasRebootStalled(n):
+		s.setCause("is ready, but %s; its tasks can take their update locks again", n.Status.Reboot.Message)
+		s.addNodeCommand(n, "logs %s --tail 50")
+		s.addNodeCommand(n, "reboot %s   # tries again")
 	case n.Status.RebootOrder.Overdue:
 		s.setCause("is heard, but %s", notBack)
 		s.addNodeCommand(n, "logs %s --tail 50")

@@ -45,8 +45,8 @@ type Controller struct {
 func (c Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: Name, Runs: control.OnEveryNode,
-		Reads: []control.Input{control.On(c.nodeChanged), {Kind: "Cluster"},
-			{Kind: "Task", Items: control.NoItems}, {Kind: "Service", Items: control.NoItems}},
+		Reads: []control.Input{control.On(c.nodeChanged), {Kind: "Cluster"}, control.On(c.seriesChanged),
+			{Kind: "Volume", Items: control.NoItems}, {Kind: "Task", Items: control.NoItems}, {Kind: "Service", Items: control.NoItems}},
 		Writes: []string{"Node.status.reboot"},
 	}
 }
@@ -96,6 +96,7 @@ func (r *run) update() {
 		r.report = v1.RebootReport{Boot: r.facts.Boot, Last: r.report.Last, LastFile: r.report.LastFile}
 	}
 	if r.facts.Begun {
+		r.report.Message = r.stall()
 		return
 	}
 	r.setState(r.decide())
@@ -113,9 +114,9 @@ func (r *run) update() {
 func (r *run) decide() (v1.RebootState, string) {
 	was := r.report
 	switch {
-	case r.facts.Requested && r.clusterHasWindow():
+	case r.facts.Requested && (r.clusterHasWindow() || r.facts.Stalled):
 		r.tx.RequeueAfter(recheckInWindow) // a request that has no effect expires
-		return v1.RebootRequested, ""
+		return v1.RebootRequested, r.stall()
 	case r.facts.File.IsZero(), v1.RebootWindowOf(r.node) == "":
 		return "", ""
 	case was.State != v1.RebootRebooting && was.LastFile.Equal(r.facts.File):
@@ -129,6 +130,7 @@ func (r *run) decide() (v1.RebootState, string) {
 	if isOpen {
 		recheck = recheckInWindow
 	}
+	busy := cmp.Or(r.facts.Busy, r.backups().Failing())
 	switch refusal, known := r.Host.RebootRefusal(recheck); {
 	case !known:
 		r.waitsUntil = was.Until
@@ -136,10 +138,10 @@ func (r *run) decide() (v1.RebootState, string) {
 	case refusal != "":
 		r.tx.RequeueAfter(recheck)
 		return v1.RebootRefused, refusal
-	case r.facts.Busy != "" && isOpen: // the other nodes get the turn meanwhile
+	case busy != "" && isOpen: // the other nodes get the turn meanwhile
 		r.tx.RequeueAfter(recheck)
 		r.waitsUntil = closes.UTC()
-		return v1.RebootRefused, r.facts.Busy
+		return v1.RebootRefused, busy
 	}
 	return r.takeTurn()
 }
@@ -161,11 +163,17 @@ func (r *run) takeTurn() (v1.RebootState, string) {
 	case r.hasRunningJob():
 		r.tx.RequeueAfter(lockInterval)
 		return "", ""
+	case r.report.State != v1.RebootLocked && r.awaitsBackups():
+		r.tx.RequeueAfter(recheckInWindow)
+		return "", ""
 	}
 	if holders := r.Host.LockHolders(r.waited()); len(holders) > 0 {
 		r.tx.RequeueAfter(lockInterval)
 		r.waitsUntil = order.Until
 		return v1.RebootLocked, strings.Join(holders, ", ")
+	}
+	if r.awaitsBackups() {
+		return "", ""
 	}
 	if r.report.State == v1.RebootRebooting {
 		r.Host.BeginReboot(r.waited())
@@ -197,6 +205,14 @@ func (r *run) setState(state v1.RebootState, message string) {
 		report.Last, report.LastFile = report.Since, r.facts.File.UTC()
 	case v1.RebootLocked, v1.RebootRefused, v1.RebootRequested:
 	}
+}
+
+// stall returns the message of a reboot that has begun. It has one only if the machine does not shut down.
+func (r *run) stall() string {
+	if r.facts.Stalled {
+		return host.RebootStalled
+	}
+	return ""
 }
 
 // waited returns for how long update locks have deferred this reboot while its window was open.

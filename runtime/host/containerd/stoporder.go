@@ -34,6 +34,13 @@ func (h *Host) StopInOrder(ctx context.Context) error {
 	return h.StopAll(ctx)
 }
 
+// IsStopping reports whether a stop of all tasks has begun.
+func (h *Host) IsStopping() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.frozen
+}
+
 // dismissAll freezes the desired state, and takes one container after the other out of it.
 func (h *Host) dismissAll() {
 	h.keepLogs.Store(true)

@@ -67,7 +67,7 @@ func (o *Operations) Router(runCheck func(context.Context) (*rpc.NodeCheckRespon
 			Name:     func() string { return o.Link.Identity().Name },
 			Describe: o.describeProcess, ReadLog: o.readLog, RunCheck: runCheck,
 			PlanRestart: o.planRestart, PlanReboot: o.planReboot, Announce: o.announce, Locks: o.updateLocks,
-			AdoptedLocks: o.adoptedLocks, RunDir: o.RunDir, AwaitReport: o.awaitRebootReport,
+			AdoptedLocks: o.adoptedLocks, RunDir: o.RunDir, AwaitReport: o.awaitRebootReport, IsStopping: o.isStopping,
 		},
 	}
 }
@@ -100,6 +100,11 @@ func (o *Operations) adoptedLocks() nodeops.UpdateLocks {
 		return local
 	}
 	return nil
+}
+
+func (o *Operations) isStopping() bool {
+	local, err := o.Hosts.Local()
+	return err == nil && local.IsStopping()
 }
 
 // hasStarted reports whether the node can run containers, which it starts last.

@@ -40,7 +40,7 @@ func (l *Local) awaitAdoption(ctx context.Context) bool {
 func (l *Local) rebootUnlocked(ctx context.Context, r *rpc.NodeRestartRequest, op operation,
 	locks UpdateLocks) (*rpc.NodeRestartResponse, error) {
 	answer, err := l.leave(ctx, &rpc.NodeRestartRequest{Id: r.GetId(), Force: r.GetForce(), DryRun: true}, op)
-	isRepeated := r.GetId() != op.ends || l.underWay() != "" || l.holders.Load() != nil
+	isRepeated := r.GetId() != op.ends || l.blocking() != "" || l.holders.Load() != nil
 	if err != nil || isRepeated {
 		return answer, err
 	}

@@ -51,6 +51,8 @@ type Local struct {
 	Locks func() UpdateLocks
 	// AdoptedLocks returns nil until this process knows the tasks that were running when it started.
 	AdoptedLocks func() UpdateLocks
+	// IsStopping reports whether the tasks are being stopped for a shutdown. It may be nil.
+	IsStopping func() bool
 	// RunDir keeps a deferred reboot for the next process.
 	RunDir string
 
@@ -67,8 +69,9 @@ type Local struct {
 
 // departure is a restart or reboot that is under way, or about to be.
 type departure struct {
-	verb  string
-	since time.Time
+	verb       string
+	since      time.Time
+	hasStalled bool
 }
 
 // underWay returns the verb of the current departure, or "".
@@ -158,15 +161,16 @@ func (l *Local) leave(ctx context.Context, r *rpc.NodeRestartRequest, op operati
 	l.deciding.Lock()
 	defer l.deciding.Unlock()
 	answer := &rpc.NodeRestartResponse{}
-	switch current := l.underWay(); {
+	switch current := l.blocking(); {
 	case r.GetId() != op.ends, current == op.verb:
 		return answer, nil
 	case current != "":
 		return nil, l.refuse(op, "a "+current+" is under way")
 	}
+	before := l.leaving.Load() // a reboot that has stalled may still happen
 	if !r.GetDryRun() {
 		// This comes before the plan, so that two managers which are asked at once do not count on each other.
-		l.leaving.Store(&departure{op.verb, time.Now()})
+		l.leaving.Store(&departure{verb: op.verb, since: time.Now()})
 		if op.verb != restart && l.AwaitReport != nil { // likewise for a node that takes its turn in a window
 			l.changed()
 			l.AwaitReport(ctx)
@@ -174,7 +178,7 @@ func (l *Local) leave(ctx context.Context, r *rpc.NodeRestartRequest, op operati
 	}
 	defer func() {
 		if !answer.Begun {
-			l.leaving.Store(nil)
+			l.leaving.Store(before)
 			l.changed()
 		}
 	}()
@@ -200,6 +204,9 @@ func (l *Local) leave(ctx context.Context, r *rpc.NodeRestartRequest, op operati
 		return nil, l.refuse(op, err.Error())
 	}
 	answer.Begun = true
+	if op.verb != restart {
+		l.expectShutdown(context.WithoutCancel(ctx))
+	}
 	return answer, nil
 }
 

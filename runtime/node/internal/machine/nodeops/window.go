@@ -60,7 +60,7 @@ func (w *Window) RebootFacts() host.RebootFacts {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return host.RebootFacts{Boot: w.Local.BootID, File: w.Request.Time(), Busy: w.busy,
-		Begun: w.begun, Requested: !w.begun && w.Local.isRebooting()}
+		Begun: w.begun, Requested: !w.begun && w.Local.isRebooting(), Stalled: w.Local.hasStalled()}
 }
 
 // RebootRefusal implements host.Rebooter.

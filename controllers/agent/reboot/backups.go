@@ -1,0 +1,29 @@
+package reboot
+
+import (
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/policy"
+)
+
+// backups returns those that come before the reboot. There are none under a leader that would not ask for them.
+func (r *run) backups() policy.DepartureBackups {
+	if v1.ManagerLacking(control.List[v1.Node](r.tx), v1.FeatureDepartureBackups) != nil {
+		return policy.DepartureBackups{}
+	}
+	return policy.DepartureBackupsOf(r.tx, r.Node)
+}
+
+// awaitsBackups reports whether the turn has yet to make its backups. They follow each wait for an update lock.
+func (r *run) awaitsBackups() bool {
+	return r.report.State != v1.RebootRebooting && !r.backups().AreAttempted(policy.RebootDeparture(r.node))
+}
+
+// seriesChanged runs the controller when a backup of this node has ended or changed its state.
+func (c Controller) seriesChanged(old, new *v1.BackupSeries) []string {
+	isOwn := func(s *v1.BackupSeries) bool { return s != nil && s.Spec.Node == c.Node }
+	if !isOwn(old) && !isOwn(new) {
+		return nil
+	}
+	return control.One(old, new)
+}

@@ -1,0 +1,96 @@
+package policy
+
+import (
+	"fmt"
+	"math/bits"
+	"strings"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/control"
+)
+
+// A departure is a reboot in a window or a self-upgrade. The node may not come back from it, so it makes its backups
+// first. The request for them is derived from the stored turn, so that every leader and the node agree on it.
+
+// backupTimeout is how long backups that fail hold up departures. Security updates must not wait for ever.
+const backupTimeout = 7 * 24 * time.Hour
+
+// RebootDeparture names the reboot that a node is about to begin, or returns "".
+//
+// A wait for an update lock changes the name, since the holder has written meanwhile. It does so only when the sum of
+// the waits has doubled, so that a lock which is taken all the time costs few backups.
+func RebootDeparture(n *v1.Node) string {
+	order, report := n.Status.RebootOrder, n.Status.Reboot
+	if order.Boot == "" || order.Boot != report.Boot || report.State != "" {
+		return ""
+	}
+	waits := bits.Len64(uint64(time.Duration(report.LockWait).Milliseconds()))
+	return fmt.Sprintf("reboot-%.8s-%d-%d:", order.Boot, order.Until.Unix(), waits)
+}
+
+// UpgradeDeparture names the upgrade that a node is about to try, or returns "". The Upgrade may be nil.
+func UpgradeDeparture(u *v1.Upgrade, n *v1.Node) string {
+	if u == nil {
+		return ""
+	}
+	wait := u.Status.Waiting
+	isNext := wait.Reason == v1.UpgradeWaitRestart && wait.Node == n.Metadata.Name
+	if !isNext || n.Status.UpgradeOrder.Step != v1.UpgradeFetch {
+		return ""
+	}
+	return fmt.Sprintf("upgrade-%s-%d:", u.Status.Attempt, wait.Since.Unix())
+}
+
+// DepartureBackups are the series that a node backs up before it departs.
+type DepartureBackups struct {
+	series []*v1.BackupSeries
+}
+
+// DepartureBackupsOf leaves out the series that the node only checks, and those that have failed for too long.
+func DepartureBackupsOf(tx *control.Tx, node string) DepartureBackups {
+	var b DepartureBackups
+	for _, s := range control.Where[v1.BackupSeries](tx, v1.ByNode, node) {
+		if !isGivenUp(s, tx.Now()) && hasSource(tx, s) {
+			b.series = append(b.series, s)
+		}
+	}
+	return b
+}
+
+func isGivenUp(s *v1.BackupSeries, now time.Time) bool {
+	c := s.Status.Conditions.Find(v1.ConditionBackedUp)
+	return c.Status == meta.False && now.Sub(c.TransitionTime).Abs() >= backupTimeout
+}
+
+func hasSource(tx *control.Tx, s *v1.BackupSeries) bool {
+	if s.Spec.Content != v1.BackupOfVolume {
+		return true
+	}
+	v, exists := control.Get[v1.Volume](tx, s.Spec.Volume)
+	return exists && v.Metadata.UID == s.Spec.VolumeUID && v.Status.Node == s.Spec.Node && !v1.DataMissing(v)
+}
+
+// Failing describes a backup whose last attempt has failed, or returns "".
+func (b DepartureBackups) Failing() string {
+	for _, s := range b.series {
+		if c := s.Status.Conditions.Find(v1.ConditionBackedUp); c.Status == meta.False {
+			until := c.TransitionTime.Add(backupTimeout).UTC().Format(time.DateOnly)
+			return fmt.Sprintf("its backup of %s to backuptarget/%s fails; from %s on it goes ahead without one",
+				s.Spec.Subject(), s.Spec.Target, until)
+		}
+	}
+	return ""
+}
+
+// AreAttempted reports whether each series has had its round for a departure. See Failing for the outcome.
+func (b DepartureBackups) AreAttempted(departure string) bool {
+	for _, s := range b.series {
+		isAnswered := departure != "" && strings.HasPrefix(s.Status.Request, departure)
+		if !isAnswered {
+			return false
+		}
+	}
+	return true
+}
