@@ -401,7 +401,7 @@ var otherCalls = map[string]string{
 		VolumeBackups.Read VolumeRestores.List`,
 	"it changes a machine, and not the store": `Warren.Exec Warren.Forward Warren.WriteFiles Warren.Stop Blobs.Upload
 		Deltas.ApplyDelta Volumes.Snapshot Volumes.RemoveSnapshot VolumeData.RemoveKept
-		VolumeBackups.Save VolumeBackups.Put VolumeRestores.Room VolumeRestores.Stage`,
+		VolumeBackups.Save VolumeBackups.Put VolumeRestores.Room VolumeRestores.Stage Retirement.Retire`,
 	"it helps to get a majority back": `Takeover.TakeOver Membership.Yield Membership.Unlock NodeOperations.Restart
 		NodeOperations.Reboot`,
 	"nodes call it, or it only issues a certificate": `Membership.Join Membership.Renew Membership.Heartbeat Membership.Reach

@@ -111,6 +111,7 @@ var calls = map[string]grant{
 	rpc.NodeOperations_Check_FullMethodName:   {v1.RoleAdmin, 0},
 	rpc.NodeOperations_Restart_FullMethodName: {v1.RoleAdmin, 0},
 	rpc.NodeOperations_Reboot_FullMethodName:  {v1.RoleAdmin, 0},
+	rpc.Retirement_Retire_FullMethodName:      {v1.RoleAdmin, 0},
 
 	// Backups that are stored on nodes. A worker reaches only those of its own volumes.
 	rpc.BackupObjects_Put_FullMethodName:    {v1.RoleAdmin, worker},

@@ -45,3 +45,9 @@ func (n NodeOperations) Reboot(ctx context.Context, r *rpc.NodeRestartRequest) (
 	m, err := n.api.Reboot(ctx, r)
 	return m, n.conn.explain(ctx, err)
 }
+
+// Retire takes one step in the retirement of some nodes. It is safe to repeat.
+func (n NodeOperations) Retire(ctx context.Context, r *rpc.RetireRequest) (*rpc.RetireResponse, error) {
+	m, err := rpc.NewRetirementClient(n.conn.transport).Retire(ctx, r)
+	return m, n.conn.explain(ctx, err)
+}

@@ -47,6 +47,7 @@ func newGRPC(s *Server) *grpc.Server {
 	rpc.RegisterMembershipServer(g, membershipServer{Server: s})
 	rpc.RegisterTakeoverServer(g, takeoverServer{Server: s})
 	rpc.RegisterNodeOperationsServer(g, s.nodeOperations())
+	rpc.RegisterRetirementServer(g, cmp.Or[rpc.RetirementServer](s.config.Retirement, rpc.UnimplementedRetirementServer{}))
 	rpc.RegisterMetricsServer(g, s.metrics)
 	rpc.RegisterDebugServer(g, debugServer{Server: s})
 	rpc.RegisterTaskLogsServer(g, logsServer{Server: s})

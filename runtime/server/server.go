@@ -69,6 +69,8 @@ type Config struct {
 	Restores func(ctx context.Context, node string) (Restores, error)
 	// NodeOperations reaches the nodes themselves.
 	NodeOperations NodeOperations
+	// Retirement wipes nodes, so that they wait at the site relay again.
+	Retirement rpc.RetirementServer
 	// BackupObjects stores the backups of other nodes.
 	BackupObjects rpc.BackupObjectsServer
 	// Bundles applies signed files with manifests and images.

@@ -91,6 +91,9 @@ var annotations = map[string]class{
 	"warren.io/upgrade-retry":    state,
 	"warren.io/upgrade-rollback": state,
 
+	// Relay
+	"warren.io/unapplied": state,
+
 	// Token, User and Node
 	"warren.io/author":             state,
 	"warren.io/author-key":         state,

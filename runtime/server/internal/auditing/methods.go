@@ -156,6 +156,23 @@ var recorded = map[string]describer{
 		}
 		return action{verb: "take over on"}
 	}),
+	rpc.Retirement_Retire_FullMethodName: from(retirement),
+}
+
+// retirement leaves out the steps that stop no task.
+func retirement(r *rpc.RetireRequest) action {
+	var nodes []string
+	for _, box := range r.GetBoxes() {
+		nodes = append(nodes, box.GetNode())
+	}
+	switch r.GetStep() {
+	case rpc.RetireStep_RETIRE_STEP_STOP:
+		return act("stop the tasks of retiring nodes through", meta.Key{}, nodes...).repeated()
+	case rpc.RetireStep_RETIRE_STEP_WIPE:
+		return act("wipe nodes through", meta.Key{}, nodes...)
+	default:
+		return action{}
+	}
 }
 
 func snapshot(verb string) describer {
