@@ -19,6 +19,10 @@ type (
 	BoxApproval = fleet.Approval
 	// BoxStatus is a row in the list of boxes.
 	BoxStatus = fleet.BoxStatus
+	// RelayInstallation says which box has become a node of which site.
+	RelayInstallation = relay.Installation
+	// RelayInstallations is the result of Relay.Installations.
+	RelayInstallations = relay.InstallationList
 )
 
 // The states of a box, and what it can be approved for.

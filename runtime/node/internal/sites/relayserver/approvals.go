@@ -39,6 +39,7 @@ type approval struct {
 	Identity  relay.BoxIdentity `json:"identity"`
 	SiteToken string            `json:"siteToken"`
 	Force     bool              `json:"force,omitempty"`
+	Token     string            `json:"token,omitempty"` // the name of the box's enrollment token
 	// Done is when the box has made its last report, and Result the progress in that.
 	Done   time.Time `json:"done,omitzero"`
 	Result []byte    `json:"result,omitempty"`
@@ -210,20 +211,24 @@ func (s *Server) finishApproval(code string, result []byte) error {
 		if a := r.Approvals[code]; a.isOpen() {
 			a.Done, a.Result = time.Now().UTC(), result
 			r.Approvals[code] = a
+			r.recordInstallation(code, a, a.Done)
 			s.config.Log.Info("box installed", "box", code, "site", a.Site)
 		}
 		return nil
 	})
 }
 
-func (r *records) hasEnrollmentToken(hash string) bool {
-	for _, t := range r.EnrollmentTokens {
+// enrollmentTokenWith returns the name of the token with a hash, or "".
+func (r *records) enrollmentTokenWith(hash string) string {
+	for name, t := range r.EnrollmentTokens {
 		if t.Hash == hash {
-			return true
+			return name
 		}
 	}
-	return false
+	return ""
 }
+
+func (r *records) hasEnrollmentToken(hash string) bool { return r.enrollmentTokenWith(hash) != "" }
 
 func (s *Server) createEnrollmentToken(c call) error {
 	secret := relay.NewSecret()
@@ -258,7 +263,7 @@ func (s *Server) revokeEnrollmentToken(c call) error {
 		if _, exists := r.EnrollmentTokens[c.name()]; !exists {
 			return relay.Errorf(relay.NotFound, "the relay has no enrollment token %s", c.name())
 		}
-		delete(r.EnrollmentTokens, c.name())
+		r.revokeEnrollmentToken(c.name())
 		return nil
 	})
 	if err == nil {

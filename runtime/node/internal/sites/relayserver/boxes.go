@@ -173,7 +173,8 @@ func (all *boxes) candidate(code string, stored *records) (approval, bool) {
 	defer all.mu.Unlock()
 	all.expireLocked()
 	if b := all.byCode[code]; b != nil {
-		return approval{Key: b.key, Identity: b.identity, SiteToken: b.siteToken}, true
+		token := cmp.Or(stored.Approvals[code].Token, stored.enrollmentTokenWith(b.token))
+		return approval{Key: b.key, Identity: b.identity, SiteToken: b.siteToken, Token: token}, true
 	}
 	a, ok := stored.Approvals[code]
 	return a, ok

@@ -17,6 +17,13 @@ func authorityOf(c *x509.Certificate) authority {
 	return authority(base64.StdEncoding.EncodeToString(c.RawSubjectPublicKeyInfo))
 }
 
+func (a authority) hash() string {
+	if a == "" {
+		return ""
+	}
+	return relay.Hash(string(a))
+}
+
 // hasSigned ignores dates: the clock of a site may be wrong, and a locked manager renews nothing.
 func (a authority) hasSigned(c *x509.Certificate) bool {
 	der, _ := base64.StdEncoding.DecodeString(string(a))
@@ -108,6 +115,9 @@ func (s *Server) authenticate(hello relay.Hello, c chain) (authority, error) {
 			return refusal
 		}
 		r.Sites[hello.Site] = after
+		if after.Token != before.Token {
+			r.recordRedemption(hello.Secret)
+		}
 		return nil
 	})
 	switch {

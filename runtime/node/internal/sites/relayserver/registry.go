@@ -44,6 +44,11 @@ type records struct {
 
 	EnrollmentTokens map[string]enrollmentToken `json:"enrollmentTokens,omitempty"` // by name
 	Approvals        map[string]approval        `json:"approvals,omitempty"`        // by the code of the box
+
+	// These lists have the oldest entry first. Copies of the records share them, so they are replaced and never changed.
+	Installations []relay.Installation `json:"installations,omitempty"`
+	Removals      []relay.Removal      `json:"removals,omitempty"`
+	Addresses     []string             `json:"addresses,omitempty"` // that the relay has advertised
 }
 
 type siteRecord struct {
@@ -68,6 +73,8 @@ type tokenRecord struct {
 	Hash    string    `json:"hash"`
 	Expires time.Time `json:"expires,omitzero"`
 	Issuer  string    `json:"issuer,omitempty"` // the key of an administrator; "" for the token in AdminTokenFile
+	// Address is that of the relay in a site's token.
+	Address string `json:"address,omitempty"`
 }
 
 func newToken(issuer relay.User, lifetime time.Duration) (secret string, _ tokenRecord) {
@@ -85,6 +92,7 @@ func (r *records) clone() *records {
 		Sites: map[string]siteRecord{}, Users: map[string]relay.User{}, Invitations: map[string]invitation{},
 		Labels: map[string]relay.Labels{}, Access: map[string]siteAccess{}, Revocations: slices.Clone(r.Revocations),
 		EnrollmentTokens: map[string]enrollmentToken{}, Approvals: map[string]approval{},
+		Installations: r.Installations, Removals: r.Removals, Addresses: r.Addresses,
 	}
 	maps.Copy(c.EnrollmentTokens, r.EnrollmentTokens)
 	maps.Copy(c.Approvals, r.Approvals)
@@ -97,6 +105,7 @@ func (r *records) clone() *records {
 }
 
 func (r *records) removeSite(name string) {
+	r.recordRemoval(relay.RemovedSite, name, r.Sites[name].Authority.hash())
 	delete(r.Sites, name)
 	delete(r.Labels, name)
 	delete(r.Access, name)
@@ -147,7 +156,9 @@ func openRegistry(dir string) (*registry, error) {
 	if err := readJSON(r.path, &stored); err != nil {
 		return nil, fmt.Errorf("%w; restore it from a backup", err)
 	}
-	r.current.Store(stored.merged())
+	current := stored.merged()
+	current.recordEarlierInstallations()
+	r.current.Store(current)
 	return r, nil
 }
 

@@ -50,6 +50,7 @@ func (s *Server) routes() http.Handler {
 		"GET /v1/boxes/{name}":                    s.forAdmins(s.awaitBox),
 		"PUT /v1/boxes/{name}/approval":           s.forAdmins(s.approve),
 		"DELETE /v1/boxes/{name}/approval":        s.forAdmins(s.cancelApproval),
+		"GET /v1/installations":                   s.forUsers(s.listInstallations),
 		"GET /v1/enrollment-tokens":               s.forAdminsWithoutName(s.listEnrollmentTokens),
 		"POST /v1/enrollment-tokens/{name}/token": s.forAdmins(s.createEnrollmentToken),
 		"DELETE /v1/enrollment-tokens/{name}":     s.forAdmins(s.revokeEnrollmentToken),

@@ -167,6 +167,7 @@ func (s *Server) removeUser(c call) error {
 			return noUser(name)
 		}
 		r.revokeGrants(name)
+		r.recordRemoval(relay.RemovedUser, name, r.Users[name].Key)
 		delete(r.Users, name)
 		delete(r.Invitations, name)
 		for _, u := range r.Users {

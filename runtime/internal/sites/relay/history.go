@@ -1,0 +1,82 @@
+package relay
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+)
+
+// Installation says which box has become a node of which site. It outlasts the site.
+type Installation struct {
+	Code string `json:"code"`
+	// Serial and MACs are what the box has claimed.
+	Serial string    `json:"serial,omitempty"`
+	MACs   []string  `json:"macs,omitempty"`
+	Site   string    `json:"site"`
+	Action BoxAction `json:"action"`
+	Time   time.Time `json:"time"`
+	// Token is the name of the box's enrollment token, or "" if a relay of 0.2.5 has approved the box.
+	Token        string `json:"token,omitempty"`
+	TokenRevoked bool   `json:"tokenRevoked,omitempty"`
+}
+
+// RemovalKind says what was removed from a relay.
+type RemovalKind string
+
+// The values of RemovalKind.
+const (
+	RemovedSite  RemovalKind = "site"
+	RemovedUser  RemovalKind = "user"
+	RemovedToken RemovalKind = "token"
+)
+
+// Removal is what remains of a site, a user or an enrollment token.
+type Removal struct {
+	Kind RemovalKind `json:"kind"`
+	Name string      `json:"name"`
+	// Key is the hash of the user's key, or of the site's authority. A site that has never connected has none.
+	Key  string    `json:"key,omitempty"`
+	Time time.Time `json:"time"`
+}
+
+// InstallationList is what a relay remembers of the boxes that it has installed.
+type InstallationList struct {
+	// Installations has the oldest first.
+	Installations []Installation `json:"installations"`
+	// Unrecorded are the removed sites whose first box the relay does not know.
+	Unrecorded []Removal `json:"unrecorded,omitempty"`
+	// Unsupported is set for a relay of 0.2.5, which keeps no such records.
+	Unsupported bool `json:"-"`
+}
+
+// OfSite returns the installations of a site, the oldest first.
+func (l InstallationList) OfSite(site string) []Installation {
+	return slices.DeleteFunc(slices.Clone(l.Installations), func(i Installation) bool { return i.Site != site })
+}
+
+// UsedUp says why a list may no longer approve the box with a code, a serial number or a MAC address for a site, or
+// returns "". A box that is stolen and reset claims the same numbers again.
+func (l InstallationList) UsedUp(name, site string) string {
+	for _, i := range slices.Backward(l.OfSite(site)) {
+		if (Box{Code: i.Code, BoxIdentity: BoxIdentity{Serial: i.Serial, MACs: i.MACs}}).IsNamed(name) {
+			return fmt.Sprintf("box %s was installed for site %s on %s", name, site, i.Time.Format(time.DateOnly))
+		}
+	}
+	for _, r := range slices.Backward(l.Unrecorded) {
+		if r.Name == site {
+			return fmt.Sprintf("site %s was removed on %s", site, r.Time.Format(time.DateOnly))
+		}
+	}
+	return ""
+}
+
+// Installations returns the boxes that were installed.
+func (c *Client) Installations(ctx context.Context) (list InstallationList, err error) {
+	err = c.call(ctx, http.MethodGet, "/v1/installations", nil, &list)
+	if ReasonOf(err) == Unsupported {
+		return InstallationList{Unsupported: true}, nil
+	}
+	return list, err
+}
