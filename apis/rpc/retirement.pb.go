@@ -82,9 +82,10 @@ func (RetireStep) EnumDescriptor() ([]byte, []int) {
 type RetireRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Step          RetireStep             `protobuf:"varint,1,opt,name=step,proto3,enum=warren.v1.RetireStep" json:"step,omitempty"`
-	Boxes         []*RetiringBox         `protobuf:"bytes,2,rep,name=boxes,proto3" json:"boxes,omitempty"`                                 // node and key; the called manager is wiped last
-	WaitedNanos   int64                  `protobuf:"varint,3,opt,name=waited_nanos,json=waitedNanos,proto3" json:"waited_nanos,omitempty"` // for update locks, each of which has a timeout
-	Author        string                 `protobuf:"bytes,4,opt,name=author,proto3" json:"author,omitempty"`                               // set by the manager that passes the request on
+	Boxes         []*RetiringBox         `protobuf:"bytes,2,rep,name=boxes,proto3" json:"boxes,omitempty"`                                   // node and key; the called manager is wiped last
+	WaitedNanos   int64                  `protobuf:"varint,3,opt,name=waited_nanos,json=waitedNanos,proto3" json:"waited_nanos,omitempty"`   // for update locks, each of which has a timeout
+	Author        string                 `protobuf:"bytes,4,opt,name=author,proto3" json:"author,omitempty"`                                 // set by the manager that passes the request on
+	RelayAddress  string                 `protobuf:"bytes,5,opt,name=relay_address,json=relayAddress,proto3" json:"relay_address,omitempty"` // where the site reaches its relay, which may have moved since the image was made
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -143,6 +144,13 @@ func (x *RetireRequest) GetWaitedNanos() int64 {
 func (x *RetireRequest) GetAuthor() string {
 	if x != nil {
 		return x.Author
+	}
+	return ""
+}
+
+func (x *RetireRequest) GetRelayAddress() string {
+	if x != nil {
+		return x.RelayAddress
 	}
 	return ""
 }
@@ -306,12 +314,13 @@ var File_retirement_proto protoreflect.FileDescriptor
 
 const file_retirement_proto_rawDesc = "" +
 	"\n" +
-	"\x10retirement.proto\x12\twarren.v1\"\xa3\x01\n" +
+	"\x10retirement.proto\x12\twarren.v1\"\xc8\x01\n" +
 	"\rRetireRequest\x12)\n" +
 	"\x04step\x18\x01 \x01(\x0e2\x15.warren.v1.RetireStepR\x04step\x12,\n" +
 	"\x05boxes\x18\x02 \x03(\v2\x16.warren.v1.RetiringBoxR\x05boxes\x12!\n" +
 	"\fwaited_nanos\x18\x03 \x01(\x03R\vwaitedNanos\x12\x16\n" +
-	"\x06author\x18\x04 \x01(\tR\x06author\">\n" +
+	"\x06author\x18\x04 \x01(\tR\x06author\x12#\n" +
+	"\rrelay_address\x18\x05 \x01(\tR\frelayAddress\">\n" +
 	"\x0eRetireResponse\x12,\n" +
 	"\x05boxes\x18\x01 \x03(\v2\x16.warren.v1.RetiringBoxR\x05boxes\"\xf3\x01\n" +
 	"\vRetiringBox\x12\x12\n" +
