@@ -2,6 +2,7 @@ package main
 
 import (
 	"os"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -23,6 +24,8 @@ func relayCommand() *cli.Command {
 				Usage: "directory for the relay's key, sites and users"},
 			&cli.StringFlag{Name: "metrics-listen",
 				Usage: "serve /healthz and /metrics without a login on this `HOST:PORT`, or on a port of 127.0.0.1"},
+			&cli.DurationFlag{Name: "reboot-timeout", Value: 15 * time.Minute,
+				Usage: "stop the reboots of all sites if one is not back after this time; see warrenctl help reboots"},
 			&cli.StringFlag{Name: "log-format", Value: "text", Usage: "text or json"},
 			&cli.StringFlag{Name: "log-level", Value: "info", Usage: "debug, info, warn or error"},
 		}, siteAlertFlags()...),
@@ -52,6 +55,10 @@ func readRelayConfig(c *cli.Context) (cfg node.RelayConfig, err error) {
 	}
 	if cfg.Alerts, err = readSiteAlerts(c); err != nil {
 		return cfg, err
+	}
+	cfg.RebootTimeout = c.Duration("reboot-timeout")
+	if cfg.RebootTimeout < time.Second {
+		return cfg, usagef("--reboot-timeout must be 1s or more")
 	}
 	cfg.Log, err = newLog(c, logFile{os.Stderr})
 	return cfg, err

@@ -44,8 +44,8 @@ type sighting struct {
 func (Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: "reboots", Runs: control.OnLeader,
-		Reads:  why.Reads([]control.Input{control.On(ifConcerned), {Kind: "Trial", Items: control.NoItems}}),
-		Writes: []string{"Node.status.rebootOrder"},
+		Reads:  why.Reads([]control.Input{control.On(ifConcerned), {Kind: "Relay"}, {Kind: "Trial", Items: control.NoItems}}),
+		Writes: []string{"Node.status.rebootOrder", "Relay.metadata.annotations"},
 	}
 }
 
@@ -62,19 +62,52 @@ func ifConcerned(old, new *v1.Node) []string {
 // Reconcile implements control.Controller.
 func (c Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (control.Result, error) {
 	nodes := control.List[v1.Node](tx)
+	n, order := c.nextOrder(tx, nodes)
+	if relay, ok := control.Get[v1.Relay](tx, v1.RelayName); ok && !askRelay(tx, relay, n, order, nodes) {
+		order = v1.RebootOrder{}
+	}
+	if n != nil {
+		give(tx, n, order)
+	}
+	return tx.Result(), nil
+}
+
+// nextOrder returns the node that has or gets the turn, or nil, and its order as far as this cluster decides it.
+func (c Controller) nextOrder(tx *control.Tx, nodes []*v1.Node) (*v1.Node, v1.RebootOrder) {
 	if i := slices.IndexFunc(nodes, v1.HasRebootTurn); i >= 0 {
-		give(tx, nodes[i], c.follow(tx, nodes[i], nodes))
-		return tx.Result(), nil
+		return nodes[i], c.follow(tx, nodes[i], nodes)
 	}
 	*c.Memory = Memory{}
 	slices.SortStableFunc(nodes, func(a, b *v1.Node) int { return c.rank(a) - c.rank(b) })
 	for _, n := range nodes {
 		if order := orderFor(tx, n); order.Boot != "" {
-			give(tx, n, order)
-			break
+			return n, order
 		}
 	}
-	return tx.Result(), nil
+	return nil, v1.RebootOrder{}
+}
+
+// askRelay reports whether a node may have its order. The request for the relay changes in the same commit as the
+// order, so a turn is never returned as unused by a node that has just begun.
+func askRelay(tx *control.Tx, relay *v1.Relay, n *v1.Node, order v1.RebootOrder, nodes []*v1.Node) (allowed bool) {
+	turns := why.RebootTurnsOf(relay)
+	begun := n != nil && hasBegun(n)
+	if begun {
+		turns.Begin(n)
+	}
+	if order.Boot == "" {
+		turns.End(nodes)
+	} else {
+		allowed = begun || turns.Ask(n, nodes, tx.Now())
+	}
+	control.Modify(tx, relay, turns.Store)
+	return allowed
+}
+
+// hasBegun reports whether the node with the turn reboots, or is back.
+func hasBegun(n *v1.Node) bool {
+	boot := n.Status.Reboot.Boot
+	return v1.IsRebooting(n) || v1.HasRebootTurn(n) && boot != "" && boot != n.Status.RebootOrder.Boot
 }
 
 // rank puts those nodes first whose failure costs least.

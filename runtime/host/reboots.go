@@ -23,6 +23,8 @@ type RebootFacts struct {
 	Boot string
 	// File is when the operating system last asked for a reboot, as by touching /run/reboot-required, or else zero.
 	File time.Time
+	// Kernel is the release of the kernel that the next boot is likely to run. It is set with File, if it is known.
+	Kernel string
 	// Busy says what a reboot would interrupt, such as the package manager, or is "". It is as old as the refusal.
 	Busy string
 	// Begun is set from BeginReboot on, unless that gives up or fails. It does not outlast the process.

@@ -15,6 +15,8 @@ type system struct {
 	file      time.Time
 	keepsFile bool
 	refusal   string
+	// kernel is the one that the node says it would boot.
+	kernel string
 	// busy is what a reboot would interrupt.
 	busy string
 	// hangs keeps the machine up after a reboot has begun.
@@ -45,7 +47,7 @@ func (s *system) stopped(power bool) {
 
 // RebootFacts implements host.Rebooter.
 func (s *system) RebootFacts() host.RebootFacts {
-	return host.RebootFacts{Boot: s.n.machine.BootID(), File: s.file, Busy: s.busy, Begun: s.begun, Stalled: s.stalled}
+	return host.RebootFacts{Boot: s.n.machine.BootID(), File: s.file, Kernel: s.kernel, Busy: s.busy, Begun: s.begun, Stalled: s.stalled}
 }
 
 // RebootRefusal implements host.Rebooter.

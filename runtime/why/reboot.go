@@ -1,6 +1,7 @@
 package why
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/policy"
+	"warren.io/warren/runtime/internal/sites/batches"
 )
 
 // minRebootInterval keeps a machine that asks for a reboot after each boot from rebooting throughout its window.
@@ -58,6 +60,9 @@ func ObstacleToReboot(v Input, n *v1.Node) string {
 	}
 	return ""
 }
+
+// RebootTurnsOf returns what a site has asked of its relay, which may be nil, and the answer.
+func RebootTurnsOf(r *v1.Relay) *batches.Site { return batches.SiteOf(r) }
 
 func refOf(key meta.Key) string { return strings.ToLower(key.Kind) + "/" + key.Name }
 
@@ -192,12 +197,20 @@ func (s *explainer) addReboot(n *v1.Node) {
 		return
 	}
 	isOpen, changes := v1.InRebootWindow(n, s.Now)
-	if isOpen && n.Status.Reboot.State == "" {
-		if obstacle := ObstacleToReboot(s.Input, n); obstacle != "" {
+	turns := RebootTurnsOf(get[v1.Relay](&s.Input, v1.RelayName))
+	switch {
+	case n.Status.Reboot.State != "", changes.IsZero():
+	case isOpen:
+		if obstacle := cmp.Or(ObstacleToReboot(s.Input, n), turns.Obstacle(n, s.Now)); obstacle != "" {
 			text += ", but " + obstacle
 		}
+	case turns.IsStopped():
+		text += "; when the site last asked, the relay had stopped all reboots"
 	}
 	s.addDetail("a reboot is %s", text)
+	if turns.IsStopped() {
+		s.addCommand("warrenctl site reboots")
+	}
 	if changes.IsZero() {
 		s.addCommand("warrenctl help reboots")
 	}

@@ -100,6 +100,9 @@ func (r *run) update() {
 		return
 	}
 	r.setState(r.decide())
+	if r.report.State == "" { // a relay counts the reboots with each kernel, and 0.2.5 could not read another field
+		r.report.Message = r.facts.Kernel
+	}
 	if r.facts.File.IsZero() {
 		r.report.RequiredSince, r.report.LockWait = time.Time{}, 0
 	} else { // each further package touches the file

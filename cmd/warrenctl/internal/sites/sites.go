@@ -24,7 +24,7 @@ import (
 func Command(p *ctl.Program, execute ctl.Execute) *cli.Command {
 	return &cli.Command{
 		Name: "site", Usage: "add, list and reach clusters behind a relay",
-		ArgsUsage: "login|add|connect|list|rm|token|tokens|approve|replace|cancel|each|forward|invite|grant|revoke|users ...",
+		ArgsUsage: "login|add|connect|list|rm|token|tokens|approve|replace|cancel|each|forward|reboots|invite|grant|revoke|users ...",
 		Subcommands: []*cli.Command{
 			loginCommand(p),
 			{
@@ -42,7 +42,7 @@ func Command(p *ctl.Program, execute ctl.Execute) *cli.Command {
 				Flags: []cli.Flag{&cli.BoolFlag{Name: "yes", Usage: "do not ask"}},
 			},
 			tokenCommand(p), tokensCommand(p), approveCommand(p), replaceCommand(p), cancelCommand(p),
-			eachCommand(p, execute), forwardCommand(p),
+			eachCommand(p, execute), forwardCommand(p), rebootsCommand(p),
 			inviteCommand(p), grantCommand(p), revokeCommand(p), usersCommand(p),
 		},
 	}
@@ -165,6 +165,7 @@ func (o *office) list(c *cli.Context) error {
 		return err
 	}
 	defer o.warnOfRevocations(all)
+	defer o.warnOfStoppedReboots(all)
 	sites, err := selectFrom(all, cmp.Or(strings.Join(c.Args().Slice(), ","), allSites), o.login.Secret)
 	if err != nil {
 		return err
@@ -203,7 +204,7 @@ func (o *office) printSites(sites []client.SiteStatus) {
 			ctl.Ago(s.LastContact, o.Now()), strings.Join(s.LabelList(), ","), s.Cause,
 		})
 	}
-	if slices.ContainsFunc(sites, func(s client.SiteStatus) bool { return len(s.Reboots) > 0 }) {
+	if slices.ContainsFunc(sites, func(s client.SiteStatus) bool { return s.DescribeReboots(o.Now()) != "" }) {
 		rows[0] = append(rows[0], "WAITS FOR REBOOT") // last, since scripts count the columns
 		for i, s := range sites {
 			rows[i+1] = append(rows[i+1], s.DescribeReboots(o.Now()))

@@ -10,6 +10,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/sites/batches"
 	"warren.io/warren/runtime/internal/sites/relay"
 )
 
@@ -17,6 +18,8 @@ import (
 type Summary struct {
 	Facts
 	Voucher Voucher `json:"voucher,omitzero"`
+	// Reboot is absent until the site has asked for a turn to reboot.
+	Reboot batches.Request `json:"rebootRequest,omitzero"`
 }
 
 // Facts are the part of a summary that users see.
@@ -113,13 +116,15 @@ type Status struct {
 	// Managers are those that are connected to the relay.
 	Managers []string          `json:"managers,omitempty"`
 	Labels   map[string]string `json:"labels,omitempty"`
+	// RebootTurn is Go, Stopped or Lost, and otherwise absent.
+	RebootTurn batches.Verdict `json:"rebootTurn,omitempty"`
 }
 
 // StatusOf takes the verdict only from a manager that is connected and has a quorum. Releases and commits are
 // otherwise the last known ones.
 func StatusOf(s relay.Site) Status {
 	status := Status{Name: s.Name, State: StateOf(s), Facts: ParseSummary(s.Summary).Facts, LastContact: s.LastContact}
-	status.Labels = s.Labels.Values
+	status.Labels, status.RebootTurn = s.Labels.Values, s.RebootTurn
 	for _, l := range s.Links {
 		status.Managers = append(status.Managers, l.Node)
 	}

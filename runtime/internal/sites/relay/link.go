@@ -35,6 +35,8 @@ type Link struct {
 	OnAttempt func(address string, err error)
 	// Revoke, if set, carries out a revocation. The relay repeats it after any error but one that is Forbidden.
 	Revoke func(context.Context, Revocation) error
+	// Turns, if set, gets the turns to reboot.
+	Turns Turns
 	// OnReplaced, if set, gets the notice with which a relay has refused the link. It is not verified.
 	OnReplaced func(context.Context, succession.Notice)
 	// PingAfter replaces the constant of that name, if it is not 0.
@@ -121,7 +123,10 @@ func HTTP2(pingAfter time.Duration) (*http.Protocols, *http.HTTP2Config) {
 func (l *Link) serve(ctx context.Context, conn net.Conn, address string) {
 	defer conn.Close()
 	routes := http.NewServeMux()
-	routes.Handle("GET "+ReportsPath, l.Reporter)
+	routes.HandleFunc("GET "+ReportsPath, l.serveReports)
+	if l.Turns != nil {
+		routes.HandleFunc("POST "+RebootPath, l.serveRebootAnswer)
+	}
 	if l.Revoke != nil {
 		routes.HandleFunc("POST "+RevocationPath, l.serveRevocation)
 	}

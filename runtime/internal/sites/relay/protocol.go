@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"time"
 
+	"warren.io/warren/runtime/internal/sites/batches"
 	"warren.io/warren/runtime/internal/sites/succession"
 )
 
@@ -90,6 +91,8 @@ type Site struct {
 	Labels Labels     `json:"labels,omitzero"`
 	// Access says, by user, what was granted or is being revoked. Limited users get only their own entry.
 	Access map[string]Access `json:"access,omitempty"`
+	// RebootTurn is Go, Stopped or Lost, and otherwise absent.
+	RebootTurn batches.Verdict `json:"rebootTurn,omitempty"`
 }
 
 // Labels are those of a site. The relay does not interpret Proof.

@@ -29,6 +29,7 @@ type RelayConfig struct {
 	Listen        string // "" for the port of Advertise on all addresses
 	MetricsListen string // "" for none
 	Alerts        SiteAlerts
+	RebootTimeout time.Duration // 0 for the default
 	Log           logr.Logger
 }
 
@@ -54,7 +55,9 @@ func RunRelay(ctx context.Context, cfg RelayConfig, version string) error {
 		return fmt.Errorf("relay: %w; choose another port with --listen", err)
 	}
 	defer l.Close()
-	s, err := relayserver.Open(relayserver.Config{Dir: cfg.DataDir, Advertise: cfg.Advertise, Log: cfg.Log})
+	s, err := relayserver.Open(relayserver.Config{
+		Dir: cfg.DataDir, Advertise: cfg.Advertise, Log: cfg.Log, RebootTimeout: cfg.RebootTimeout,
+	})
 	if err != nil {
 		return fmt.Errorf("relay: %w", err)
 	}
@@ -85,8 +88,8 @@ type SiteAlerts struct {
 	Delay  time.Duration
 }
 
-// startNotifier posts silent sites until stop is called.
-func startNotifier(ctx context.Context, cfg RelayConfig, relay notifier.Relay) (stop func(), err error) {
+// startNotifier posts silent sites and stopped reboots until stop is called.
+func startNotifier(ctx context.Context, cfg RelayConfig, relay *relayserver.Server) (stop func(), err error) {
 	if cfg.Alerts.Dir == "" {
 		return func() {}, nil
 	}
@@ -98,9 +101,14 @@ func startNotifier(ctx context.Context, cfg RelayConfig, relay notifier.Relay) (
 		Relay: relay, Name: cfg.Advertise, Send: send, Delay: cfg.Alerts.Delay,
 		File: filepath.Join(cfg.DataDir, "posted.json"), Log: cfg.Log,
 	}
+	reboots := notifier.Reboots{
+		Stop: relay.RebootStop, Changed: relay.Changed, Name: cfg.Advertise, Send: send, Retry: cfg.Alerts.Delay,
+		File: filepath.Join(cfg.DataDir, "posted-reboots.json"), Log: cfg.Log,
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	var done sync.WaitGroup
 	done.Go(func() { n.Run(ctx) })
+	done.Go(func() { reboots.Run(ctx) })
 	return func() {
 		cancel()
 		done.Wait()

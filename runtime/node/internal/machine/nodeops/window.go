@@ -59,8 +59,12 @@ func (w *Window) Start(ctx context.Context, onChange func()) {
 func (w *Window) RebootFacts() host.RebootFacts {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return host.RebootFacts{Boot: w.Local.BootID, File: w.Request.Time(), Busy: w.busy,
+	facts := host.RebootFacts{Boot: w.Local.BootID, File: w.Request.Time(), Busy: w.busy,
 		Begun: w.begun, Requested: !w.begun && w.Local.isRebooting(), Stalled: w.Local.hasStalled()}
+	if !facts.File.IsZero() {
+		facts.Kernel = ospackages.NextKernel("/")
+	}
+	return facts
 }
 
 // RebootRefusal implements host.Rebooter.

@@ -140,6 +140,7 @@ func (s *session) runLink(ctx context.Context, streams *relay.Listener, certific
 		Addresses: s.status.addresses, Fingerprint: s.relay.Spec.Fingerprint,
 		Reporter: &s.reporter, Streams: streams, OnAttempt: s.status.setAttempt, OnReplaced: s.StandDown,
 		Revoke: func(ctx context.Context, r relay.Revocation) error { return s.Revoke(ctx, s.relay.Spec.Site, r) },
+		Turns:  turns{local: s.Local, store: s.Store},
 		Identify: func() (relay.Hello, tls.Certificate) {
 			cert := certificate()
 			shown.Store(&cert)

@@ -34,6 +34,7 @@ type link struct {
 	conn             *linkConn
 	client           *http.ClientConn
 	probing          atomic.Bool
+	reboot           rebootAnswer
 	report           *relay.Report // nil before the first; guarded by Server.mu
 }
 
@@ -178,6 +179,7 @@ func (l *link) get(ctx context.Context, path string) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
+	request.Header.Set(relay.RebootsHeader, "1")
 	return l.client.RoundTrip(request)
 }
 

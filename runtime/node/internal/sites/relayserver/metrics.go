@@ -46,6 +46,11 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	streams := len(s.streams)
 	s.mu.Unlock()
 	metric(prometheus.GaugeValue, "streams", "Open connections of users to sites.")(int64(streams))
+	var stopped int64
+	if s.RebootStop().IsInForce() {
+		stopped = 1
+	}
+	metric(prometheus.GaugeValue, "reboots_stopped", "Whether the relay has stopped the reboots of all sites.")(stopped)
 	metric(prometheus.CounterValue, "refused_total", "Requests without a valid key, token or role.")(s.refused.Load())
 	bytes := metric(prometheus.CounterValue, "link_bytes_total", "Traffic of all links, without TLS.", "direction")
 	bytes(s.received.Load(), "received")

@@ -97,7 +97,7 @@ func (s *Server) deliverRevocations(l *link) {
 // deliver repeats a revocation while the manager cannot commit it.
 func (s *Server) deliver(l *link, v revocation) {
 	for failures := 1; slices.ContainsFunc(s.registry.get().Revocations, v.equal); failures++ {
-		status, err := l.post(v.Revocation)
+		status, err := l.post(relay.RevocationPath, v.Revocation)
 		if err != nil {
 			return // the next link gets it
 		}
@@ -130,9 +130,9 @@ func (s *Server) noteAnswer(v revocation, store string, status int) {
 	}
 }
 
-func (l *link) post(r relay.Revocation) (status int, _ error) {
-	body, _ := json.Marshal(r) // it has only plain values
-	const url = "http://site" + relay.RevocationPath
+func (l *link) post(path string, value any) (status int, _ error) {
+	body, _ := json.Marshal(value) // it has only plain values
+	url := "http://site" + path
 	request, err := http.NewRequestWithContext(context.Background(), http.MethodPost, url, bytes.NewReader(body))
 	if err != nil {
 		return 0, err

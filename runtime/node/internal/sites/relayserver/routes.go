@@ -45,6 +45,9 @@ func (s *Server) routes() http.Handler {
 		"POST /v1/users/{name}/limited/token": s.forAdmins(s.inviteLimited),
 		"POST /v1/sites/{name}/revocations":   s.forAdmins(s.addRevocation),
 
+		"GET /v1/reboots":         s.forUsers(s.getReboots),
+		"DELETE /v1/reboots/stop": s.forAdminsWithoutName(s.resumeReboots),
+
 		"POST /v1/box":                            s.acceptBox,
 		"GET /v1/boxes":                           s.forUsers(s.listBoxes),
 		"GET /v1/boxes/{name}":                    s.forAdmins(s.awaitBox),

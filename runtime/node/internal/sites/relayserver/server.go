@@ -33,6 +33,8 @@ type Config struct {
 	// PingAfter is the silence after which the relay pings. The default is longer than that of managers, so that only
 	// one side pays for pings.
 	PingAfter time.Duration
+	// RebootTimeout is how long a site may be away for its reboot. It has a default.
+	RebootTimeout time.Duration
 }
 
 // Server is a relay.
@@ -42,6 +44,7 @@ type Server struct {
 	registry     *registry
 	unknown      unknownConns
 	boxes        boxes
+	reboots      reboots
 	transport    *http.Transport
 	probeTimeout time.Duration
 
@@ -74,6 +77,7 @@ func Open(c Config) (*Server, error) {
 	if s.cert, err = openKey(c.Dir); err != nil {
 		return nil, err
 	}
+	s.loadReboots()
 	s.loadContacts()
 	return s, s.writeAdminToken()
 }
@@ -91,6 +95,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	var work sync.WaitGroup
 	changed := s.Changed()
 	work.Go(func() { s.keepContacts(ctx, changed) })
+	work.Go(func() { s.giveTurns(ctx) })
 	context.AfterFunc(ctx, func() { _ = server.Close() })
 	err := server.Serve(tls.NewListener(l, &tls.Config{
 		MinVersion: tls.VersionTLS13, NextProtos: []string{"http/1.1"}, SessionTicketsDisabled: true,

@@ -41,7 +41,7 @@ func noSite(name string) error { return relay.Errorf(relay.NotFound, "the relay 
 
 func (s *Server) describeLocked(name string) (relay.Site, []*link) {
 	last := s.contacts[name]
-	site := relay.Site{Name: name, State: relay.SiteSilent, LastContact: last.Time}
+	site := relay.Site{Name: name, State: relay.SiteSilent, LastContact: last.Time, RebootTurn: s.rebootTurn(name)}
 	stored := s.registry.get()
 	site.Labels, site.Access = stored.Labels[name], stored.Access[name]
 	if stored.Sites[name].Authority == "" {

@@ -14,6 +14,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/internal/sites/batches"
 	"warren.io/warren/runtime/internal/sites/fleet"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/why"
@@ -92,7 +93,7 @@ func (r *Reporter) follow(ctx context.Context) {
 		case <-timer.C:
 			in := why.Input{Snapshot: snapshot, Now: time.Now()}
 			r.AddChecks(&in)
-			r.send(fleet.Summary{Facts: factsOf(in), Voucher: r.Voucher(ctx)})
+			r.send(fleet.Summary{Facts: factsOf(in), Voucher: r.Voucher(ctx), Reboot: rebootRequestOf(in)})
 			settling = false
 			timer.Reset(reassess)
 		case <-ctx.Done():
@@ -163,6 +164,12 @@ func rebootsOf(snapshot *control.Snapshot) (longest []fleet.Reboot, more int) {
 	})
 	slices.SortFunc(all, func(a, b fleet.Reboot) int { return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.Node, b.Node)) })
 	return all[:min(len(all), maxItems)], max(len(all)-maxItems, 0)
+}
+
+func rebootRequestOf(in why.Input) batches.Request {
+	o, _ := in.Snapshot.Get(meta.Key{Kind: v1.RelayKind.Name, Name: v1.RelayName})
+	r, _ := o.(*v1.Relay)
+	return batches.SiteOf(r).Request(in.Now)
 }
 
 // pendingRevision says what the next revision of a set waits for, or is "". A worse finding must not hide that.
