@@ -6,17 +6,20 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
 	"warren.io/warren/e2e/sshd"
 )
 
-// Bucket is a bucket with versioning, as three keys see it.
+// Bucket is a bucket with versioning, as several keys see it.
 type Bucket struct {
 	Office         Server // may do everything
 	Site, NextSite Server // have the policy from the manual
 	Hider          Server // may also delete by name, as each key that writes to Backblaze B2 may
+	// Pruners have the manual's policy for head office, less the right under which they are listed, if any.
+	Pruners map[string]Server
 
 	config  string
 	restart func()
@@ -27,8 +30,8 @@ const identities = `{
   {"name": "office", "credentials": [%s], "actions": ["Admin"]},
   {"name": "site", "credentials": [%s], "policyNames": ["append-only"]},
   {"name": "next", "credentials": [%s], "policyNames": ["append-only"]},
-  {"name": "hider", "credentials": [%s], "policyNames": ["hiding"]}],
-"policies": [{"name": "append-only", "content": %q}, {"name": "hiding", "content": %q}]}`
+  {"name": "hider", "credentials": [%s], "policyNames": ["hiding"]}%s],
+"policies": [{"name": "append-only", "content": %q}, {"name": "hiding", "content": %q}%s]}`
 
 func keyOf(s Server) string {
 	return fmt.Sprintf(`{"accessKey": %q, "secretKey": %q}`, s.Credentials["accessKeyID"], s.Credentials["secretAccessKey"])
@@ -40,8 +43,18 @@ func Versioned(t *testing.T, dir string) Bucket {
 	ports := freePorts(t, seaweedPorts)
 	b := Bucket{Office: newS3(ports[0]), Site: newS3(ports[0]), NextSite: newS3(ports[0]), Hider: newS3(ports[0])}
 	b.config = filepath.Join(t.TempDir(), "identities.json")
-	hiding := strings.Replace(sitePolicy(t), `"s3:PutObject"`, `"s3:PutObject", "s3:DeleteObject"`, 1)
-	text := fmt.Appendf(nil, identities, keyOf(b.Office), keyOf(b.Site), keyOf(b.NextSite), keyOf(b.Hider), sitePolicy(t), hiding)
+	site, office := policiesOfManual(t)
+	hiding := strings.Replace(site, `"s3:PutObject"`, `"s3:PutObject", "s3:DeleteObject"`, 1)
+	var pruners, theirPolicies strings.Builder
+	b.Pruners = map[string]Server{}
+	for i, without := range append(regexp.MustCompile(`s3:[A-Z]\w+`).FindAllString(office, -1), "") {
+		b.Pruners[without] = newS3(ports[0])
+		fmt.Fprintf(&pruners, `, {"name": "p%d", "credentials": [%s], "policyNames": ["p%[1]d"]}`, i, keyOf(b.Pruners[without]))
+		policy := strings.Replace(office, `"`+without+`"`, `"s3:GetBucketTagging"`, 1)
+		fmt.Fprintf(&theirPolicies, `, {"name": "p%d", "content": %q}`, i, policy)
+	}
+	text := fmt.Appendf(nil, identities, keyOf(b.Office), keyOf(b.Site), keyOf(b.NextSite), keyOf(b.Hider), &pruners,
+		site, hiding, &theirPolicies)
 	must(t, os.WriteFile(b.config, text, 0o600))
 	stop := func() {}
 	b.restart = func() {
@@ -78,11 +91,13 @@ func (s Server) rclone(t *testing.T, args ...string) (string, error) {
 	return string(out), err
 }
 
-func sitePolicy(t *testing.T) string {
+func policiesOfManual(t *testing.T) (site, office string) {
 	t.Helper()
 	manual, err := os.ReadFile(filepath.Join(sshd.SourceRoot(t), "cmd/warrenctl/help/backup.md"))
 	must(t, err)
 	_, rest, _ := strings.Cut(string(manual), "```json\n")
-	policy, _, _ := strings.Cut(rest, "```")
-	return strings.ReplaceAll(policy, "shop-12", "shop")
+	site, rest, _ = strings.Cut(rest, "```")
+	_, rest, _ = strings.Cut(rest, "```json\n")
+	office, _, _ = strings.Cut(rest, "```")
+	return strings.ReplaceAll(site, "shop-12", "shop"), office
 }

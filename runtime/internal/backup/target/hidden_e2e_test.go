@@ -4,6 +4,7 @@ package target_test
 
 import (
 	"bytes"
+	"errors"
 	"path"
 	"slices"
 	"strings"
@@ -272,4 +273,38 @@ func TestPruningWithObjectLock(t *testing.T) {
 	s.add()
 	s.mustPrune(repository.PruneOptions{})
 	s.storesData(2)
+}
+
+// TestRightsOfHeadOffice prunes a bucket with Object Lock by the manual's policy, and without each of its rights.
+func TestRightsOfHeadOffice(t *testing.T) {
+	bucket := backupservers.Versioned(t, t.TempDir())
+	mode, one, day := minio.Governance, uint(1), minio.Days
+	must(t, s3Client(t, bucket.Office).SetObjectLockConfig(t.Context(), "backups", &mode, &one, &day))
+	for without, key := range bucket.Pruners {
+		t.Run("without-"+strings.TrimPrefix(without, "s3:"), func(t *testing.T) {
+			b := bucket
+			b.Office = key
+			s := newShop(t, b, 2)
+			var tally repository.Tally
+			var err error
+			for round := 0; round < 2 && err == nil; round++ {
+				s.add()
+				r := repository.OpenWithKeys(s.office, s.key)
+				var all repository.Listing
+				all, err = r.ListWithHidden(t.Context())
+				for _, backup := range all.Backups {
+					err = errors.Join(err, backup.Problem)
+				}
+				if err == nil {
+					_, err = r.Prune(t.Context(), all.Backups, repository.PruneOptions{Now: time.Now(), Tally: &tally})
+				}
+			}
+			switch {
+			case err != nil && (without == "" || !strings.Contains(err.Error(), without)):
+				t.Errorf("prune: %v; want it to succeed, or to name the missing right", err)
+			case err == nil && tally.Locked == 0:
+				t.Errorf("%+v, want locked objects", tally)
+			}
+		})
+	}
 }

@@ -29,7 +29,7 @@ func (b *bucket) listVersions(ctx context.Context, prefix string) (map[string][]
 	options := minio.ListObjectsOptions{Prefix: b.prefix + prefix, Recursive: true, WithVersions: true}
 	for o := range b.core.ListObjectsIter(ctx, b.name, options) {
 		if o.Err != nil {
-			return nil, b.explain(o.Err)
+			return nil, b.explainFor("s3:ListBucketVersions, or on some servers s3:ListBucket", o.Err)
 		}
 		if !strings.HasPrefix(o.Key, options.Prefix) {
 			continue
@@ -68,7 +68,7 @@ func HistoryOf(ctx context.Context, t Target, folder string) (h History, err err
 			return nil
 		}
 		if err != nil || config.Status == "" {
-			return h.bucket.explain(err)
+			return h.bucket.explainFor("s3:GetBucketVersioning", err)
 		}
 		h.versions, err = h.bucket.listVersions(ctx, folder)
 		return err
@@ -146,15 +146,16 @@ func (h History) Purge(ctx context.Context, names []string) (locked []string, er
 		// The delete marker goes last, since the object would come back without it.
 		for _, v := range slices.Backward(newestFirst) {
 			err := h.removeVersion(ctx, v)
-			if err != nil && h.bucket.isLocked(ctx, v) {
+			if err == nil {
+				continue
+			}
+			isLocked, err := h.bucket.checkLock(ctx, v, err)
+			if isLocked {
 				mu.Lock()
 				defer mu.Unlock()
 				locked = append(locked, v.Name)
-				return nil
 			}
-			if err != nil {
-				return err
-			}
+			return err
 		}
 		return nil
 	})
@@ -194,17 +195,8 @@ func (h History) removeVersion(ctx context.Context, v version) error {
 }
 
 func (b *bucket) removeVersion(ctx context.Context, name, id string) error {
-	return b.explain(b.core.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{VersionID: id}))
-}
-
-// isLocked asks for the lock of a version, because servers refuse its deletion as they refuse a key without the right.
-func (b *bucket) isLocked(ctx context.Context, v version) bool {
-	info, err := b.core.StatObject(ctx, b.name, b.prefix+v.Name, minio.StatObjectOptions{VersionID: v.id})
-	if err != nil {
-		return false
-	}
-	until, _ := time.Parse(time.RFC3339, info.Metadata.Get("X-Amz-Object-Lock-Retain-Until-Date")) // zero if there is none
-	return until.After(time.Now()) || info.Metadata.Get("X-Amz-Object-Lock-Legal-Hold") == "ON"
+	err := b.core.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{VersionID: id})
+	return b.explainFor("s3:DeleteObjectVersion", err)
 }
 
 // WithHidden returns the listed folder of a target for reading, with the hidden objects that a function selects.

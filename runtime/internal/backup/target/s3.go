@@ -111,7 +111,7 @@ func (b *bucket) put(ctx context.Context, name string, data []byte) error {
 	defer body.release()
 	info, err := b.core.PutObject(ctx, b.name, b.prefix+name, body, int64(len(data)),
 		base64.StdEncoding.EncodeToString(sum[:]), "", minio.PutObjectOptions{DisableContentSha256: true})
-	err = b.explain(err)
+	err = b.explainFor("s3:PutObject", err)
 	if err == nil && info.ETag == "" || errors.Is(err, ErrNotFound) {
 		return errNotS3
 	}
@@ -154,8 +154,11 @@ func (b *bucket) getVersion(ctx context.Context, name, id string, offset, length
 	if minio.ToErrorResponse(err).StatusCode == http.StatusRequestedRangeNotSatisfiable {
 		return nil, nil
 	}
+	if err != nil && id != "" {
+		return nil, b.explainFor("s3:GetObjectVersion", err)
+	}
 	if err != nil {
-		return nil, b.explain(err)
+		return nil, b.explainFor("s3:GetObject", err)
 	}
 	defer body.Close()
 	if header.Get("Content-Range") == "" { // a server or a proxy may ignore the range
@@ -195,7 +198,7 @@ func (b *bucket) list(ctx context.Context, folder, cursor string) (page []Object
 		return nil, nil, ctx.Err()
 	}
 	if err != nil {
-		return nil, nil, b.explain(err)
+		return nil, nil, b.explainFor("s3:ListBucket", err)
 	}
 	if result.Name == "" {
 		return nil, nil, errNotS3
@@ -217,7 +220,7 @@ func (b *bucket) objectOf(o minio.ObjectInfo) Object {
 }
 
 func (b *bucket) remove(ctx context.Context, name string) error {
-	return b.explain(b.core.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{}))
+	return b.explainFor("s3:DeleteObject", b.core.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{}))
 }
 
 func (b *bucket) Close() error {
