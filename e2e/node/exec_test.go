@@ -371,6 +371,7 @@ func testExecOverKill(w *testNode, task *v1.Task) {
 	w.start()
 	w.ready()
 	var now execTraces
+	defer func() { w.T.Logf("after the kill: processes %q, files %q", now.processes, now.files) }()
 	w.Await("nothing is left of the command", func() bool {
 		now = w.traces(task)
 		return slices.Equal(now.processes, before.processes) && len(now.files) == 0
