@@ -9,7 +9,7 @@ import (
 )
 
 func (v *Input) volumeAspects(x *v1.Volume) []Assessment {
-	losses := worse(v.assessDamage(x), v.assessFailover(x))
+	losses := worse(v.assessDamage(x), worse(v.assessFailover(x), v.assessLeftBehind(x)))
 	data := worse(v.assessData(x), worse(losses, v.assessStandby(x)))
 	return []Assessment{
 		data.in(v1.TopicVolume), assessSize(x).in(v1.TopicDisk), v.assessBackup(x).in(v1.TopicBackup), v.assessTargetsOf(x),

@@ -54,6 +54,7 @@ func (s *explainer) volume(v *v1.Volume) {
 	s.addStandby(v)
 	s.addDamage(v)
 	s.addRestore(v)
+	s.addDataChoices(v, node)
 	s.events(false)
 }
 
