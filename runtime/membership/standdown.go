@@ -52,7 +52,7 @@ func (m *Member) StandDown(ctx context.Context, n succession.Notice) {
 	m.Restart(fmt.Errorf("%w: another machine has replaced this one", ErrRestart))
 }
 
-// stayDown ends what a replaced manager still runs, and says why until ctx ends. It opens no store, so no other part
+// stayDown ends what a replaced manager still runs, and says why until ctx ends. It serves no store, so no other part
 // of the node starts.
 func (m *Member) stayDown(ctx context.Context) error {
 	reason := errors.New(ReplacedProblem + "\ntry: " + ReplacedRemedy)
@@ -64,6 +64,9 @@ func (m *Member) stayDown(ctx context.Context) error {
 		if delay.Sleep(ctx, callTimeout) {
 			return ErrRestart // a process can open containerd only once
 		}
+	}
+	if ctx.Err() == nil {
+		m.reportUnsaved(ctx)
 	}
 	<-ctx.Done()
 	return ctx.Err()

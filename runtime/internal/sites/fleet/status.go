@@ -116,6 +116,8 @@ type Status struct {
 	// Managers are those that are connected to the relay.
 	Managers []string          `json:"managers,omitempty"`
 	Labels   map[string]string `json:"labels,omitempty"`
+	// ReturnedBoxes are the replaced machines that may have unsaved data.
+	ReturnedBoxes []relay.ReturnedBox `json:"returnedBoxes,omitempty"`
 	// RebootTurn is Go, Stopped or Lost, and otherwise absent.
 	RebootTurn batches.Verdict `json:"rebootTurn,omitempty"`
 }
@@ -125,6 +127,7 @@ type Status struct {
 func StatusOf(s relay.Site) Status {
 	status := Status{Name: s.Name, State: StateOf(s), Facts: ParseSummary(s.Summary).Facts, LastContact: s.LastContact}
 	status.Labels, status.RebootTurn = s.Labels.Values, s.RebootTurn
+	status.ReturnedBoxes = s.ReturnedBoxes
 	for _, l := range s.Links {
 		status.Managers = append(status.Managers, l.Node)
 	}
@@ -135,7 +138,7 @@ func StatusOf(s relay.Site) Status {
 		if facts := ParseSummary(l.Summary).Facts; l.Quorum && facts.Verdict != "" {
 			status.Facts = facts
 			status.Serving = cmp.Or(facts.Serving, Unknown)
-			return status
+			return status.withReturnedBoxes()
 		}
 	}
 	return status.Outdated("it has not reported yet")

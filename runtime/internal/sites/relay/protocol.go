@@ -91,6 +91,8 @@ type Site struct {
 	Labels Labels     `json:"labels,omitzero"`
 	// Access says, by user, what was granted or is being revoked. Limited users get only their own entry.
 	Access map[string]Access `json:"access,omitempty"`
+	// ReturnedBoxes are the replaced machines that may have unsaved data, until an administrator dismisses them.
+	ReturnedBoxes []ReturnedBox `json:"returnedBoxes,omitempty"`
 	// RebootTurn is Go, Stopped or Lost, and otherwise absent.
 	RebootTurn batches.Verdict `json:"rebootTurn,omitempty"`
 }

@@ -108,6 +108,7 @@ func startNotifier(ctx context.Context, cfg RelayConfig, relay *relayserver.Serv
 	ctx, cancel := context.WithCancel(ctx)
 	var done sync.WaitGroup
 	done.Go(func() { n.Run(ctx) })
+	done.Go(func() { n.RunReturns(ctx, filepath.Join(cfg.DataDir, "posted-returns.json")) })
 	done.Go(func() { reboots.Run(ctx) })
 	return func() {
 		cancel()

@@ -102,6 +102,7 @@ func (s *Server) authenticate(hello relay.Hello, c chain) (authority, error) {
 	after, ok := before.admit(c, hello)
 	if !ok {
 		if replaced := before.refuseReplaced(c, hello); replaced != nil {
+			s.noteRefusal(c, hello)
 			return "", replaced
 		}
 		return "", refusal

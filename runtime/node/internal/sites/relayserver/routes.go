@@ -44,6 +44,8 @@ func (s *Server) routes() http.Handler {
 		"PUT /v1/users/{name}/access":         s.forAdmins(s.setAccess),
 		"POST /v1/users/{name}/limited/token": s.forAdmins(s.inviteLimited),
 		"POST /v1/sites/{name}/revocations":   s.forAdmins(s.addRevocation),
+		"DELETE /v1/sites/{name}/returned":    s.forAdmins(s.dismissReturnedBoxes),
+		"POST /v1/unsaved":                    s.takeUnsavedReport,
 
 		"GET /v1/reboots":         s.forUsers(s.getReboots),
 		"DELETE /v1/reboots/stop": s.forAdminsWithoutName(s.resumeReboots),

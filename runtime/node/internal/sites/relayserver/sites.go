@@ -44,6 +44,7 @@ func (s *Server) describeLocked(name string) (relay.Site, []*link) {
 	site := relay.Site{Name: name, State: relay.SiteSilent, LastContact: last.Time, RebootTurn: s.rebootTurn(name)}
 	stored := s.registry.get()
 	site.Labels, site.Access = stored.Labels[name], stored.Access[name]
+	site.ReturnedBoxes = stored.Sites[name].returnedBoxes()
 	if stored.Sites[name].Authority == "" {
 		site.State = relay.SitePending
 	}

@@ -15,6 +15,12 @@ const maxReplacements = 8
 type replacement struct {
 	Notice    succession.Notice `json:"notice"`
 	Authority authority         `json:"authority"`
+	Comeback  comeback          `json:"comeback,omitzero"`
+}
+
+// refuses reports whether a caller is a manager of the site from before the replacement.
+func (x replacement) refuses(c chain, hello relay.Hello) bool {
+	return c.isOfManager() && x.Notice.Supersedes(hello.Revision) && c.descendsFrom(x.Authority)
 }
 
 // isSuperseded reports whether a store with a revision is from before the latest replacement of the site.
@@ -46,7 +52,7 @@ func (r siteRecord) withNotice(hello relay.Hello) siteRecord {
 		return r
 	}
 	kept := r.Replacements[max(len(r.Replacements)+1-maxReplacements, 0):]
-	r.Replacements = slices.Concat(kept, []replacement{{*n, r.Authority}})
+	r.Replacements = slices.Concat(kept, []replacement{{Notice: *n, Authority: r.Authority}})
 	return r
 }
 
@@ -54,7 +60,7 @@ func (r siteRecord) withNotice(hello relay.Hello) siteRecord {
 // notice that names the manager, if there is one.
 func (r siteRecord) refuseReplaced(c chain, hello relay.Hello) (refusal *relay.Error) {
 	for _, x := range r.Replacements {
-		if !c.isOfManager() || !x.Notice.Supersedes(hello.Revision) || !c.descendsFrom(x.Authority) {
+		if !x.refuses(c, hello) {
 			continue
 		}
 		if refusal == nil {
