@@ -54,7 +54,7 @@ func recoverCommand() *cli.Command {
 					return fmt.Errorf("recover: %w", err)
 				}
 			}
-			if backup.IsTarget(r.From) {
+			if backup.IsTarget(r.From) || site.DryRun {
 				site.Recovery = r
 				return site.Run(c.Context)
 			}
@@ -69,15 +69,18 @@ func siteFlags() []cli.Flag {
 		&cli.StringFlag{Name: "site", Usage: "recover this `SITE`, if the target has several"},
 		&cli.StringFlag{Name: "at", Usage: "use no backup that is newer than this `TIME`, like 2026-01-02T15:04, or 2h for an age"},
 		&cli.StringSliceFlag{Name: "keep-node", Usage: "the node `NAME` has survived, and keeps its volumes; may be repeated"},
-		&cli.StringSliceFlag{Name: "lost-node", Usage: "the node `NAME` is gone, although a machine answers at its address; may be repeated"},
+		&cli.StringSliceFlag{Name: "lost-node", Usage: "the node `NAME` is gone, so its volumes come from the backups; may be repeated"},
 		&cli.StringSliceFlag{Name: "skip", Usage: "do not restore this `PART`: images or volume/NAME; may be repeated"},
-		&cli.BoolFlag{Name: "dry-run", Usage: "only show what would be restored from the target"},
+		&cli.BoolFlag{Name: "accept-loss", Usage: "go on although newer data than that of the chosen backups may still exist"},
+		&cli.BoolFlag{Name: "dry-run", Usage: "only show what would be restored, and what would be given up"},
 	}
 }
 
 func readSiteFlags(c *cli.Context) (r membership.SiteRecovery, err error) {
 	for _, f := range siteFlags() {
-		if name := f.Names()[0]; c.IsSet(name) && !backup.IsTarget(c.String("from")) {
+		name := f.Names()[0]
+		isForFile := name == "dry-run" && c.String("from") != ""
+		if c.IsSet(name) && !backup.IsTarget(c.String("from")) && !isForFile {
 			return r, usagef("--%s: works only if --from is the URL or the existing directory of a backup target", name)
 		}
 	}
@@ -91,6 +94,7 @@ func readSiteFlags(c *cli.Context) (r membership.SiteRecovery, err error) {
 	r.KeepNodes = c.StringSlice("keep-node")
 	r.LostNodes = c.StringSlice("lost-node")
 	r.Skip = c.StringSlice("skip")
+	r.AcceptLoss = c.Bool("accept-loss")
 	r.DryRun = c.Bool("dry-run")
 	r.VolumePool, err = readVolumePool(c)
 	return r, err

@@ -244,24 +244,37 @@ func (r Recovery) recoverAlone(ctx context.Context) error {
 // recoverBackup makes a data directory from a backup. It writes the identity before it replaces the store: after a kill in between, warren finds a
 // store from before the epoch, or none, and does not take part until this is done again. A kill before that changes nothing.
 func (r Recovery) recoverBackup(ctx context.Context) error {
-	b, err := backup.Open(r.From, r.Passphrases...)
+	b, all, err := r.planFile()
+	if err == nil {
+		err = r.checkEmpty()
+	}
 	if err != nil {
 		return err
 	}
-	all, err := b.Decode(v1.Kinds)
-	if err != nil {
-		return fmt.Errorf("%s: %w", r.From, err)
-	}
-	if err := r.checkEmpty(); err != nil {
-		return err
-	}
-	r.warnOfLocalData(all)
 	return r.locked(func() error {
 		if err := r.install(ctx, b, all, func(Identity) error { return nil }); err != nil {
 			return err
 		}
 		return r.expectPresentDisks()
 	})
+}
+
+// planFile reads the backup file, and says what a recovery from it gives up.
+func (r Recovery) planFile() (*backup.Backup, []meta.Object, error) {
+	b, err := backup.Open(r.From, r.Passphrases...)
+	if err != nil {
+		return nil, nil, err
+	}
+	all, err := b.Decode(v1.Kinds)
+	if err != nil {
+		return nil, nil, fmt.Errorf("%s: %w", r.From, err)
+	}
+	_, _ = fmt.Fprintf(r.stderr(), "%s has the state from %s, %s ago, and no volumes; later changes of the state are given up\n",
+		r.From, b.Created.UTC().Format(time.RFC3339), v1.Age(b.Created, time.Now()))
+	for _, warning := range backup.LocalDataWarnings(all) {
+		r.warn(warning)
+	}
+	return b, all, nil
 }
 
 // checkEmpty fails if something would be overwritten without Force, or if there are tasks that the node could not take over.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"text/tabwriter"
 	"time"
 
 	"github.com/go-logr/logr"
@@ -13,14 +12,12 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/backup"
-	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/internal/backup/restore"
 	"warren.io/warren/runtime/internal/backup/restore/staging"
 	"warren.io/warren/runtime/internal/backup/target"
 	"warren.io/warren/runtime/internal/volume/pool"
-	"warren.io/warren/runtime/why"
 )
 
 // SiteRecovery recovers the state, the volumes and the images of a site. From is the URL of its backup target.
@@ -29,7 +26,7 @@ type SiteRecovery struct {
 	restore.Options
 	CredentialsFile string
 	VolumePool      meta.Bytes
-	// DryRun only prints what would be restored.
+	// DryRun only prints what would be restored. From may also be a backup file then.
 	DryRun bool
 	// Credentials, if not nil, are the data of the target's Secret. They replace CredentialsFile and the environment.
 	Credentials target.Credentials
@@ -68,50 +65,43 @@ func (r SiteRecovery) run(ctx context.Context) error {
 	if missing := CheckDisks(r.DataDir); missing != nil && !r.WithoutDisk {
 		return missing
 	}
+	if r.DryRun && !backup.IsTarget(r.From) {
+		_, _, err := r.planFile()
+		return err
+	}
 	source, err := r.open()
 	if err != nil {
 		return err
 	}
 	defer source.Close()
-	catalog, err := source.List(ctx, "")
+	plan, err := backup.PlanRecovery(ctx, source, r.From, r.Options, r.Succeed)
+	if unread, ok := errors.AsType[*restore.StateError](err); ok {
+		unread.Err = staging.WithRemedy(unread.Err, unread.Backup)
+	}
 	if err != nil {
 		return err
 	}
 	if r.Succeed {
-		if r.Choice, err = source.FollowSuccession(ctx, catalog, r.Choice); err != nil {
-			return err
-		}
-	}
-	plan, err := restore.NewPlan(catalog, r.Options)
-	if err != nil {
-		return fmt.Errorf("%s: %w", r.From, err)
-	}
-	chosen := plan.Parts[0].Backup
-	state, err := backup.ReadState(ctx, source, chosen)
-	if err != nil {
-		return fmt.Errorf("the state from %s: %w", chosen.Made(), staging.WithRemedy(err, chosen))
-	}
-	if r.Succeed {
-		r.successor = &successor{after: catalog.LatestEpoch(state.Cluster)}
+		r.successor = &successor{after: plan.LatestEpoch()}
 	}
 	area := staging.In(r.DataDir)
 	if r.DryRun {
-		return r.review(ctx, plan, state, area)
+		return r.review(ctx, plan, area)
 	}
 	return r.locked(func() error {
 		if err := r.prepare(ctx, area); err != nil {
 			return err
 		}
-		if err := r.review(ctx, plan, state, area); err != nil {
+		if err := r.review(ctx, plan, area); err != nil {
 			return err
 		}
-		if err := area.Fetch(ctx, source, plan, r.stderr()); err != nil {
+		if err := area.Fetch(ctx, source, plan.Plan, r.stderr()); err != nil {
 			return err
 		}
-		if err := r.commit(context.WithoutCancel(ctx), plan, state, area); err != nil {
+		if err := r.commit(context.WithoutCancel(ctx), plan.Plan, plan.State, area); err != nil {
 			return err
 		}
-		r.poolVolumes(ctx, plan, state)
+		r.poolVolumes(ctx, plan.Plan, plan.State)
 		return nil
 	})
 }
@@ -143,42 +133,23 @@ func (r SiteRecovery) identity(state *backup.Backup) Identity {
 }
 
 // review completes the plan, prints it, and checks that it can be carried out.
-func (r SiteRecovery) review(ctx context.Context, plan *restore.Plan, state *backup.Backup, area staging.Area) error {
-	objects, err := state.Decode(v1.Kinds)
-	if err != nil {
-		return err
-	}
+func (r SiteRecovery) review(ctx context.Context, plan *backup.RecoveryPlan, area staging.Area) error {
 	if r.CheckState != nil {
-		if err := r.CheckState(objects); err != nil {
+		if err := r.CheckState(plan.Objects); err != nil {
 			return err
 		}
 	}
-	machine := restore.Machine{Node: r.identity(state).Name, HasData: area.HasData}
+	machine := restore.Machine{Node: r.identity(plan.State).Name, HasData: area.HasData}
 	if r.Succeed {
-		if err := r.planSuccession(ctx, plan, objects, machine.Node); err != nil {
+		if err := r.planSuccession(plan.Objects, machine.Node); err != nil {
 			return err
 		}
 	}
-	if err := plan.Complete(objects, state.Revision, machine); err != nil {
+	if err := plan.Review(ctx, machine, restore.Answers); err != nil {
 		return err
 	}
-	_, _ = fmt.Fprintf(r.stdout(), "site %s, with this machine as node %s:\n", plan.Parts[0].Backup.Site, machine.Node)
-	table := tabwriter.NewWriter(r.stdout(), 0, 0, 3, ' ', 0)
-	_, _ = fmt.Fprint(table, plan.Describe(time.Now()))
-	_ = table.Flush() // a recovery matters more than its report
-	survivors := plan.CheckSurvivors(ctx, restore.Answers)
-	for _, warning := range plan.Warnings {
-		r.warn(warning)
-	}
-	r.warnOfLocalData(objects)
-	return errors.Join(survivors, area.CheckSpace(plan))
-}
-
-// warnOfLocalData names the data of a recovered state that no backup has.
-func (r Recovery) warnOfLocalData(objects []meta.Object) {
-	for _, d := range why.LocalDataOf(why.Input{Snapshot: control.NewSnapshot(v1.Kinds, objects, 0)}) {
-		r.warn(d.Describe("is in no backup, and is lost unless its node still has it"))
-	}
+	plan.Print(r.stdout(), r.stderr(), time.Now())
+	return errors.Join(plan.Check(), area.CheckSpace(plan.Plan))
 }
 
 // commit puts everything in place. It begins with the new epoch, so that warren refuses to run until the store, which

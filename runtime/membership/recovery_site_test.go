@@ -41,6 +41,7 @@ func newLostSite(t *testing.T) lostSite {
 	}
 	s := lostSite{T: t}
 	s.Recovery = Recovery{DataDir: t.TempDir(), RunDir: t.TempDir(), From: t.TempDir(), Passphrases: []string{"correct horse"}}
+	s.LostNodes = []string{"n2"}
 	key, err := repository.DeriveKey(s.Passphrases[0], "X")
 	s.must(err)
 	to, err := target.Open(target.Location{Kind: target.Directory, Path: s.From}, target.Options{})
@@ -153,6 +154,11 @@ func TestSiteRecoveryKeepsDataInItsWay(t *testing.T) {
 	s := newLostSite(t)
 	s.must(os.MkdirAll(s.DataDir+"/volumes/a-7/data", 0o700))
 	s.must(os.WriteFile(s.DataDir+"/volumes/a-7/data/rows", []byte("local"), 0o600))
+	if err := s.recover(); !errors.Is(err, restore.ErrLoss) {
+		t.Fatalf("recover = %v, want it to stop for the data on this machine", err)
+	}
+	s.expectRows("local")
+	s.AcceptLoss = true
 	s.must(s.recover())
 	s.expectRows("a b local")
 }

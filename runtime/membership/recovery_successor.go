@@ -1,7 +1,6 @@
 package membership
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,7 +14,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/encryption"
-	"warren.io/warren/runtime/internal/backup/restore"
 	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/internal/sites/succession"
 	"warren.io/warren/runtime/nodesettings"
@@ -49,9 +47,8 @@ type successor struct {
 	after int64
 }
 
-// planSuccession decides what nobody is at the machine to decide, and warns of what cannot be carried over.
-func (r SiteRecovery) planSuccession(ctx context.Context, plan *restore.Plan, objects []meta.Object, self string) error {
-	plan.SettleSurvivors(ctx, objects, self, restore.Answers)
+// planSuccession finds what the successor takes over besides the data, and warns of what cannot be carried over.
+func (r SiteRecovery) planSuccession(objects []meta.Object, self string) error {
 	var others []string
 	for _, o := range objects {
 		switch o := o.(type) {

@@ -29,15 +29,21 @@ func replaceCommand(p *ctl.Program) *cli.Command {
 			&cli.StringFlag{Name: "at", Usage: "use no backup that is newer than this `TIME`, like 2026-01-02T15:04, or 2h for an age"},
 			&cli.StringFlag{Name: "site", Usage: "use the backups of this `CLUSTER@EPOCH`, if the target has several"},
 			&cli.StringSliceFlag{Name: "keep-node", Usage: "the node `NAME` has survived, and keeps its volumes; can be repeated"},
-			&cli.StringSliceFlag{Name: "lost-node", Usage: "the node `NAME` is gone, although its address answers; can be repeated"},
+			&cli.StringSliceFlag{Name: "lost-node", Usage: "the node `NAME` is gone, so its volumes come from the backups; can be repeated"},
 			&cli.StringSliceFlag{Name: "skip", Usage: "do not restore this `PART`: images or volume/NAME; can be repeated"},
 			&cli.BoolFlag{Name: "force", Usage: "replace a site that is connected; what it has written since its backup is lost"},
+			&cli.BoolFlag{Name: "accept-loss", Usage: "go on although newer data than that of the chosen backups may still exist"},
+			&cli.BoolFlag{Name: "dry-run", Usage: "only show what would be restored, and what would be given up"},
+			&cli.BoolFlag{Name: "dismiss", Usage: "with only SITE: end the notice that its replaced box has returned"},
 			ctl.TimeoutFlag(ctl.SinceProgress),
 		},
 	}
 }
 
 func (o *office) replace(c *cli.Context) error {
+	if c.Bool("dismiss") {
+		return o.dismissReturnedBoxes(c)
+	}
 	if c.NArg() != 2 || c.String("from") == "" {
 		return usageError(c)
 	}
@@ -52,13 +58,16 @@ func (o *office) replace(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	box, err := o.findBox(c.Context, c.Args().Get(1))
+	box, err := o.findSuccessor(c.Context, c.Args().Get(1))
 	if err != nil {
 		return err
 	}
+	if c.Bool("dry-run") {
+		return o.dryRunReplacement(c, site, box, a)
+	}
 	isNeeded, err := o.needsApproval(box, a)
 	if isNeeded && err == nil {
-		if err = o.completeSuccessor(c, site, &a); err == nil {
+		if err = o.completeSuccessor(c, site, box, &a); err == nil {
 			o.warnOfOldBox(box, site)
 			err = o.send(c, box, a, nil)
 		}
@@ -73,13 +82,24 @@ func (o *office) replace(c *cli.Context) error {
 	return errors.Join(o.warnOfMissingUsers(c, s, site), s.Close())
 }
 
-func (o *office) completeSuccessor(c *cli.Context, site client.RelaySite, a *client.BoxApproval) error {
+// checkDead refuses to replace a site that is connected, unless the user insists.
+func checkDead(c *cli.Context, site client.RelaySite) error {
 	state := client.StatusOfSite(site).State
 	if isAlive := state != client.SiteIsSilent && state != client.SiteIsPending; isAlive && !c.Bool("force") {
-		return ctl.WithHint(fmt.Errorf("a manager of site %s is connected, and has newer data than its backups", a.Site),
+		return ctl.WithHint(fmt.Errorf("a manager of site %s is connected, and has newer data than its backups", site.Name),
 			"warrenctl help dead-machine; to swap a box that works, stop its services, run backup run, and add --force")
 	}
+	return nil
+}
+
+func (o *office) completeSuccessor(c *cli.Context, site client.RelaySite, box client.RelayBox, a *client.BoxApproval) error {
+	if err := checkDead(c, site); err != nil {
+		return err
+	}
 	if err := o.readRestoreFlags(c, a); err != nil {
+		return err
+	}
+	if err := o.checkPlan(c.Context, box, a); err != nil {
 		return err
 	}
 	members, err := o.members(c.Context)
@@ -108,6 +128,7 @@ func (o *office) readRestoreFlags(c *cli.Context, a *client.BoxApproval) (err er
 	r := &a.Restore
 	r.From, r.Site = c.String("from"), c.String("site")
 	r.KeepNodes, r.LostNodes, r.Skip = c.StringSlice("keep-node"), c.StringSlice("lost-node"), c.StringSlice("skip")
+	r.AcceptLoss = c.Bool("accept-loss")
 	if c.IsSet("at") {
 		var choice backup.Choice
 		if err := choice.SetTime(c.String("at"), o.Now()); err != nil {

@@ -170,6 +170,7 @@ func (o *office) list(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	defer o.warnOfReturnedBoxes(sites)
 	boxes, err := o.unfinishedBoxes(c, sites)
 	if err != nil {
 		return err

@@ -83,6 +83,10 @@ type Unreadable struct {
 	Series Series
 	Object string
 	Err    error
+	// Sequence is that of a Backup. It counts on when the passphrase changes.
+	Sequence uint64
+	// Stored is when it has arrived, by the target's clock.
+	Stored time.Time
 }
 
 // Damage is an object that cannot be used. As an error it matches encryption.ErrDamaged.
@@ -180,12 +184,16 @@ func (r *Repository) listSeries(ctx context.Context, t target.Target, s Series, 
 	for _, u := range c.uploads(manifestSuffix) {
 		byKey[u.key] = append(byKey[u.key], u)
 	}
+	addUnreadable := func(u upload, err error) {
+		stored := c.roots[u.String()+manifestSuffix].Modified
+		l.Unreadable = append(l.Unreadable, Unreadable{s, s.root(u, manifestSuffix), err, u.sequence, stored})
+	}
 	var backups []Backup
 	for _, id := range slices.Sorted(maps.Keys(byKey)) {
 		f, err := r.folder(s, id)
 		if err != nil {
 			for _, u := range byKey[id] {
-				l.Unreadable = append(l.Unreadable, Unreadable{s, s.root(u, manifestSuffix), err})
+				addUnreadable(u, err)
 			}
 			continue
 		}
@@ -200,11 +208,10 @@ func (r *Repository) listSeries(ctx context.Context, t target.Target, s Series, 
 		}
 		backups = append(backups, v.backups...)
 		for _, u := range v.damaged {
-			name := s.root(u, manifestSuffix)
-			l.Unreadable = append(l.Unreadable, Unreadable{s, name, damaged(name)})
+			addUnreadable(u, damaged(s.root(u, manifestSuffix)))
 		}
 		for _, u := range v.archived {
-			l.Unreadable = append(l.Unreadable, Unreadable{s, s.root(u, manifestSuffix), target.ErrArchived})
+			addUnreadable(u, target.ErrArchived)
 		}
 	}
 	sortNewestFirst(backups)

@@ -93,14 +93,28 @@ func (b Backup) About() volumebackup.About {
 // Made returns the time of the backup for messages.
 func (b Backup) Made() string { return b.Time.UTC().Format(time.RFC3339) }
 
-// Unreadable is a backup of which not even the time is known.
+// Unreadable is a backup of which only the name is known.
 type Unreadable struct {
 	Cluster  string  `json:"cluster"`
 	Of       Subject `json:"of"`
 	Object   string  `json:"object"`
 	Damaged  bool    `json:"damaged"`
 	Archived bool    `json:"archived,omitempty"` // if it is neither, it has another passphrase
+
+	order  order
+	stored time.Time // by the target's clock
 }
+
+// order places an unreadable backup among the readable ones of its part.
+type order int
+
+const (
+	unordered order = iota // none is readable
+	older                  // than the newest
+	newer
+)
+
+func (u Unreadable) hasOtherPassphrase() bool { return !u.Damaged && !u.Archived }
 
 // Catalog is what a target has.
 type Catalog struct {
@@ -110,7 +124,9 @@ type Catalog struct {
 
 func catalogOf(l repository.Listing) Catalog {
 	c := Catalog{Backups: []Backup{}}
+	newest := map[repository.Series]uint64{}
 	for _, b := range l.Backups {
+		newest[b.Series] = max(newest[b.Series], b.Sequence)
 		one := Backup{ID: b.ID, Site: Site(b.Cluster + "@" + cmp.Or(b.Epoch, "0")), SiteName: b.Site,
 			Of: subjectOf(b.Series), Time: b.Time, Node: b.Node, UID: b.UID, Ancestors: b.Ancestors, Records: b.Records,
 			Totals: volumebackup.Totals{Entries: b.Files, Bytes: b.Bytes}, stored: b}
@@ -122,7 +138,14 @@ func catalogOf(l repository.Listing) Catalog {
 	for _, u := range l.Unreadable {
 		archived := errors.Is(u.Err, target.ErrArchived)
 		damaged := !archived && !errors.Is(u.Err, encryption.ErrWrongPassphrase)
-		c.Unreadable = append(c.Unreadable, Unreadable{u.Series.Cluster, subjectOf(u.Series), u.Object, damaged, archived})
+		one := Unreadable{u.Series.Cluster, subjectOf(u.Series), u.Object, damaged, archived, unordered, u.Stored}
+		switch last, isReadable := newest[u.Series]; {
+		case isReadable && u.Sequence < last:
+			one.order = older
+		case isReadable:
+			one.order = newer
+		}
+		c.Unreadable = append(c.Unreadable, one)
 	}
 	return c
 }
@@ -139,15 +162,21 @@ func (c Catalog) Newest() Catalog {
 	return c
 }
 
-// Warnings describes the unreadable backups.
+// Warnings describes the unreadable backups, except those from before a change of the passphrase.
 func (c Catalog) Warnings() (lines []string) {
 	for _, u := range c.Unreadable {
-		line := fmt.Sprintf("cluster %s has backups with another passphrase, which may be newer", u.Cluster)
-		if u.Damaged {
-			line = fmt.Sprintf("a backup of %s, which may be the newest, is damaged: %s", u.Of, u.Object)
-		}
-		if u.Archived {
+		var line string
+		switch {
+		case u.Damaged:
+			line = fmt.Sprintf("a backup of %s%s is damaged: %s", u.Of, when(u.order != older, ", which may be the newest,"), u.Object)
+		case u.Archived:
 			line = fmt.Sprintf("backups of %s cannot be listed: %v", u.Of, target.ErrArchived)
+		case u.order == older:
+			continue
+		case u.order == newer:
+			line = fmt.Sprintf("the newest backups of %s have another passphrase", u.Of)
+		default:
+			line = fmt.Sprintf("all backups of %s in cluster %s have another passphrase", u.Of, u.Cluster)
 		}
 		if !slices.Contains(lines, line) {
 			lines = append(lines, line)

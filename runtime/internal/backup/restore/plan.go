@@ -21,6 +21,8 @@ type Options struct {
 	LostNodes []string
 	// Skip is what is not restored.
 	Skip []string
+	// AcceptLoss gives up the data that CheckLosses would stop for.
+	AcceptLoss bool
 }
 
 // Machine is where a site is recovered.
@@ -53,6 +55,10 @@ type Plan struct {
 	site    Site
 	usable  []Backup // of the site and its earlier epochs
 	objects []meta.Object
+	// isSuccession leaves each volume on its node, unless that is known to be lost.
+	isSuccession bool
+	awaited      []string // the nodes that volumes wait for
+	losses       []loss
 }
 
 // NewPlan chooses the site and the backup of its state. Complete adds the rest.
@@ -69,7 +75,9 @@ func NewPlan(all Catalog, o Options) (*Plan, error) {
 		return nil, err
 	}
 	site := c.Backups[0].Site
-	p := &Plan{Warnings: c.Warnings(), options: o, all: all, site: site, usable: all.upTo(site)}
+	p := &Plan{options: o, all: all, site: site, usable: all.upTo(site)}
+	// Complete deals with the other passphrases, once it knows which parts the site has.
+	p.Warnings = Catalog{Unreadable: filter(c.Unreadable, func(u Unreadable) bool { return !u.hasOtherPassphrase() })}.Warnings()
 	state, ok := p.newestIntact(states.Backups)
 	if !ok {
 		return nil, fmt.Errorf("all backups of the state are damaged: %s; a new cluster can still get the volumes: "+
@@ -127,6 +135,7 @@ func (p *Plan) Complete(objects []meta.Object, revision int64, m Machine) error 
 	}
 	p.addLaterVolumes(revision)
 	p.markEarlierEpochs()
+	p.checkUnreadable()
 	p.checkPlacement()
 	return p.checkOptions()
 }
@@ -210,16 +219,22 @@ func (p *Plan) backupsOf(of Subject, uid int64) []Backup {
 func (p *Plan) addVolume(v *v1.Volume) {
 	name, self := v.Metadata.Name, p.machine.Node
 	part := Part{Of: OfVolume(name), volume: v, home: v.Status.Node}
+	wasRemoved := p.node(part.home) == nil
 	b, found := p.newestIntact(p.backupsOf(part.Of, v.Metadata.UID))
 	newerThanState := b.Site == p.site && b.stored.Turn > v.Status.Move.Turn // other epochs count their own turns
 	if found && (part.home == "" || newerThanState) {
+		wasRemoved = wasRemoved && part.home == b.Node
 		part.home = b.Node
 		followBackup(v, b)
 	}
+	isOnSurvivor := !wasRemoved && p.mayHaveSurvived(part.home)
 	ofGlobalService := v.Spec.SlotOf != "" && name == v1.SlotVolumeName(v.Spec.SlotOf, 0, part.home)
 	switch {
 	case slices.Contains(p.options.KeepNodes, part.home):
 		part.Remark = "stays on node " + part.home
+	case isOnSurvivor && p.isSuccession:
+		part.Remark = "waits for node " + part.home
+		p.await(part.home)
 	case part.home == self && p.machine.HasData(v1.DataID(name, v.Metadata.UID)):
 		part.Remark = "keeps the data that is on this machine"
 	case !found && !v.Status.Made:
@@ -238,6 +253,10 @@ func (p *Plan) addVolume(v *v1.Volume) {
 	default:
 		part.Backup = b
 		part.Remark = when(part.home != self, "was on node "+part.home)
+		if isOnSurvivor {
+			p.loseNode(part.home, part.Of)
+		}
+		p.checkCopies(v, newerThanState)
 	}
 	if found && part.Backup.ID == "" {
 		v.Status.Made = true // or it would start empty, if it got its data after the state was backed up
@@ -282,6 +301,8 @@ func (p *Plan) addLaterVolumes(revision int64) {
 		part := Part{Of: b.Of, Backup: b, Kept: true, Remark: "is newer than the state; becomes the kept data " + id}
 		if p.skips(b.Of) {
 			part = Part{Of: b.Of, Remark: skipped}
+		} else if p.mayHaveSurvived(b.Node) {
+			p.loseNode(b.Node, b.Of)
 		}
 		p.Parts = append(p.Parts, part)
 	}
@@ -300,7 +321,7 @@ func (p *Plan) checkPlacement() {
 	for _, s := range objectsOf[*v1.Service](p.objects) {
 		constraints := s.Spec.Placement.ParseConstraints()
 		fits := func(node string) bool { return p.node(node) != nil && constraints.FirstUnmet(p.node(node)) == "" }
-		if !fits(name) && !slices.ContainsFunc(p.options.KeepNodes, fits) {
+		if !fits(name) && !slices.ContainsFunc(slices.Concat(p.options.KeepNodes, p.awaited), fits) {
 			p.warn("service %s cannot run on node %s, because it asks for %s",
 				s.Metadata.Name, name, constraints.FirstUnmet(self))
 		}
@@ -349,3 +370,18 @@ func (p *Plan) Apply(turn int64) []meta.Object {
 		return !isOperation || op.Status.Phase.Terminal() || !restored[op.Spec.Volume] // a Reset would be repeated
 	})
 }
+
+// LatestEpoch returns the highest epoch in which the plan's cluster has made backups.
+func (p *Plan) LatestEpoch() int64 { return p.all.LatestEpoch(p.site.Cluster()) }
+
+// StateError says that the chosen backup of the state cannot be read.
+type StateError struct {
+	Backup Backup
+	Err    error
+}
+
+func (e *StateError) Error() string {
+	return fmt.Sprintf("the state from %s: %v", e.Backup.Made(), e.Err)
+}
+
+func (e *StateError) Unwrap() error { return e.Err }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"warren.io/warren/runtime/internal/backup/repository"
 	"warren.io/warren/runtime/internal/backup/site"
@@ -38,17 +39,28 @@ func MayHaveBackups(text string) bool {
 
 // Open opens a target with the credentials of the user, which may be in a file.
 func Open(url, credentialsFile string, passphrases []string) (*Source, error) {
-	return open(url, passphrases, func(l target.Location) (target.Credentials, error) {
+	return open(url, passphrases, target.Options{}, func(l target.Location) (target.Credentials, error) {
 		return target.LocalCredentials(l, credentialsFile)
 	})
 }
 
 // OpenWith opens a target with the data of its Secret. It takes no credentials from this machine.
 func OpenWith(url string, credentials target.Credentials, passphrases []string) (*Source, error) {
-	return open(url, passphrases, func(target.Location) (target.Credentials, error) { return credentials, nil })
+	return open(url, passphrases, target.Options{}, given(credentials))
 }
 
-func open(url string, passphrases []string, find func(target.Location) (target.Credentials, error)) (*Source, error) {
+// OpenFromAfar is like OpenWith for a target that this machine may not reach at all. It gives up early.
+func OpenFromAfar(url string, credentials target.Credentials, passphrases []string) (*Source, error) {
+	return open(url, passphrases, target.Options{Timeout: 5 * time.Second, RetryDelay: 100 * time.Millisecond}, given(credentials))
+}
+
+type findCredentials func(target.Location) (target.Credentials, error)
+
+func given(c target.Credentials) findCredentials {
+	return func(target.Location) (target.Credentials, error) { return c, nil }
+}
+
+func open(url string, passphrases []string, o target.Options, find findCredentials) (*Source, error) {
 	location, err := target.Parse(url)
 	if err != nil {
 		return nil, err
@@ -61,7 +73,8 @@ func open(url string, passphrases []string, find func(target.Location) (target.C
 	if err != nil {
 		return nil, err
 	}
-	t, err := target.Open(location, target.Options{Credentials: credentials, Visiting: true})
+	o.Credentials, o.Visiting = credentials, true
+	t, err := target.Open(location, o)
 	if err != nil {
 		return nil, err
 	}

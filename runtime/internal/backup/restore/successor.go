@@ -2,6 +2,7 @@ package restore
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 
@@ -43,10 +44,11 @@ func (s *Source) FollowSuccession(ctx context.Context, all Catalog, w Choice) (C
 }
 
 // SettleSurvivors decides about the machines that CheckSurvivors would ask the user about. The one that this machine
-// replaces will stand down, and the others keep their volumes. Call it before Complete.
+// replaces will stand down, and the others keep their volumes, even if they are silent. Call it before Complete.
 func (p *Plan) SettleSurvivors(ctx context.Context, objects []meta.Object, self string,
 	answers func(ctx context.Context, address string) bool) {
 	o := &p.options
+	p.isSuccession = true
 	nodes := filter(objectsOf[*v1.Node](objects), func(n *v1.Node) bool {
 		return !slices.Contains(o.LostNodes, n.Metadata.Name) && !slices.Contains(o.KeepNodes, n.Metadata.Name)
 	})
@@ -77,4 +79,22 @@ func (p *Plan) SettleSurvivors(ctx context.Context, objects []meta.Object, self 
 				"warrenctl node rm %[2]s, and warrenctl volume restore", address, name)
 		}
 	}
+}
+
+// CheckSite refuses the state of another site than the one of a name at a relay, which a successor would take over,
+// and make stand down. With isNamed, the user has chosen the cluster.
+func CheckSite(objects []meta.Object, site, fingerprint string, isNamed bool) error {
+	for _, r := range objectsOf[*v1.Relay](objects) {
+		switch {
+		case r.Spec.Site != site:
+			return fmt.Errorf("this is a backup of site %s, not of %s; check --from", r.Spec.Site, site)
+		case r.Spec.Fingerprint == fingerprint:
+			return nil
+		}
+	}
+	if isNamed {
+		return nil
+	}
+	return fmt.Errorf("the cluster in this backup was not connected to this relay; if it really is %s, name it with --site, "+
+		"as warrenctl backup list shows it", site)
 }

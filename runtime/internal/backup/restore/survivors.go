@@ -16,7 +16,7 @@ import (
 )
 
 // CheckSurvivors fails if a machine answers at the address of a node that the plan replaces. A node runs its tasks
-// without managers, so it would be a second writer, with newer data. Silence proves nothing, and gets a warning.
+// without managers, so it would be a second writer, with newer data. Silence proves nothing: see CheckLosses.
 // The same goes for all managers, which would give up their state for the older one.
 func (p *Plan) CheckSurvivors(ctx context.Context, answers func(ctx context.Context, address string) bool) error {
 	replaced := p.replaced()

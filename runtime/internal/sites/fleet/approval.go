@@ -57,6 +57,10 @@ type Restore struct {
 	KeepNodes   []string          `json:"keepNodes,omitempty"`
 	LostNodes   []string          `json:"lostNodes,omitempty"`
 	Skip        []string          `json:"skip,omitempty"`
+	AcceptLoss  bool              `json:"acceptLoss,omitempty"`
+	// DryRun comes with the action Join and no managers. That gives the box no claim to the site at any relay, and a
+	// box that does not know the field has nothing to do.
+	DryRun bool `json:"dryRun,omitempty"`
 }
 
 // derive returns a key of 256 bits for a purpose.

@@ -7,3 +7,6 @@ import "warren.io/warren/apis/meta"
 func (b Box) IsOlderThan(version string) bool {
 	return !meta.Supports(meta.ReleaseOf(b.Release), "Since "+meta.ReleaseOf(version)+".")
 }
+
+// ChecksPlans reports whether the box can make a dry run, and stops before it gives up data that may still exist.
+func (b Box) ChecksPlans() bool { return !b.IsOlderThan("0.2.6") }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"warren.io/warren/apis/meta"
-	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/backup/restore"
 	"warren.io/warren/runtime/internal/sites/fleet"
 	"warren.io/warren/runtime/internal/sites/relay"
@@ -15,6 +14,9 @@ import (
 
 // install makes one attempt to put a node into the data directory.
 func (b *Box) install(ctx context.Context, a fleet.Approval) error {
+	if a.Restore.DryRun {
+		return b.dryRun(ctx, a)
+	}
 	switch a.Action {
 	case relay.FoundSite:
 		return membership.Identity{Name: a.Node}.Save(b.DataDir)
@@ -43,39 +45,32 @@ func (b *Box) recovery(a fleet.Approval) membership.SiteRecovery {
 	r := membership.SiteRecovery{
 		// Force only overlooks File: a box with a node waits for no approval.
 		Recovery: membership.Recovery{DataDir: b.DataDir, RunDir: b.RunDir, From: from.From, Force: true, Progress: b.progress},
-		Options: restore.Options{
-			Choice: restore.Choice{Site: from.Site, At: from.At}, KeepNodes: from.KeepNodes, LostNodes: from.LostNodes,
-			Skip: from.Skip,
-		},
+		Options:  from.Options(), DryRun: from.DryRun,
 		Credentials: from.Credentials, Succeed: true, UnlockKey: from.UnlockKey, VolumePool: b.VolumePool,
-		CheckState: func(objects []meta.Object) error { return b.checkSite(objects, a) },
+		CheckState: func(objects []meta.Object) error {
+			return restore.CheckSite(objects, a.Site, b.token.Fingerprint, from.Site != "")
+		},
 	}
 	if r.Credentials == nil {
 		r.Credentials = map[string][]byte{} // nothing from the environment of this process
 	}
-	for _, passphrase := range from.Passphrases {
-		r.Passphrases = append(r.Passphrases, string(passphrase))
-	}
+	r.Passphrases = from.PassphraseTexts()
 	return r
 }
 
-// checkSite refuses the backup of another cluster, which the box would take over, and make stand down.
-func (b *Box) checkSite(objects []meta.Object, a fleet.Approval) error {
-	for _, o := range objects {
-		r, ok := o.(*v1.Relay)
-		switch {
-		case !ok:
-		case r.Spec.Site != a.Site:
-			return fmt.Errorf("this is a backup of site %s, not of %s; check --from", r.Spec.Site, a.Site)
-		case r.Spec.Fingerprint == b.token.Fingerprint:
-			return nil
-		}
+// dryRun reports the plan of a replacement once, and returns when the approval is gone.
+func (b *Box) dryRun(ctx context.Context, a fleet.Approval) error {
+	err := b.recovery(a).Run(ctx)
+	if ctx.Err() == nil {
+		b.progress.update(func(p *fleet.Progress) {
+			p.Step = fleet.DryRunEnded
+			if err != nil {
+				p.Error = err.Error()
+			}
+		})
 	}
-	if a.Restore.Site != "" {
-		return nil
-	}
-	return fmt.Errorf("the cluster in this backup was not connected to this relay; if it really is %s, name it with --site, "+
-		"as warrenctl backup list shows it", a.Site)
+	<-ctx.Done()
+	return ctx.Err()
 }
 
 // DefaultListen is where an enrolled box listens unless it is told otherwise, so that others can join it later.

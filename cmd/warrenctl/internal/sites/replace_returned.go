@@ -1,0 +1,40 @@
+package sites
+
+import (
+	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/runtime/client"
+)
+
+// warnOfReturnedBoxes names the replaced boxes that may have the last sales of their sites.
+func (o *office) warnOfReturnedBoxes(sites []client.SiteStatus) {
+	for _, s := range sites {
+		for _, line := range s.DescribeReturnedBoxes() {
+			o.Note("warning: site %s: %s", s.Name, line)
+		}
+	}
+}
+
+func (o *office) dismissReturnedBoxes(c *cli.Context) error {
+	if c.NArg() != 1 || c.IsSet("from") || c.IsSet("dry-run") {
+		return ctl.Usagef("site replace --dismiss takes only SITE")
+	}
+	name := c.Args().First()
+	if err := checkSiteName(name); err != nil {
+		return err
+	}
+	site, err := o.relay.Site(c.Context, name)
+	if err != nil {
+		return err
+	}
+	if err := o.relay.DismissReturnedBoxes(c.Context, name); err != nil {
+		return err
+	}
+	if len(site.ReturnedBoxes) == 0 {
+		o.Printf("site/%s has no notice of a replaced box\n", name)
+		return nil
+	}
+	o.Printf("site/%s: the notice of its replaced box is dismissed\n", name)
+	return nil
+}
