@@ -11,6 +11,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/unfilled"
 	"warren.io/warren/runtime/manifest"
 )
 
@@ -216,6 +217,9 @@ func (c *converter) hasName(d document) bool {
 func (c *converter) add(d document, o meta.Object) {
 	if m := o.Meta(); m.Annotations[v1.AnnotationKubernetes] == "" {
 		m.Annotate(v1.AnnotationKubernetes, d.String())
+	}
+	if names := text(d.annotations(), unfilled.Annotation); names != "" {
+		o.Meta().Annotate(unfilled.Annotation, names)
 	}
 	if other, taken := c.added[o.Key()]; taken {
 		c.refuse(d.node, "metadata.name", "would be %s here, and so would %s at %s:%d; rename one of them",

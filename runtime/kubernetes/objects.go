@@ -9,6 +9,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/unfilled"
 )
 
 // top converts an object: its metadata, and the fields of its kind.
@@ -43,6 +44,9 @@ func (c *converter) otherAnnotations(n *yaml.Node, path string, converted fields
 			return true
 		}
 		if c.at.kind == "Job" && slices.Contains(hookKeys, key) && n == c.at.annotations() { // see markHook
+			return true
+		}
+		if key == unfilled.Annotation && n == c.at.annotations() {
 			return true
 		}
 		domain, _, _ := strings.Cut(key, "/")

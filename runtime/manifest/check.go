@@ -61,6 +61,7 @@ const (
 	ServiceMissing     FindingReason = "ServiceMissing"
 	SingleWriter       FindingReason = "SingleWriter"
 	UpgradeUndone      FindingReason = "UpgradeUndone"
+	VariableUnfilled   FindingReason = "VariableUnfilled"
 	VersionKept        FindingReason = "VersionKept"
 )
 

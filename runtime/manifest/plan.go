@@ -64,7 +64,7 @@ type Options struct {
 	// Check fills in the findings of the plan, also if it is refused.
 	Check bool
 	// Documents, if not nil, say where the objects were written. With Check, a workload among them is then refused if it
-	// cannot start because a Secret or Config among them lacks a key.
+	// cannot start because a Secret or Config among them lacks a key. An unfilled variable may then replace no value.
 	Documents []Document
 	// Asked completes the findings with what only the files know, see Listing.
 	Asked []Grant
@@ -181,7 +181,8 @@ func Compare(ctx context.Context, in store.Store, objects []meta.Object, o Optio
 	}
 	var plan Plan
 	var wrong []error
-	wanted, others := map[meta.Key]bool{}, otherSets{}
+	var variables []Finding
+	wanted, others, before := map[meta.Key]bool{}, otherSets{}, StateOf(ctx, in)
 	for _, want := range keepSharedVolumes(withSchemaDefaults(ctx, in, objects), there) {
 		wanted[want.Key()] = true
 		step, err := compare(want, there[want.Key()], o)
@@ -193,6 +194,10 @@ func Compare(ctx context.Context, in store.Store, objects []meta.Object, o Optio
 			if err := step.preview(ctx, in); err != nil {
 				wrong = append(wrong, err)
 			}
+		}
+		if o.Documents != nil {
+			found, err := step.checkVariables(want, before)
+			variables, wrong = append(variables, found...), append(wrong, err)
 		}
 		plan.Steps = append(plan.Steps, step)
 	}
@@ -206,11 +211,11 @@ func Compare(ctx context.Context, in store.Store, objects []meta.Object, o Optio
 	if err := plan.closeRoutes(ctx, in); err != nil {
 		return plan, err
 	}
-	before := StateOf(ctx, in)
 	wrong = append(wrong, plan.checkRenames(ctx, in, o, before))
 	if o.Check {
 		var mistakes error
 		plan.Findings, mistakes = check(plan, o, before)
+		plan.Findings = append(plan.Findings, variables...)
 		wrong = append(wrong, mistakes, plan.checkSchemas(ctx, in, o.Documents))
 	}
 	if err := errors.Join(wrong...); err != nil {

@@ -10,6 +10,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/undo"
+	"warren.io/warren/runtime/internal/unfilled"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/store"
 )
@@ -29,13 +31,26 @@ func (s Store) compare(ctx context.Context, v v1.SetVersion, objects []meta.Obje
 		return plan, err
 	}
 	if err == nil {
-		err = errors.Join(s.checkLockOut(ctx, o.Set, plan), s.checkRevoked(ctx, objects, plan, o))
+		err = errors.Join(s.checkLockOut(ctx, o.Set, plan), s.checkRevoked(ctx, objects, plan, o),
+			s.checkVariables(ctx, objects, plan))
 	}
 	abandoned, failed := manifest.FindAbandoned(ctx, s.Store, objects, o, func(*v1.Service) bool { return true })
 	if len(abandoned) == 0 {
 		return plan, errors.Join(err, failed)
 	}
 	return plan, errors.Join(abandonedError(o.Set, abandoned), err)
+}
+
+// checkVariables looks at the whole revision, since it may take several commits. The steps lack the values of Secrets.
+func (s Store) checkVariables(ctx context.Context, objects []meta.Object, plan manifest.Plan) error {
+	written := undo.Index(objects)
+	var wrong []error
+	for _, step := range plan.Steps {
+		if o := written[step.Key]; o != nil && step.Action == manifest.Configured {
+			wrong = append(wrong, unfilled.Check(ctx, s.Store, o))
+		}
+	}
+	return errors.Join(wrong...)
 }
 
 func abandonedError(set string, all []manifest.Abandoned) error {

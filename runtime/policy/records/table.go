@@ -21,6 +21,9 @@ const (
 
 // annotations has the class of each annotation of Warren.
 var annotations = map[string]class{
+	// any kind
+	"manifests.warren.io/literal": setting,
+
 	// Cluster and Authority
 	"warren.io/overrides":     state,
 	"warren.io/removed-nodes": state,

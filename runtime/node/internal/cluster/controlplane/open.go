@@ -16,6 +16,7 @@ import (
 	"warren.io/warren/runtime/apistore"
 	"warren.io/warren/runtime/internal/customkinds"
 	"warren.io/warren/runtime/internal/trust/former"
+	"warren.io/warren/runtime/internal/unfilled"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/internal/cluster"
 	"warren.io/warren/runtime/node/nodeaddr"
@@ -93,6 +94,9 @@ func (m *ControlPlane) Admit(s store.Store) store.Store { return m.admit(s, nil)
 func (m *ControlPlane) admit(s store.Store, awaitLeft func(context.Context, string) error) store.Store {
 	s = former.Recorder{Store: s, Sealed: m.Link.Store, Log: m.Log}
 	people := store.Admit(customkinds.Guard(m.recorder().Wrap(s)), v1.Kinds, time.Now)
+	if isAPI := awaitLeft != nil; isAPI { // a rollback may bring back a variable, so sets check only their new revisions
+		people = unfilled.Guard{Store: people}
+	}
 	return store.Redact(apistore.Guard{
 		Store: people, Node: m.Name, IsManager: m.Service.IsManager, OpenSecrets: m.Service.Secrets.Prepare, AwaitLeft: awaitLeft,
 		CheckRemove: func(ctx context.Context, node string) error { return m.etcd().Members.CheckRemove(ctx, node) },
