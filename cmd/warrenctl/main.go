@@ -69,12 +69,17 @@ func execute(p *ctl.Program, ctx context.Context, args []string) (code int) {
 	if err == nil {
 		p.GlobalFlags = line.globalFlags
 	}
+	run := func() error {
+		return app.RunContext(store.WithMajority(ctx, line.needsMajority()), line.args(app.Name))
+	}
 	switch {
 	case err != nil:
 	case line.help:
 		p.Printf("%s", usageText(app, line))
+	case p.IsPreview():
+		err = line.preview(p, run)
 	default:
-		err = app.RunContext(store.WithMajority(ctx, line.needsMajority()), line.args(app.Name))
+		err = run()
 	}
 	return p.Finish(ctx, err)
 }

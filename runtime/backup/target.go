@@ -49,6 +49,11 @@ func OpenTarget(url, credentialsFile string, passphrases []string) (*Target, err
 	return restore.Open(url, credentialsFile, passphrases)
 }
 
+// OpenTargetIn is like OpenTarget, with another environment than that of the process.
+func OpenTargetIn(getenv func(string) string, url, credentialsFile string, passphrases []string) (*Target, error) {
+	return restore.OpenIn(getenv, url, credentialsFile, passphrases)
+}
+
 // ReadState reads a backup of the cluster's state from a target.
 func ReadState(ctx context.Context, t *Target, e Entry) (*Backup, error) {
 	var text bytes.Buffer

@@ -58,6 +58,9 @@ func runApply(p *ctl.Program, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	if p.IsPreview() && p.Listed.Effect != ctl.OnlyReads {
+		return x.showEffect(c.Context)
+	}
 	printSteps(p, x.plan, suffix)
 	if m == realRun {
 		rollout.PrintTrial(p, x.plan)

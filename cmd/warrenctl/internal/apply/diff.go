@@ -2,6 +2,7 @@ package apply
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
@@ -31,12 +32,26 @@ func DiffCommand(p *ctl.Program) *cli.Command {
 			if err != nil {
 				return err
 			}
-			x.warn(c.Context)
-			outdated := x.images.outdated(x.plan)
-			content := x.images.newContent(c.Context, x.plan, outdated)
-			return printDiff(p, c.Context, x.s, withRestarts(p, x.plan, outdated), content)
+			return x.diff(c.Context)
 		},
 	}
+}
+
+func (x *change) diff(ctx context.Context) error {
+	x.warn(ctx)
+	outdated := x.images.outdated(x.plan)
+	content := x.images.newContent(ctx, x.plan, outdated)
+	return printDiff(x.p, ctx, x.s, withRestarts(x.p, x.plan, outdated), content)
+}
+
+// showEffect is the preview of apply for site each --list: a diff for which changes are no failure.
+func (x *change) showEffect(ctx context.Context) error {
+	err := x.diff(ctx)
+	if exit, ok := errors.AsType[*ctl.ExitError](err); ok && exit.Code == ctl.CodeNegative {
+		return nil
+	}
+	x.p.Listed.Effect = ctl.NoChange
+	return err
 }
 
 // withRestarts returns a plan that also restarts some of its services for a newer image.

@@ -61,7 +61,7 @@ func (t openTarget) prune(o backup.PruneOptions) error {
 	case err != nil:
 		return err
 	case o.DryRun && len(pruned.Backups) > 0:
-		return ctl.WithHint(errors.New("nothing was removed"), "--yes, to remove these backups")
+		return ctl.WithHint(ctl.ErrNothingRemoved, "--yes, to remove these backups")
 	case o.Hidden == backup.Unhide:
 		t.p.Note("backups brought back: %d", tally.Unhidden)
 	default:

@@ -236,7 +236,7 @@ func (t openTarget) remove() error {
 		t.p.Note("warning: this leaves no backup of %s in %s or a later epoch", b.Of, b.Site)
 	}
 	if !t.c.Bool("yes") {
-		return ctl.WithHint(errors.New("nothing was removed"), "--yes, to remove these backups for good")
+		return ctl.WithHint(ctl.ErrNothingRemoved, "--yes, to remove these backups for good")
 	}
 	ctx := t.c.Context
 	if err := errors.Join(t.Remove(ctx, doomed.Backups), t.RemoveUnreadable(ctx, doomed.Unreadable)); err != nil {

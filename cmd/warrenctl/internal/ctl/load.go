@@ -49,8 +49,12 @@ func checkKustomize(c *cli.Context) error {
 
 // LoadOptions returns how a command reads its files.
 func LoadOptions(p *Program, c *cli.Context) loader.Options {
-	return loader.Options{Stdin: p.In, Recursive: c.Bool("recursive"), Env: os.Environ(), EnvFiles: c.StringSlice("env-file"),
+	o := loader.Options{Stdin: p.In, Recursive: c.Bool("recursive"), Env: os.Environ(), EnvFiles: c.StringSlice("env-file"),
 		Profiles: c.StringSlice("profile"), Project: c.String("set")}
+	if p.Listed != nil {
+		o.Values = p.Listed.Values
+	}
+	return o
 }
 
 // Load reads the files of a command, and prints what is remarkable about them.
@@ -82,6 +86,9 @@ func load(p *Program, c *cli.Context, connect func() (store.Store, error)) (*loa
 	d := userDecrypter(p)
 	d.CompareWith(connect)
 	read, err := LoadWith(c, d, LoadOptions(p, c))
+	if err == nil && p.Listed != nil {
+		err = checkAllSet(read)
+	}
 	if err == nil {
 		if connect != nil { // the plan lists these together, for the nodes that need them
 			asksNode := func(w manifest.Problem) bool { return w.Asks.HostPath != "" || w.Asks.DeviceClass != "" }

@@ -51,6 +51,8 @@ type Program struct {
 	Embedded bool
 	// OneOfSites is the name of the site, if the same verb runs for others, too.
 	OneOfSites string
+	// Listed is not nil under site each --list.
+	Listed *ListedRun
 	// Review, if not nil, sees each change of resource.Modify before it is committed, with the words that report it. An error refuses it.
 	Review func(was, now meta.Object, done string) error
 	// DryRun makes resource.Modify have its changes checked by the cluster, but not stored.
@@ -71,6 +73,9 @@ func (p *Program) Finish(ctx context.Context, err error) int {
 	p.output.flush()
 	if err == nil && p.output.err != nil {
 		err = fmt.Errorf("print: %w", p.output.err)
+	}
+	if p.Listed != nil {
+		p.Listed.Err = err
 	}
 	if ctx.Err() != nil && err != nil && !hasNoMessage(err) {
 		return CodeInterrupted

@@ -1,14 +1,10 @@
 package sites
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/csv"
 	"errors"
 	"fmt"
 	"io"
-	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -17,132 +13,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/relaylogin"
 	"warren.io/warren/runtime/client"
-	"warren.io/warren/runtime/textfile"
 )
-
-// row is a line of a list of expected boxes.
-type row struct {
-	candidate
-	line int
-}
-
-// labelPrefix begins the columns of a list that are labels. Those in capitals are variables.
-const labelPrefix = "label."
-
-var variableName = regexp.MustCompile(`^[A-Z_][A-Z0-9_]*$`)
-
-// parseList reads a list as spreadsheets export it. Rows begin as base, and ignore gets the names of the
-// columns that mean nothing. Errors begin with the line, and quote no variable.
-func parseList(text []byte, base candidate, ignore func(column string)) ([]row, error) {
-	first, _, _ := bytes.Cut(text, []byte("\n"))
-	if bytes.HasPrefix(first, []byte("sep=")) { // a hint for Excel
-		text = text[len(first):]
-	}
-	r := csv.NewReader(bytes.NewReader(text))
-	r.TrimLeadingSpace = true
-	for _, separator := range ";\t" {
-		if bytes.ContainsRune(first, separator) {
-			r.Comma, r.TrimLeadingSpace = separator, separator != '\t'
-		}
-	}
-	header, err := r.Read()
-	if err != nil && !errors.Is(err, io.EOF) {
-		return nil, csvError(err)
-	}
-	if err := checkHeader(header, ignore); err != nil {
-		return nil, fmt.Errorf("1: %w", err)
-	}
-	var rows []row
-	for {
-		cells, err := r.Read()
-		if errors.Is(err, io.EOF) {
-			return rows, checkRows(rows)
-		}
-		if err != nil {
-			return nil, csvError(err)
-		}
-		if strings.TrimSpace(strings.Join(cells, "")) == "" {
-			continue
-		}
-		next := row{candidate: base}
-		next.line, _ = r.FieldPos(0)
-		next.labels, next.values = maps.Clone(base.labels), maps.Clone(base.values)
-		for i, cell := range cells {
-			next.setCell(header[i], strings.TrimSpace(cell))
-		}
-		rows = append(rows, next)
-	}
-}
-
-func csvError(err error) error {
-	if parse, ok := errors.AsType[*csv.ParseError](err); ok {
-		return fmt.Errorf("%d: %w", parse.Line, parse.Err)
-	}
-	return fmt.Errorf(" %w", err)
-}
-
-// checkHeader also brings the names of the columns into the form that setCell expects.
-func checkHeader(header []string, ignore func(column string)) error {
-	var ignored []string
-	for i, name := range header {
-		name = strings.TrimSpace(name)
-		switch lower := strings.ToLower(name); {
-		case slices.Contains([]string{"serial", "site", "role", "node"}, lower):
-			name = lower
-		case !strings.HasPrefix(name, labelPrefix) && !variableName.MatchString(name):
-			ignored, name = append(ignored, name), ""
-		}
-		if name != "" && slices.Contains(header[:i], name) {
-			return fmt.Errorf("column %d has the same name as an earlier one", i+1)
-		}
-		header[i] = name
-	}
-	if !slices.Contains(header, "serial") || !slices.Contains(header, "site") {
-		return errors.New("the first line has to name the columns, with serial and site among them")
-	}
-	for _, name := range ignored { // only now is it known that they are not a shop's passwords
-		ignore(name)
-	}
-	return nil
-}
-
-// setCell leaves the value of the flag for an empty cell.
-func (x *candidate) setCell(column, cell string) {
-	switch label, isLabel := strings.CutPrefix(column, labelPrefix); {
-	case cell == "", column == "":
-	case column == "serial":
-		x.box = cell
-	case column == "site":
-		x.site = cell
-	case column == "role":
-		x.role = cell
-	case column == "node":
-		x.node = cell
-	case isLabel:
-		x.labels[label] = cell
-	default:
-		x.values[column] = cell
-	}
-}
-
-func checkRows(rows []row) error {
-	boxes, founders := map[string]int{}, map[string]int{}
-	for _, r := range rows {
-		serial := strings.ToLower(r.box)
-		switch {
-		case r.box == "" || r.site == "":
-			return fmt.Errorf("%d: needs a serial number and a site", r.line)
-		case boxes[serial] > 0:
-			return fmt.Errorf("%d: %s is in line %d, too", r.line, r.box, boxes[serial])
-		case r.role == "" && founders[r.site] > 0:
-			return fmt.Errorf("%d: line %d has the first box of %s; give this one a role", r.line, founders[r.site], r.site)
-		case r.role == "":
-			founders[r.site] = r.line
-		}
-		boxes[serial] = r.line
-	}
-	return nil
-}
 
 // approveList checks the whole list before it approves anything. Sites are installed side by side, and the boxes of
 // one site in turn.
@@ -151,78 +22,194 @@ func (o *office) approveList(c *cli.Context, base candidate) error {
 	if base.node != "" || slices.Contains(ctl.FileNames(c), ctl.Stdio) {
 		return ctl.Usagef("--list cannot be used with --node-name, or with -f -")
 	}
-	text, err := textfile.Read(file)
+	list, err := o.readList(file, base)
 	if err != nil {
-		return fmt.Errorf("--list: %w", err)
+		return err
 	}
-	rows, err := parseList(text, base, func(column string) {
-		o.Note("warning: ignoring the column %q, which is not role, node, label.KEY or a variable in capitals", column)
-	})
-	if err != nil {
-		return ctl.WithHint(fmt.Errorf("%s:%w", file, err), enrollmentHelp)
+	if !slices.Contains(list.columns, "serial") {
+		return ctl.WithHint(fmt.Errorf("%s has no column serial", file), enrollmentHelp)
 	}
-	quiet := *o
-	quiet.Program = &ctl.Program{Context: c.Context, Out: io.Discard, Err: io.Discard, Now: o.Now, Getenv: o.Getenv}
-	for i := range rows {
-		reader := &quiet
-		if i == 0 { // warnings about the files would be the same for each row
-			reader = o
-		}
-		if err := reader.prepare(c, &rows[i].candidate); err != nil {
-			return fmt.Errorf("%s:%d: site %s: %s", file, rows[i].line, rows[i].site, err.Error()) // Problems would drop the place
-		}
+	if err := o.prepareRows(c, list.rows); err != nil {
+		return err
 	}
 	if err := o.checkAdmin(c.Context); err != nil {
 		return err
 	}
-	slices.SortStableFunc(rows, func(a, b row) int { return cmp.Compare(min(len(a.role), 1), min(len(b.role), 1)) })
-	return o.approveRows(c, rows)
-}
-
-func (o *office) approveRows(c *cli.Context, rows []row) error {
-	boxes, err := o.relay.Boxes(c.Context)
+	at, err := o.readWaitingRoom(c)
 	if err != nil {
 		return err
+	}
+	plan, err := at.match(file, list.rows)
+	if err != nil {
+		return ctl.WithHint(err, enrollmentHelp)
+	}
+	err = o.approveRows(c, plan, at.boxes)
+	for _, note := range plan.notes {
+		o.Note("%s", note)
+	}
+	return errors.Join(err, errors.Join(plan.mistakes...))
+}
+
+// prepareRows leaves out the lines without a box, whose values may be missing, too.
+func (o *office) prepareRows(c *cli.Context, rows []row) error {
+	shown := map[string]bool{} // most warnings about the files are the same for each row
+	for i, x := range rows {
+		if x.box == "" {
+			continue
+		}
+		once := &ctl.LineWriter{Emit: func(lines []string) error {
+			for _, line := range lines {
+				if !shown[line] {
+					o.Note("%s (first for site %s)", line, x.site)
+				}
+				shown[line] = true
+			}
+			return nil
+		}}
+		reader := *o
+		reader.Program = &ctl.Program{Context: c.Context, Out: io.Discard, Err: once, Now: o.Now, Getenv: o.Getenv}
+		if err := reader.prepare(c, &rows[i].candidate); err != nil {
+			return fmt.Errorf("%s:%d: site %s: %s", c.String("list"), x.line, x.site, err.Error()) // Problems would drop the place
+		}
+	}
+	return nil
+}
+
+// waitingRoom is what the relay knows of the lines of a list.
+type waitingRoom struct {
+	boxes []client.RelayBox
+	// exists is true for the sites that are installed.
+	exists map[string]bool
+	// usedUp says why a line has been used, or returns "".
+	usedUp func(box, site string) string
+	// forgets is set for a relay before 0.2.6, which does not remember the boxes that were installed.
+	forgets bool
+}
+
+func (o *office) readWaitingRoom(c *cli.Context) (w waitingRoom, err error) {
+	if w.boxes, err = o.relay.Boxes(c.Context); err != nil {
+		return w, err
 	}
 	sites, err := o.relay.Sites(c.Context)
 	if err != nil {
-		return err
+		return w, err
 	}
-	exists := map[string]bool{}
+	w.exists = map[string]bool{}
 	for _, s := range sites {
-		exists[s.Name] = client.StatusOfSite(s).State != client.SiteIsPending
+		w.exists[s.Name] = client.StatusOfSite(s).State != client.SiteIsPending
 	}
-	due := map[string][]row{}
-	r := round{parallel: defaultParallel}
-	var absent []string
+	history, err := o.relay.Installations(c.Context)
+	w.usedUp, w.forgets = history.UsedUp, history.Unsupported
+	return w, err
+}
+
+// approvals is what becomes of the lines of a list.
+type approvals struct {
+	sites []string // in the order of the list
+	due   map[string][]row
+	notes []string
+	// mistakes keep only their own lines from being approved.
+	mistakes []error
+}
+
+// match decides which lines are approved now.
+func (w waitingRoom) match(file string, rows []row) (a approvals, _ error) {
+	if err := w.checkRepeated(rows); err != nil {
+		return a, fmt.Errorf("%s:%w", file, err)
+	}
+	a.due = map[string][]row{}
+	note := func(format string, args ...any) { a.notes = append(a.notes, fmt.Sprintf(format, args...)) }
+	strays := slices.DeleteFunc(slices.Clone(w.boxes), func(b client.RelayBox) bool {
+		return b.State != client.BoxWaiting || slices.ContainsFunc(rows, func(x row) bool { return b.IsNamed(x.box) })
+	})
+	var absent, boxless []string
+	rows = slices.Clone(rows)
+	slices.SortStableFunc(rows, func(a, b row) int { return cmp.Compare(min(len(a.role), 1), min(len(b.role), 1)) })
 	for _, x := range rows {
-		box, err := findBox(boxes, x.box)
-		isAbsent := errors.Is(err, errNoBox)
+		box, err := findBox(w.boxes, x.box)
+		isAbsent, usedUp := errors.Is(err, errNoBox), w.usedUp(x.box, x.site)
+		isUnderWay := err == nil && box.State != client.BoxWaiting && box.Site == x.site
 		switch {
-		case err == nil && box.State == client.BoxDone && box.Site == x.site:
-		case isAbsent && x.role == "" && exists[x.site]: // the relay forgets the boxes that are installed
+		case isUnderWay && box.State == client.BoxDone:
+		case isAbsent && x.role == "" && w.exists[x.site]: // the relay does not list the boxes that are installed
+		case x.box == "":
+			boxless = append(boxless, x.site)
+		case usedUp != "" && !isUnderWay:
+			isReused := slices.ContainsFunc(rows, func(r row) bool { return r.hasBoxOf(x) && w.usedUp(r.box, r.site) == "" })
+			if !isAbsent && box.State != client.BoxDone && !isReused {
+				note("%s:%d: not approved, since the line is used up: %s; if you trust the box that waits now, have its "+
+					"code read from its screen: warrenctl site approve CODE %s ...", file, x.line, usedUp, x.site)
+			}
 		case isAbsent:
 			absent = append(absent, x.box)
-		case x.role != "" && !exists[x.site] && len(due[x.site]) == 0:
-			o.Note("box %s waits for the first box of site %s", x.box, x.site)
+			a.explainAbsent(file, x, strays)
+		case x.role != "" && !w.exists[x.site] && len(a.due[x.site]) == 0:
+			note("box %s waits for the first box of site %s", x.box, x.site)
 		default:
-			if len(due[x.site]) == 0 {
-				r.sites = append(r.sites, x.site)
+			if len(a.due[x.site]) == 0 {
+				a.sites = append(a.sites, x.site)
 			}
-			due[x.site] = append(due[x.site], x)
+			a.due[x.site] = append(a.due[x.site], x)
 		}
 	}
 	if len(absent) > 0 {
-		defer o.Note("not waiting at the relay, so not approved now: %s", strings.Join(absent, ", "))
+		note("not waiting at the relay, so not approved now: %s", strings.Join(absent, ", "))
 	}
-	if len(r.sites) == 0 {
-		o.Note("no box of the list is waiting for its approval; changed lines do not change installed sites")
+	if len(boxless) > 0 {
+		note("no serial number yet, so not approved now: %s", strings.Join(boxless, ", "))
 	}
+	if len(strays) > 0 {
+		note("waiting, but in no line: %s", ctl.CommaList(strays, describeBox))
+	}
+	if w.forgets && len(a.sites) > 0 {
+		note("warning: this relay does not remember which lines are used up; upgrade it, and until then delete the " +
+			"serial numbers of installed boxes from the list")
+	}
+	return a, nil
+}
+
+func (x row) hasBoxOf(other row) bool { return strings.EqualFold(x.box, other.box) }
+
+// checkRepeated allows a box in only one line that is not used up.
+func (w waitingRoom) checkRepeated(rows []row) error {
+	open := slices.DeleteFunc(slices.Clone(rows), func(x row) bool {
+		return x.box == "" || scientific.MatchString(x.box) || w.usedUp(x.box, x.site) != ""
+	})
+	for i, x := range open {
+		if first := slices.IndexFunc(open[:i], x.hasBoxOf); first >= 0 {
+			return fmt.Errorf("%d: %s is in line %d, too", x.line, x.box, open[first].line)
+		}
+	}
+	return nil
+}
+
+// explainAbsent finds the serial numbers that a spreadsheet has rewritten. A guess is never approved.
+func (a *approvals) explainAbsent(file string, x row, strays []client.RelayBox) {
+	meant := slices.DeleteFunc(slices.Clone(strays), func(b client.RelayBox) bool { return !isRewritten(b.Serial, x.box) })
+	problem := fmt.Sprintf("%s:%d: a spreadsheet seems to have rewritten the serial number %s", file, x.line, x.box)
+	if len(meant) > 0 {
+		boxes := strings.Join(ctl.Collect(meant, describeBox), " or ")
+		a.mistakes = append(a.mistakes, fmt.Errorf("%s, which may mean the waiting box %s; %s", problem, boxes, formatAsText))
+	} else if scientific.MatchString(x.box) {
+		a.notes = append(a.notes, fmt.Sprintf("warning: %s; %s", problem, formatAsText))
+	}
+}
+
+func describeBox(b client.RelayBox) string {
+	return fmt.Sprintf("%s (%s)", b.Code, cmp.Or(b.Serial, strings.Join(b.MACs, " ")))
+}
+
+func (o *office) approveRows(c *cli.Context, a approvals, boxes []client.RelayBox) error {
+	if len(a.sites) == 0 {
+		o.Note("no box of the list is waiting for its approval; changed lines do not change installed sites: %s",
+			eachWithList(c, allSites))
+	}
+	r := round{sites: a.sites, parallel: defaultParallel}
 	return r.run(o.Program, c, func(p *ctl.Program, flags ctl.ClientFlags) int {
 		p.GuardOutput()
 		own := *o
 		own.Program = p
-		for _, x := range due[strings.TrimPrefix(flags.Context, relaylogin.Prefix)] {
+		for _, x := range a.due[strings.TrimPrefix(flags.Context, relaylogin.Prefix)] {
 			box, err := findBox(boxes, x.box)
 			if err == nil {
 				err = own.install(c, x.candidate, box)
@@ -233,4 +220,16 @@ func (o *office) approveRows(c *cli.Context, rows []row) error {
 		}
 		return p.Finish(c.Context, nil)
 	})
+}
+
+func eachWithList(c *cli.Context, sites string) string {
+	return fmt.Sprintf("warrenctl site each %s --list %s -- apply -f FILE", sites, c.String("list"))
+}
+
+// applyAgain returns the command that applies the files of an approval once more, with their values.
+func applyAgain(c *cli.Context, site string) string {
+	if c.IsSet("list") {
+		return eachWithList(c, site)
+	}
+	return fmt.Sprintf("warrenctl --context %s apply -f FILE --env-file VALUES, with SITE=%[1]s and the other variables in VALUES", site)
 }

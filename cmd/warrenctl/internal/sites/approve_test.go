@@ -1,63 +1,77 @@
 package sites
 
 import (
+	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
 	"warren.io/warren/runtime/client"
-	"warren.io/warren/runtime/textfile"
 )
 
-func parseListFile(t *testing.T, text string) (string, error) {
+func waitingBox(code, serial string) client.RelayBox {
+	b := client.RelayBox{Code: code + "-0000-0000", Connected: true}
+	b.Serial, b.State = serial, client.BoxWaiting
+	return b
+}
+
+// matchText returns the lines that are approved, followed by all that the command would say.
+func matchText(t *testing.T, w waitingRoom, text string) string {
 	t.Helper()
-	path := filepath.Join(t.TempDir(), "boxes.csv")
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
+	if w.usedUp == nil {
+		w.usedUp = client.RelayInstallations{}.UsedUp
 	}
-	data, err := textfile.Read(path)
-	if err != nil {
-		t.Fatal(err)
+	a, err := w.match("shops.csv", mustParse(t, text).rows)
+	var due []string
+	for _, site := range a.sites {
+		for _, x := range a.due[site] {
+			due = append(due, x.box+"="+site)
+		}
 	}
-	rows, err := parseList(data, candidate{labels: map[string]string{"wave": "stable"}, values: map[string]string{}}, func(string) {})
-	var out []string
-	for _, r := range rows {
-		out = append(out, fmt.Sprint(r.box, " ", r.site, " ", r.role, r.labels, r.values))
-	}
-	return strings.Join(out, "; "), err
+	return fmt.Sprintf("due: %s\n%s\nerror: %v", due, strings.Join(a.notes, "\n"), errors.Join(append(a.mistakes, err)...))
 }
 
-func TestListsOfSpreadsheets(t *testing.T) {
-	const want = "A1 north map[wave:pilot] map[KEY:a,b;c]; B2 north workermap[wave:stable] map[]"
-	for _, text := range []string{
-		"serial,site,role,label.wave,KEY\nA1,north,,pilot,\"a,b;c\"\nB2,north,worker,,\n",
-		"\ufeffSerial;Site;Role;label.wave;KEY\r\nA1;north;;pilot;\"a,b;c\"\r\n;;;;\r\n B2 ; north;worker;;",
-		"serial,site,role,label.wave,KEY,Street name,\nA1,north,,pilot,\"a,b;c\",High Street,\nB2,north,worker,,,,\n",
-		"sep=;\nserial;site;role;label.wave;KEY\nA1;north;;pilot;\"a,b;c\"\nB2;north;worker;;\n",
-		"serial\tsite\trole\tlabel.wave\tKEY\nA1\tnorth\t\tpilot\ta,b;c\n\nB2\tnorth\tworker\t\t\n",
-	} {
-		if got, err := parseListFile(t, text); got != want || err != nil {
-			t.Errorf("%q:\n got %s, %v\nwant %s", text, got, err, want)
+func wantAll(t *testing.T, got string, patterns ...string) {
+	t.Helper()
+	for _, pattern := range patterns {
+		if !regexp.MustCompile("(?m)" + pattern).MatchString(got) {
+			t.Errorf("no %q in:\n%s", pattern, got)
 		}
 	}
 }
 
-func TestMistakesInLists(t *testing.T) {
-	for text, want := range map[string]string{
-		"":                                    "1: the first line has to name the columns",
-		"A1,north,sesame\n":                   "1: the first line has to name the columns",
-		"serial,site,Site\n":                  "1: column 3 has the same name",
-		"serial,site,KEY\nA1,north,se,same\n": "2: wrong number of fields",
-		"serial,site\nA1,north\n,south\n":     "3: needs a serial number and a site",
-		"serial,site\nA1,north\na1,south\n":   "3: a1 is in line 2, too",
-		"serial,site\nA1,north\nB2,north\n":   "3: line 2 has the first box of north",
-	} {
-		if _, err := parseListFile(t, text); err == nil || !strings.HasPrefix(err.Error(), want) {
-			t.Errorf("%q: %v, want %q", text, err, want)
-		}
+func TestRewrittenSerialsAreNeverApproved(t *testing.T) {
+	w := waitingRoom{exists: map[string]bool{"open": true}, boxes: []client.RelayBox{
+		waitingBox("aaaa", "A1"), waitingBox("bbbb", "004711"), waitingBox("cccc", "1234567890"),
+		waitingBox("dddd", "1234568111"), waitingBox("eeee", "Z9"),
+	}}
+	wantAll(t, matchText(t, w, "serial,site\nA1,north\n4711,south\n1.23457E+09,east\n1.23457E+09,west\n"+
+		"9.9E+11,far\n,later\n8.8E+11,open\nB2,post\n"),
+		`^due: \[A1=north\]$`,
+		`^error: shops.csv:3: .* 4711, which may mean the waiting box bbbb-0000-0000 \(004711\); format`,
+		`^shops.csv:5: .* cccc-0000-0000 \(1234567890\) or dddd-`,
+		`^warning: shops.csv:6: .* 9.9E\+11; format.*\nnot waiting .*, B2$`,
+		`^no serial number yet, .*: later$`,
+		`^waiting, but in no line: bbbb.*, eeee-0000-0000 \(Z9\)$`)
+	wantAll(t, matchText(t, w, "serial,site\nA1,north\na1,south\n"), `^due: \[\]$`, `shops.csv:3: a1 is in line 2, too`)
+}
+
+func TestLinesAreUsedUp(t *testing.T) {
+	var history client.RelayInstallations
+	for serial, site := range map[string]string{"A1": "robbed", "B2": "open", "C3": "closed"} {
+		history.Installations = append(history.Installations, client.RelayInstallation{Serial: serial, Site: site})
 	}
+	w := waitingRoom{usedUp: history.UsedUp, exists: map[string]bool{"open": true}, boxes: []client.RelayBox{
+		waitingBox("aaaa", "A1"), waitingBox("bbbb", "B2"), waitingBox("cccc", "C3"), waitingBox("dddd", "D4"),
+	}}
+	const list = "serial,site,role\nA1,robbed,\nB2,open,worker\nD4,open,worker\n"
+	wantAll(t, matchText(t, w, list+"C3,closed,\nC3,new,\n"), `\Adue: \[C3=new D4=open\]\n`+
+		`shops.csv:2: not approved, since the line is used up: .* site approve CODE robbed.*\n`+
+		`shops.csv:3: not approved, .*\nerror: <nil>\z`)
+
+	w.usedUp, w.forgets = nil, true
+	wantAll(t, matchText(t, w, list), `^due: \[A1=robbed `, `^warning: this relay does not remember`)
 }
 
 func TestOlderBox(t *testing.T) {

@@ -194,8 +194,7 @@ func (o *office) follow(c *cli.Context, code string) (node string, _ error) {
 			return "", fmt.Errorf("the approval of box %s was canceled: by a colleague, or since a site that it was to "+
 				"replace has connected again", code)
 		case progress.State == client.BoxDone && progress.Error != "":
-			return "", ctl.WithHint(fmt.Errorf("box %s is installed, but %s", code, progress.Error),
-				"warrenctl --context %s apply -f FILE", box.Site)
+			return "", ctl.WithHint(fmt.Errorf("box %s is installed, but %s", code, progress.Error), "%s", applyAgain(c, box.Site))
 		case progress.State == client.BoxDone:
 			return progress.Node, nil
 		case box.State == client.BoxDone:

@@ -35,11 +35,12 @@ func eachCommand(p *ctl.Program, execute ctl.Execute) *cli.Command {
 		Name: "each", Usage: "run a command of warrenctl at many sites", ArgsUsage: "SITES -- VERB...",
 		Description: selectionHelp + "\nEach line of output begins with its site.\n" +
 			"The command fails if it fails at any site.\n" +
-			"With several sites, or with labels, a file that the verb writes is named SITE_FILE.",
-		Flags: []cli.Flag{
+			"With several sites, or with labels, a file that the verb writes is named SITE_FILE.\n" +
+			"With --list, the command shows the effect, asks, and begins with one site: warrenctl help sites",
+		Flags: append([]cli.Flag{
 			&cli.IntFlag{Name: "parallel", Value: defaultParallel, Usage: "how many sites at a time"},
 			&cli.BoolFlag{Name: "fail-fast", Usage: "begin no further site after a failure"},
-		},
+		}, listFlags()...),
 		Action: action(p, func(o *office, c *cli.Context) error { return o.each(c, execute) }),
 	}
 }
@@ -55,9 +56,15 @@ func (o *office) each(c *cli.Context, execute ctl.Execute) error {
 	if err := checkNoTarget(verb); err != nil {
 		return err
 	}
+	if err := checkListFlags(c); err != nil {
+		return err
+	}
 	sites, err := o.selectSites(c.Context, c.Args().First())
 	if err != nil {
 		return err
+	}
+	if c.IsSet("list") && len(sites) > 0 {
+		return o.eachOfList(c, execute, sites)
 	}
 	installed, pending := splitPending(sites)
 	if len(pending) > 0 {
@@ -71,8 +78,12 @@ func (o *office) each(c *cli.Context, execute ctl.Execute) error {
 	r.ownFiles = needsOwnFiles(c.Args().First(), len(installed))
 	return r.run(o.Program, c, func(p *ctl.Program, flags ctl.ClientFlags) int {
 		p.In = &replay{source: stdin}
-		return execute(p, c.Context, append([]string{"--config=" + flags.Config, "--context=" + flags.Context}, verb...))
+		return execute(p, c.Context, atSite(flags, verb))
 	})
+}
+
+func atSite(flags ctl.ClientFlags, verb []string) []string {
+	return append([]string{"--config=" + flags.Config, "--context=" + flags.Context}, verb...)
 }
 
 // needsOwnFiles reports whether outputs are named after their sites. Labels may select another site each time, which
@@ -118,12 +129,23 @@ type round struct {
 	parallel int
 	failFast bool
 	ownFiles bool
+	// startsSmall begins with one site at a time, and allows one more for each success.
+	startsSmall bool
+	// isStopped, if not nil, is asked before each site.
+	isStopped func() bool
+	// mask, if not nil, rewrites each line of output.
+	mask func(site, line string) string
 }
 
 // run calls visit with a program for each site. visit returns an exit code.
 func (r round) run(p *ctl.Program, c *cli.Context, visit func(*ctl.Program, ctl.ClientFlags) int) error {
+	return r.result(r.visitAll(p, c, visit))
+}
+
+// visitAll returns the exit codes of the sites that it has begun.
+func (r round) visitAll(p *ctl.Program, c *cli.Context, visit func(*ctl.Program, ctl.ClientFlags) int) map[string]int {
 	var (
-		mu      sync.Mutex // for the output and codes
+		mu      sync.Mutex // for the output, codes and withheld
 		codes   = map[string]int{}
 		failed  atomic.Bool
 		running sync.WaitGroup
@@ -137,16 +159,24 @@ func (r round) run(p *ctl.Program, c *cli.Context, visit func(*ctl.Program, ctl.
 			mu.Lock()
 			defer mu.Unlock()
 			for _, line := range lines {
+				if r.mask != nil {
+					line = r.mask(site, line)
+				}
 				emit(fmt.Sprintf("%-*s | %s", width, site, line))
 			}
 			return nil
 		}}
 	}
 	config := p.ReadClientFlags(c).Config
-	slots := make(chan struct{}, r.parallel)
+	slots := make(chan struct{}, min(r.parallel, len(r.sites)))
+	withheld := 0 // the slots that are taken until sites succeed
+	for r.startsSmall && withheld < min(r.parallel, len(r.sites))-1 {
+		slots <- struct{}{}
+		withheld++
+	}
 	for _, site := range r.sites {
 		slots <- struct{}{}
-		if c.Err() != nil || r.failFast && failed.Load() {
+		if c.Err() != nil || r.failFast && failed.Load() || r.isStopped != nil && r.isStopped() {
 			break
 		}
 		running.Go(func() {
@@ -166,10 +196,14 @@ func (r round) run(p *ctl.Program, c *cli.Context, visit func(*ctl.Program, ctl.
 			mu.Lock()
 			defer mu.Unlock()
 			codes[site] = code
+			if code == ctl.CodeOK && withheld > 0 {
+				withheld--
+				<-slots
+			}
 		})
 	}
 	running.Wait()
-	return r.result(codes)
+	return codes
 }
 
 // result names the sites that are left to do. It keeps the exit code if they agree on one, as diff needs.

@@ -75,7 +75,7 @@ func OpenTargetWith(p *ctl.Program, c *cli.Context, url string, list Lister) (*b
 	if err != nil {
 		return nil, backup.Catalog{}, ctl.PassphraseError(err)
 	}
-	t, err := backup.OpenTarget(url, c.String("credentials-file"), passphrases)
+	t, err := backup.OpenTargetIn(p.Getenv, url, c.String("credentials-file"), passphrases)
 	if err != nil {
 		return nil, backup.Catalog{}, err
 	}

@@ -78,6 +78,11 @@ func (c Credentials) redact(text string) string {
 // LocalCredentials returns the credentials of somebody who runs a command. The file may be "". It has lines KEY=VALUE
 // or a private key, or is a directory with a file for each key. The rest comes from the environment and from ~/.ssh.
 func LocalCredentials(l Location, file string) (Credentials, error) {
+	return CredentialsIn(os.Getenv, l, file)
+}
+
+// CredentialsIn is like LocalCredentials, with another environment than that of the process.
+func CredentialsIn(getenv func(string) string, l Location, file string) (Credentials, error) {
 	c := Credentials{}
 	if file != "" {
 		if err := c.read(file); err != nil {
@@ -86,9 +91,9 @@ func LocalCredentials(l Location, file string) (Credentials, error) {
 	}
 	switch l.Kind {
 	case S3:
-		return c, c.addAWS(l)
+		return c, c.addAWS(l, getenv)
 	case SFTP:
-		c.addSSH(l)
+		c.addSSH(l, getenv)
 	}
 	return c, nil
 }
@@ -154,22 +159,22 @@ func unquote(s string) string {
 	return s
 }
 
-func (c Credentials) addFromEnvironment(keys ...string) {
+func (c Credentials) addFromEnvironment(getenv func(string) string, keys ...string) {
 	for _, key := range keys {
-		if value := os.Getenv(aliases[key][0]); value != "" && c[key] == nil {
+		if value := getenv(aliases[key][0]); value != "" && c[key] == nil {
 			c[key] = []byte(value)
 		}
 	}
 }
 
-func (c Credentials) addAWS(l Location) (err error) {
-	if l.Endpoint == "" && os.Getenv("AWS_ENDPOINT_URL")+os.Getenv("AWS_ENDPOINT_URL_S3") != "" {
+func (c Credentials) addAWS(l Location, getenv func(string) string) (err error) {
+	if l.Endpoint == "" && getenv("AWS_ENDPOINT_URL")+getenv("AWS_ENDPOINT_URL_S3") != "" {
 		return errors.New("the environment names an S3 server, but the URL does not; add ?endpoint=URL to it")
 	}
 	if c[KeyAccessKeyID] == nil { // the token of one account does not go with the key of another
-		c.addFromEnvironment(KeyAccessKeyID, KeySecretAccessKey, KeySessionToken)
+		c.addFromEnvironment(getenv, KeyAccessKeyID, KeySecretAccessKey, KeySessionToken)
 	}
-	if file := os.Getenv("AWS_CA_BUNDLE"); file != "" && c[KeyCA] == nil {
+	if file := getenv("AWS_CA_BUNDLE"); file != "" && c[KeyCA] == nil {
 		if c[KeyCA], err = os.ReadFile(file); err != nil {
 			return fmt.Errorf("AWS_CA_BUNDLE: %w", err)
 		}
@@ -177,8 +182,8 @@ func (c Credentials) addAWS(l Location) (err error) {
 	return nil
 }
 
-func (c Credentials) addSSH(l Location) {
-	c.addFromEnvironment(KeyPassword, KeyKnownHosts)
+func (c Credentials) addSSH(l Location, getenv func(string) string) {
+	c.addFromEnvironment(getenv, KeyPassword, KeyKnownHosts)
 	home, err := os.UserHomeDir()
 	if err != nil {
 		return
