@@ -82,6 +82,7 @@ type node struct {
 	worker       *cluster.Worker
 	siteBackups  *sitebackups.Node
 	enrollment   *enrollment.Box
+	retiree      *enrollment.Retiree
 }
 
 // Run runs this machine as a node until ctx ends or somebody stops it.

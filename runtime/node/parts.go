@@ -15,6 +15,7 @@ import (
 	"warren.io/warren/runtime/node/internal/network"
 	"warren.io/warren/runtime/node/internal/part"
 	"warren.io/warren/runtime/node/internal/sites"
+	"warren.io/warren/runtime/node/internal/sites/enrollment"
 	"warren.io/warren/runtime/node/internal/upgrade/runner"
 	"warren.io/warren/runtime/node/kiosk"
 )
@@ -41,6 +42,7 @@ func (n *node) managerParts() []part.Part {
 		part.Loop("authority", n.secrets.Run),
 		part.Loop("relay link", site.FollowRelay),
 		{Name: "relay token", Run: site.ApplyToken},
+		part.Loop("unapplied files", func(ctx context.Context) { enrollment.FollowUnapplied(ctx, n.apiStore) }),
 	}, n.agentParts(m.UnknownTasks()), []part.Part{
 		{Name: "leader", Run: n.leader.Run},
 		part.Loop("heartbeat", func(ctx context.Context) { n.heartbeat.Run(ctx, m.Beat) }),
@@ -201,6 +203,9 @@ func (n *node) findData(ctx context.Context) error {
 	}
 	if n.upgrades.Upgrader.MissedState() {
 		return runner.ProgramChange{}
+	}
+	if err := n.retiree.Resume(ctx); err != nil {
+		return err
 	}
 	if n.Join != nil && membership.CheckNode(n.DataDir) != nil {
 		return n.Join(ctx)

@@ -100,6 +100,7 @@ func newNode(ctx context.Context, cfg Config) *node {
 			n.apiStore.SetReason(err.Error())
 		},
 	}
+	n.retiree = &enrollment.Retiree{Box: n.enrollment, Wipe: n.leftTasks.Wipe}
 	n.logs = finder.Finder{Store: n.apiStore, Nodes: &n.hosts, Self: func() string { return n.id.Name }, IsWorker: n.id.IsWorker}
 
 	// These were made first, since they are handed to the parts, but call the parts in turn.
@@ -175,6 +176,7 @@ func (n *node) newServer(ownLog *nodelog.Log) *server.Server {
 			Checks: n.parts.Checks, CheckNext: n.checkNext, Restart: n.restartOnRequest}
 		router := o.Router(n.Operations.Check)
 		router.Local.ResumeReboot(n.ctx)
+		c.Retirement = o.Retirement(router, n.retiree, n.upgrades.Upgrader.Fallback)
 		c.NodeOperations, n.api.Reboots = router, o.Window(router.Local)
 	}
 	if n.Pprof {

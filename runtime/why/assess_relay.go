@@ -4,13 +4,21 @@ import (
 	"slices"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/sites/unapplied"
 )
 
-// relayAspects is never worse than Degraded, since the site works without its relay.
 func (v *Input) relayAspects(r *v1.Relay) []Assessment {
+	if _, exists := unapplied.Of(r); exists { // the relay sees this message, so it has nothing of the files
+		return []Assessment{assessed(Degraded, "NotApplied", "the files of this site's approval were not applied"), v.assessLinks(r)}
+	}
+	return []Assessment{v.assessLinks(r)}
+}
+
+// assessLinks is never worse than Degraded, since the site works without its relay.
+func (v *Input) assessLinks(r *v1.Relay) Assessment {
 	links := v.relayLinks(r)
 	if len(links) == 0 {
-		return []Assessment{assessed(Progressing, ReasonPending, "no manager has tried to connect yet")}
+		return assessed(Progressing, ReasonPending, "no manager has tried to connect yet")
 	}
 	var worst Assessment
 	for _, l := range links {
@@ -26,7 +34,7 @@ func (v *Input) relayAspects(r *v1.Relay) []Assessment {
 		}
 		worst = worse(worst, a)
 	}
-	return []Assessment{worst}
+	return worst
 }
 
 // relayLinks returns the links whose entries are current.

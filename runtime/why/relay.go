@@ -1,6 +1,9 @@
 package why
 
-import v1 "warren.io/warren/apis/v1"
+import (
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/sites/unapplied"
+)
 
 func (s *explainer) relay(r *v1.Relay) {
 	s.setCauseUpTo(Healthy, "is connected to %s as site %s", r.Spec.Address, r.Spec.Site)
@@ -11,7 +14,12 @@ func (s *explainer) relay(r *v1.Relay) {
 			s.addDetail("manager %s has been unable to connect for %s", l.Node, v1.Age(l.Since, s.Now))
 		}
 	}
-	if s.assessment.Health >= Degraded {
+	if files, exists := unapplied.Of(r); exists {
+		s.addDetail("%s", files.Cause)
+		s.addDetail("this ends once the objects of the files exist, or when you remove the annotation")
+		s.addCommand("warrenctl help enrollment")
+		s.addCommand("warrenctl annotate relay/warren " + unapplied.Annotation + "-")
+	} else if s.assessment.Health >= Degraded {
 		s.addCommand("warrenctl help relay")
 	}
 	s.events(false)

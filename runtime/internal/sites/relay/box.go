@@ -43,6 +43,8 @@ type BoxHello struct {
 	Approval int64 `json:"approval,omitempty"`
 	// Installed is set by a box that is a node already, and only has its last reports to make.
 	Installed bool `json:"installed,omitempty"`
+	// Probe, with Installed, only asks whether the token is valid. A relay of 0.2.5 answers as if it were.
+	Probe bool `json:"probe,omitempty"`
 }
 
 // BoxOffer is the relay's present approval of a box. The ID is 0 if there is none.

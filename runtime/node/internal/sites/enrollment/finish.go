@@ -2,7 +2,6 @@ package enrollment
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -74,7 +73,11 @@ func (b *Box) setUp(ctx context.Context, a fleet.Approval, s store.Store) error 
 	}
 	users := func(ctx context.Context, t relay.Token) ([]store.Op, error) { return userOps(ctx, s, t) }
 	link.Flag{Token: token, Store: s, Log: b.Log, TokenOps: users}.Apply(ctx)
-	return applyManifests(ctx, a, s)
+	if err := applyManifests(ctx, a, s); err != nil {
+		recordUnapplied(ctx, s, a.Manifests, err)
+		return fmt.Errorf("its manifests were not applied: %w", err)
+	}
+	return nil
 }
 
 // userOps creates the users in a token. Those whom a restored site has already keep their roles, except for the first,
@@ -94,16 +97,12 @@ func applyManifests(ctx context.Context, a fleet.Approval, s store.Store) error 
 	}
 	docs, err := manifest.Reader{}.Parse(manifest.Text{Name: "approval.yaml", Data: a.Manifests})
 	if err != nil {
-		return fmt.Errorf("its manifests were not applied: %w", err)
+		return err
 	}
 	for failures := 1; ; failures++ {
 		_, err := manifest.Apply(ctx, s, manifest.Objects(docs), manifest.Options{Set: a.Set})
-		if err == nil {
-			return nil
-		}
-		passes := errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrConflict) || errors.Is(err, store.ErrNoSpace)
-		if !passes || !delay.Sleep(ctx, delay.Backoff(failures, 100*time.Millisecond, 10*time.Second)) {
-			return fmt.Errorf("its manifests were not applied: %w", err)
+		if !isPassing(err) || !delay.Sleep(ctx, delay.Backoff(failures, 100*time.Millisecond, 10*time.Second)) {
+			return err
 		}
 	}
 }

@@ -41,6 +41,8 @@ type state struct {
 	Result []byte `json:"result,omitempty"`
 	// AwaitsLink holds back Result until the site has its link.
 	AwaitsLink bool `json:"awaitsLink,omitempty"`
+	// Retired is set if the box was a node before it got these keys.
+	Retired *order `json:"retired,omitempty"`
 }
 
 // Exists reports whether a data directory is that of a box whose enrollment has not ended.
@@ -84,8 +86,9 @@ func newState() (s state, err error) {
 	return s, err
 }
 
-func readState(dataDir string) (s state, _ error) {
-	path := filepath.Join(dataDir, File)
+func readState(dataDir string) (state, error) { return readStateFile(filepath.Join(dataDir, File)) }
+
+func readStateFile(path string) (s state, _ error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
 		return s, err

@@ -59,10 +59,12 @@ func (s *Server) acceptBox(c call) error {
 	code, stored := relay.BoxCode(c.key(), hello.EncryptionKey), s.registry.get()
 	switch a := stored.Approvals[code]; {
 	case a.isOpen():
-	case hello.Installed, a.ID != 0:
+	case hello.Installed && !hello.Probe, a.ID != 0:
 		return relay.Errorf(relay.NotFound, "the relay expects nothing more of box %s", code)
 	case !stored.hasEnrollmentToken(relay.Hash(hello.Secret)):
 		return relay.Errorf(relay.Unauthenticated, "the relay does not know this enrollment token, or it was revoked")
+	case hello.Probe:
+		return relay.Errorf(relay.NotFound, "the enrollment token is valid")
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	conn := &boxConn{cancel: cancel, wake: make(chan struct{}, 1)}
