@@ -17,6 +17,7 @@ const afterProbation = "e2e/node/proven_test.go:TestProvenService"
 
 const (
 	enrolled = "e2e/sites/enrollment_test.go:TestEnrollment"
+	planned  = "e2e/sites/replaceplan_test.go:TestReplacementKeepsTheLastSales"
 	replaced = "e2e/sites/enrollment_test.go:TestReplacement"
 )
 
@@ -55,6 +56,7 @@ var proven = map[string]string{
 	"site replace --passphrase-file": replaced, "site replace --unlock-key-file": replaced, "site replace --at": replaced,
 	"site replace --site": replaced, "site replace --keep-node": replaced, "site replace --lost-node": replaced,
 	"site replace --skip": replaced, "site replace --force": replaced, "site replace --timeout": replaced,
+	"site replace --dry-run": planned, "site replace --accept-loss": planned, "site replace --dismiss": planned,
 	"site forward": colleagues, "site invite": colleagues, "site invite --admin": colleagues,
 	"site grant": colleagues, "site revoke": colleagues, "site users": colleagues, "site users -o": colleagues,
 	"site users --output": colleagues, "site invite --limited": twoShops, "site grant --project": twoShops,

@@ -108,7 +108,8 @@ func (s doomedSite) restoreOnWorker() {
 }
 
 func (s doomedSite) recoverAll() {
-	s.recover(true, "was on node a")
+	s.recover(false, "volume/db on node a, which may have survived")
+	s.recover(true, "was on node a", "--accept-loss")
 	s.x.Start("run", "--listen", s.x.APIAddress())
 	s.x.AwaitNodes(v1.NodeReady, "m")
 	s.serves(s.x, "till", "1")
@@ -134,6 +135,7 @@ func TestSiteRecovery(t *testing.T) {
 	s.x.AwaitNodes(v1.NodeReady, "a")
 	s.Await("the worker has stopped its task", func() bool { return len(harness.Items[v1.Task](s.a, "tasks")) == 0 })
 	s.Await("it offers its data", func() bool { return strings.Contains(s.x.Ctl("volume", "kept"), "db-") })
+	s.x.awaitOutput(`(?s)on node a may be newer.*volume adopt db db-\d+ --node a`, "why", "volume/db")
 	for _, v := range harness.Items[v1.Volume](s.x, "volumes") {
 		if v.Status.Node != "m" || v.Status.Move.To != "" {
 			t.Errorf("volume %s has the status %+v, want it to stay on m", v.Metadata.Name, v.Status)

@@ -4,6 +4,7 @@ package sites
 
 import (
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"os"
@@ -153,18 +154,28 @@ func (s replacedShop) servesNothing(box *harness.Node) {
 	}
 }
 
-// countPosts makes the shop post every second, and returns a function that counts the posts of a box.
-func (s replacedShop) countPosts() func(*harness.Node) int {
+// serveWebhook returns a URL at head office that the shop reaches, and what is posted to it.
+func (s replacedShop) serveWebhook() (url string, posts *transcript) {
+	posts = new(transcript)
+	return "http://" + s.serveAtOffice(func(r *http.Request) { _, _ = io.Copy(posts, r.Body) }) + "/hook", posts
+}
+
+func (s replacedShop) serveAtOffice(record func(*http.Request)) (address string) {
 	var l net.Listener
 	must(s.T, s.relay.Do(func() (err error) {
 		l, err = net.Listen("tcp", s.relay.Address.Addr().String()+":0")
 		return err
 	}))
 	s.T.Cleanup(func() { _ = l.Close() })
+	go func() { _ = http.Serve(l, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { record(r) })) }()
+	return l.Addr().String()
+}
+
+// countPosts makes the shop post every second, and returns a function that counts the posts of a box.
+func (s replacedShop) countPosts() func(*harness.Node) int {
 	var senders transcript
-	record := func(_ http.ResponseWriter, r *http.Request) { _, _ = fmt.Fprintln(&senders, r.RemoteAddr) }
-	go func() { _ = http.Serve(l, http.HandlerFunc(record)) }()
-	s.anna.at("shop").Apply(fmt.Sprintf(deadMansSwitch, l.Addr()))
+	address := s.serveAtOffice(func(r *http.Request) { _, _ = fmt.Fprintln(&senders, r.RemoteAddr) })
+	s.anna.at("shop").Apply(fmt.Sprintf(deadMansSwitch, address))
 	return func(box *harness.Node) int { return strings.Count(senders.String(), box.Address.Addr().String()+":") }
 }
 

@@ -106,7 +106,7 @@ func TestWorkersFollowTheSuccessor(t *testing.T) {
 
 	t.Log("a rehearsal takes no worker, not even one without a manager")
 	rehearsal.Env = slices.Concat(s.bucket.Env(), []string{"WARREN_PASSPHRASE=correct horse battery"})
-	if out, err := rehearsal.Warren("recover", "--from", s.bucket.URL, "--keep-node", "w1").CombinedOutput(); err != nil {
+	if out, err := rehearsal.Warren("recover", "--from", s.bucket.URL, "--keep-node", "w1", "--lost-node", "w2").CombinedOutput(); err != nil {
 		t.Fatalf("warren recover: %v\n%s", err, out)
 	}
 	s.isolate(rehearsal)

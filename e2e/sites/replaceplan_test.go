@@ -1,0 +1,153 @@
+//go:build e2e
+
+package sites
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
+)
+
+const failuresToOffice = `{apiVersion: warren.io/v1, kind: Notification, metadata: {name: failures},
+  spec: {site: shop, url: "URL", delay: 1s}}`
+
+// closedShop is a shop after closing time. Its manager is dead, and its workers are off with sales that no backup has.
+type closedShop struct {
+	replacedShop
+	workers []shopWorker
+	spare   *box
+	current string // the file with the passphrase; the variable has the one from before
+	alerts  *transcript
+}
+
+func newClosedShop(t *testing.T, spareBinDir string, workers ...string) closedShop {
+	s := closedShop{replacedShop: newReplacedShop(t, ""), current: writeFile(t, "passphrase", "staple in the battery")}
+	shop := s.anna.at("shop")
+	for i, name := range workers {
+		s.workers = append(s.workers, s.addWorker(name, []string{"8001", "8002"}[i]))
+		must(t, os.WriteFile(s.workers[i].rows(), []byte("opened"), 0o600))
+	}
+	var url string
+	url, s.alerts = s.serveWebhook()
+	shop.Apply(strings.Replace(failuresToOffice, "URL", url, 1))
+	shop.Ctl("backup", "run", "offsite")
+	shop.Ctl("patch", "secret/vault", "-p", `{"spec":{"stringData":{"pass":"staple in the battery"}}}`)
+	s.Await("all parts have the new passphrase", func() bool {
+		_, _, err := shop.Try("backup", "run", "offsite")
+		hasOnlyOne := func(x v1.BackupSeries) bool { return x.Status.Found.Foreign == 0 || x.Status.Found.Backups == 0 }
+		return err == nil && !slices.ContainsFunc(harness.Items[v1.BackupSeries](s.first, "backupseries"), hasOnlyOne)
+	})
+	must(t, errors.Join(s.first.Reboot(), s.first.Cut()))
+	for _, w := range s.workers {
+		must(t, errors.Join(w.Reboot(), os.WriteFile(w.rows(), []byte("weighed"), 0o600)))
+	}
+	s.anna.awaits(`^shop +Silent`, "site", "ls")
+	spare := s.Add("spare")
+	spare.BinDir = spareBinDir
+	s.spare = plugIn(spare, s.enrollment)
+	s.awaitSpare("Waiting")
+	return s
+}
+
+func (s closedShop) awaitSpare(state string) {
+	s.T.Helper()
+	s.anna.awaits(`^\S{14} +`+state+" ", "site", "ls")
+}
+
+func (s closedShop) replacement(flags ...string) []string {
+	return append([]string{"site", "replace", "shop", s.spare.code, "--from", s.bucket.URL}, flags...)
+}
+
+// TestReplacementKeepsTheLastSales replaces a manager while one till is switched off, and another is gone for good.
+func TestReplacementKeepsTheLastSales(t *testing.T) {
+	t.Parallel()
+	s := newClosedShop(t, "", "w1", "w2")
+	anna, bob, shop, off := s.anna, s.laptop("bob"), s.anna.at("shop"), s.workers[0]
+	bob.Ctl("site", "login", anna.token("site", "invite", "bob"))
+	bob.fails("not an administrator", s.replacement("--dry-run")...)
+
+	t.Log("only the box reaches the bucket, and makes the plan; a killed dry run leaves nothing in the way")
+	killed := anna.Program(anna.Binary("warrenctl"), s.replacement("--dry-run")...)
+	must(t, killed.Start())
+	s.awaitSpare("Installing")
+	must(t, killed.Process.Kill())
+	_ = killed.Wait() // it was killed
+	s.spare.KillWarren()
+	s.bucket.ServeOn(t, s.spare.Host)
+	s.spare.boot()
+	anna.awaits("a dry run of site replace has ended", "site", "ls")
+	anna.fails("(?s)may still exist.*--passphrase-file.*--accept-loss", s.replacement("--dry-run")...)
+	anna.prints(`(?s)^volume/db +20.*^gives up: newer backups of state, .*can be replaced`, s.replacement("--dry-run", "--accept-loss")...)
+	s.awaitSpare("Waiting")
+	anna.fails("(?s)newer backups of volume/db.*may still exist", s.replacement()...)
+	anna.Ctl("site", "cancel", s.spare.code)
+
+	t.Log("head office reaches the bucket, and stops before any approval")
+	s.bucket.ServeOn(t, anna.Host)
+	approvals := strings.Count(s.relay.Log(), "box approved")
+	anna.fails("(?s)newer backups of volume/db.*may still exist", s.replacement()...)
+	anna.prints(`^volume/w1 .* waits for node w1`, s.replacement("--dry-run", "--passphrase-file", s.current)...)
+	if more := strings.Count(s.relay.Log(), "box approved") - approvals; more > 0 {
+		t.Errorf("the relay has got %d approvals", more)
+	}
+	if out, errs, err := anna.Try(s.replacement("--passphrase-file", s.current)...); err != nil || strings.Contains(errs, "passphrase") {
+		t.Fatalf("site replace: %v, want no word of a passphrase:\n%s%s", err, out, errs)
+	}
+
+	t.Log("the volumes wait, until their node is back or is given up")
+	anna.awaits(`^shop +Connected .* Failing `, "site", "ls")
+	anna.sees("w1", s.alerts.String)
+	shop.awaits("node rm w2 --yes-lose-volumes", "why", "volume/w2")
+	shop.Ctl("node", "rm", "w2", "--yes-lose-volumes")
+	shop.awaits("volume restore w2 --from offsite --node n1", "why", "volume/w2")
+	shop.Ctl("volume", "restore", "w2", "--from", "offsite", "--node", "n1")
+	shop.prints("opened", "volume", "export", "w2")
+	s.bucket.ServeOn(t, off.Host)
+	off.Start("run")
+	off.follows(s.spare.Node)
+
+	t.Log("the old box returns with a sale that no backup has")
+	dirs, _ := filepath.Glob(s.first.DataDir + "/volumes/db-*/data")
+	must(t, errors.Join(os.WriteFile(filepath.Join(dirs[0], "receipt"), nil, 0o600), s.first.Heal()))
+	s.first.Start("run")
+	s.standsDown(s.first)
+	const notice = `replaced box \(node n1\) has returned with data that no backup has: volume db .* in /\S+/db-\d+/data`
+	anna.sees(notice, s.posts.String)
+	s.relay.KillWarren()
+	s.startRelay()
+	anna.awaits(`(?s)^shop +Connected .* Degraded .*`+notice, "site", "ls")
+	anna.prints(`(?s)"returnedBoxes".*"name": "db"`, "site", "ls", "-o", "json")
+	bob.fails("not an administrator", "site", "replace", "shop", "--dismiss")
+	anna.prints("dismissed", "site", "replace", "shop", "--dismiss")
+	anna.sees("notice of its replaced box has ended", s.posts.String)
+	s.first.KillWarren()
+	reports := strings.Count(s.first.Log(), "head office knows")
+	s.first.Start("run")
+	s.Await("the old box has reported again", func() bool { return strings.Count(s.first.Log(), "head office knows") > reports })
+	if out, errs, err := anna.Try("site", "ls"); err != nil || strings.Contains(out+errs, "replaced box") {
+		t.Errorf("site ls after the dismissal: %v\n%s%s", err, out, errs)
+	}
+}
+
+// TestHeadOfficePlansForAnEarlierBox uses a spare from the cupboard, which would restore whatever it can open.
+func TestHeadOfficePlansForAnEarlierBox(t *testing.T) {
+	t.Parallel()
+	dir, err := exec.Command("../../hack/released-build", "0.2.5").Output()
+	must(t, err)
+	s := newClosedShop(t, strings.TrimSpace(string(dir)), "w1")
+	s.bucket.ServeOn(t, s.spare.Host)
+	s.anna.fails("neither this machine nor a box of release 0.2.5", s.replacement("--dry-run")...)
+	s.bucket.ServeOn(t, s.anna.Host)
+	s.anna.fails("may still exist", s.replacement()...)
+	s.awaitSpare("Waiting")
+	if out, errs, err := s.anna.Try(s.replacement("--passphrase-file", s.current)...); err != nil || !strings.Contains(errs, "stays on node w1") {
+		t.Fatalf("site replace: %v, want the till to keep its volume:\n%s%s", err, out, errs)
+	}
+}
