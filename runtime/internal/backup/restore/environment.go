@@ -4,7 +4,7 @@ import "warren.io/warren/runtime/internal/backup/target"
 
 // OpenIn is like Open, with another environment than that of the process.
 func OpenIn(getenv func(string) string, url, credentialsFile string, passphrases []string) (*Source, error) {
-	return open(url, passphrases, func(l target.Location) (target.Credentials, error) {
+	return open(url, passphrases, target.Options{}, func(l target.Location) (target.Credentials, error) {
 		return target.CredentialsIn(getenv, l, credentialsFile)
 	})
 }
