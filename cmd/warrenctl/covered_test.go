@@ -42,6 +42,8 @@ var proven = map[string]string{
 	"site": threeSites, "site add": threeSites, "site list": threeSites, "site ls": threeSites,
 	"site rm": threeSites, "site remove": threeSites, "site rm --yes": threeSites, "site each": threeSites,
 	"site each --parallel": threeSites, "site each --fail-fast": threeSites,
+	"site each --list": withList, "site each --env": withList, "site each --dry-run": withList,
+	"site each --yes": withList, "site each --max-failures": withList,
 	"site login": colleagues, "site login --user": colleagues, "site login --address": colleagues,
 	"site login --replace": colleagues, "site add --replace": colleagues, "site connect": colleagues,
 	"site connect --address": colleagues, "site connect --replace": colleagues,
@@ -106,6 +108,7 @@ const (
 // These need a relay.
 const (
 	threeSites = "e2e/sites/sites_test.go:TestThreeSites"
+	withList   = "e2e/sites/list_test.go:TestListAfterTheFirstDay"
 	twoShops   = "e2e/sites/shops_test.go:TestTwoShops"
 	colleagues = "e2e/sites/sites_test.go:TestColleagues"
 )
