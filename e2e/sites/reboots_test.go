@@ -5,8 +5,12 @@ package sites
 import (
 	"fmt"
 	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
 	"testing"
 
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/git/gittest"
 )
 
@@ -52,4 +56,84 @@ func TestRebootWindowFromGit(t *testing.T) {
 	anna.awaits("it does not reboot by itself: .*--reboot-command none", "describe", "node/a") // it asks only with a window
 	repository.Commit(map[string]string{"cluster.yaml": fmt.Sprintf(file, "never")})
 	anna.awaits("it has no reboot-window", "describe", "node/a")
+}
+
+// rebootingShop is a site of one box whose reboot command only leaves a sign.
+type rebootingShop struct {
+	*harness.Node
+	flags []string
+	sign  string
+}
+
+func (o *office) rebootingShop(name string) rebootingShop {
+	s := rebootingShop{Node: o.shop(name)[0], sign: filepath.Join(o.T.TempDir(), "rebooted")}
+	s.flags = []string{"--reboot-command", "/usr/bin/touch " + s.sign, "--relay-token", o.anna.token("site", "add", name)}
+	s.StartManager(s.flags...)
+	o.anna.awaits(`^`+name+` +Connected .* Healthy `, "site", "ls")
+	o.anna.at(name).Ctl("cluster", "set", "reboot-window=00:00-24:00")
+	return s
+}
+
+func (s rebootingShop) hasRebooted() bool {
+	_, err := os.Stat(s.sign)
+	return err == nil
+}
+
+func (o *office) restartRelay(rebootTimeout string) {
+	o.relay.KillWarren()
+	o.relay.Start("relay", "--advertise", o.address(), "--data-dir", o.relay.DataDir,
+		"--notify-dir", o.notifyDir, "--notify-format", "slack", "--reboot-timeout", rebootTimeout)
+}
+
+func TestBadKernelStopsAtTheFirstShop(t *testing.T) {
+	t.Parallel()
+	o := newOffice(t)
+	anna, bob := o.anna, o.laptop("bob")
+	bob.Ctl("site", "login", anna.token("site", "invite", "bob"))
+	north, south := o.rebootingShop("north"), o.rebootingShop("south")
+
+	must(t, os.WriteFile(north.RebootRequired(), nil, 0o600))
+	o.Await("north reboots", north.hasRebooted)
+	must(t, north.Reboot()) // and never returns
+	must(t, os.WriteFile(south.RebootRequired(), nil, 0o600))
+	anna.at("south").awaits("but it waits for its turn among the sites", "why", "node/south")
+
+	o.restartRelay("1s")
+	anna.sees("FAILED relay/reboots.*north did not come back", o.posts.String)
+	o.restartRelay("1h")
+	south.KillWarren()
+	south.StartManager(south.flags...)
+	anna.at("south").awaits("but the relay has stopped all reboots", "why", "node/south")
+	anna.awaits(`^south +Connected .* south for \w+ \(reboots are stopped\)$`, "site", "ls")
+	bob.prints(`^reboots are stopped since .*: north did not`, "site", "reboots")
+	bob.prints(`"sites": \[\s*"north"`, "site", "reboots", "-o", "json")
+	bob.fails("not an administrator", "site", "reboots", "--resume")
+	if south.hasRebooted() {
+		t.Fatal("south has rebooted although north is silent")
+	}
+
+	anna.prints("^reboots resumed", "site", "reboots", "--resume")
+	anna.prints("^reboots are not stopped", "site", "reboots", "--resume")
+	anna.sees("recovered relay/reboots", o.posts.String)
+	o.Await("south reboots", south.hasRebooted)
+	must(t, south.Reboot())
+	south.StartManager(south.flags...)
+	anna.sees(`^\{"rounds":.*"proven":1`, func() string {
+		state, _ := os.ReadFile(filepath.Join(o.relay.DataDir, "reboots.json"))
+		return string(state)
+	})
+}
+
+func TestReleasedRelayHoldsUpNoReboot(t *testing.T) {
+	t.Parallel()
+	dir, err := exec.Command("../../hack/released-build", "0.2.5").Output()
+	must(t, err)
+	o := newOffice(t)
+	o.relay.KillWarren()
+	background(o.relay, filepath.Join(strings.TrimSpace(string(dir)), "warren"),
+		"relay", "--advertise", o.address(), "--data-dir", o.relay.DataDir)
+	o.anna.awaits("it may need an upgrade", "site", "reboots")
+	shop := o.rebootingShop("shop")
+	must(t, os.WriteFile(shop.RebootRequired(), nil, 0o600))
+	o.Await("the shop reboots", shop.hasRebooted)
 }

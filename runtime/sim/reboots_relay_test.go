@@ -1,0 +1,117 @@
+package sim
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/sites/batches"
+	"warren.io/warren/runtime/store"
+)
+
+// relayedSite has a Relay, for whose link the test stands in.
+type relayedSite struct{ rebootSite }
+
+func behindRelay(s rebootSite) relayedSite {
+	r := meta.New[v1.Relay](v1.RelayName)
+	r.Spec = v1.RelaySpec{Address: "relay.example.org:443", Fingerprint: strings.Repeat("a", 26), Site: "shop"}
+	must(s.t, s.User(store.CreateOp(r)))
+	return relayedSite{s}
+}
+
+func (s relayedSite) relay() *v1.Relay {
+	o, err := s.store.Get(context.Background(), meta.Key{Kind: v1.RelayKind.Name, Name: v1.RelayName})
+	must(s.t, err)
+	return meta.CloneOf(o.(*v1.Relay))
+}
+
+func (s relayedSite) request() batches.Request { return batches.SiteOf(s.relay()).Request(s.now) }
+
+func (s relayedSite) answer(verdict batches.Verdict) {
+	if r := s.relay(); batches.StoreAnswer(r, batches.Answer{Number: s.request().Number, Verdict: verdict}) {
+		must(s.t, s.User(store.UpdateOp(r)))
+	}
+}
+
+func (s relayedSite) asks(number int64, phase batches.Phase, last batches.Result) {
+	s.t.Helper()
+	if r := s.request(); r.Number != number || r.Phase != phase || r.Last != last {
+		s.t.Fatalf("request = %+v, want number %d, %s, after %+v", r, number, phase, last)
+	}
+}
+
+func TestEachRebootNeedsATurnOfTheRelay(t *testing.T) {
+	s := behindRelay(withRebootWindow(t, siteToUpgrade(t, 1), "01:00-03:00"))
+	s.requireAll()
+	s.after(time.Minute, 0, 0, 0)
+	must(t, s.writesNothing(50*time.Minute))
+	s.asks(0, "", batches.Result{})
+	s.after(15*time.Minute, 0, 0, 0)
+	s.says(0, "the relay has not answered")
+	s.answer(batches.Wait)
+	must(t, s.Run(time.Second), s.writesNothing(10*time.Minute))
+	s.says(0, "waits for its turn among the sites")
+
+	s.nodes[0].system.kernel = "6.1.0-31" // the turn for another kernel is of no use
+	s.RequireReboot(0, usualBoot)
+	s.after(time.Second, 0, 0, 0)
+	s.asks(2, batches.Asking, batches.Result{})
+	s.answer(batches.Go)
+	s.after(20*time.Second, 1, 0, 0)
+	s.asks(2, batches.Begun, batches.Result{})
+	s.managers.ReplaceLeader()
+	s.after(10*time.Minute, 1, 0, 0)
+	s.asks(3, batches.Asking, batches.Result{Number: 2, Outcome: batches.OtherKernel})
+
+	s.answer(batches.Go)
+	s.after(10*time.Minute, 1, 1, 0)
+	s.asks(4, batches.Asking, batches.Result{Number: 3, Outcome: batches.Booted})
+	s.answer(batches.Stopped)
+	s.says(2, "but the relay has stopped all reboots")
+	s.after(2*time.Hour, 1, 1, 0)
+	s.asks(4, batches.Ended, batches.Result{Number: 3, Outcome: batches.Booted})
+	s.says(2, "the relay had stopped all reboots")
+}
+
+func TestRelayHearsOfANodeThatStaysDown(t *testing.T) {
+	s := behindRelay(withRebootWindow(t, siteToUpgrade(t, 1), alwaysOpen))
+	s.RequireReboot(0, 24*time.Hour)
+	s.after(time.Minute, 0, 0, 0)
+	s.answer(batches.Go)
+	s.after(30*time.Minute, 1, 0, 0)
+	s.asks(1, batches.Begun, batches.Result{})
+	s.drain(0, force)
+	s.after(time.Minute, 1, 0, 0)
+	s.asks(1, batches.Ended, batches.Result{Number: 1, Outcome: batches.GivenUp})
+}
+
+func TestUpdateLockReturnsTheRelaysTurn(t *testing.T) {
+	w, sale := lockedTill(t, v1.Replicated)
+	s := behindRelay(withRebootWindow(t, w, alwaysOpen))
+	s.RequireReboot(0, usualBoot)
+	s.after(time.Minute, 0, 0)
+	s.answer(batches.Go)
+	s.after(4*time.Minute, 0, 0)
+	s.asks(2, batches.Asking, batches.Result{})
+	for range 18 { // the timeout of the lock is an hour, and runs during the turns
+		sale.wantRunning(true)
+		s.answer(batches.Go)
+		s.after(3*time.Minute+10*time.Second, 0, 0)
+	}
+	s.answer(batches.Go)
+	s.after(3*time.Minute, 1, 0)
+}
+
+func TestRebootsWithoutAnAnswerOfTheRelay(t *testing.T) {
+	s := behindRelay(withRebootWindow(t, siteToUpgrade(t, 1), "00:00-01:00"))
+	s.requireAll()
+	s.after(time.Minute, 0, 0, 0)
+	r := s.relay() // a fortnight would take long to simulate
+	const request = "warren.io/reboot-request"
+	r.Metadata.Annotations[request] = strings.Replace(r.Metadata.Annotations[request], `"unanswered":"2026`, `"unanswered":"2025`, 1)
+	must(t, s.User(store.UpdateOp(r)))
+	s.after(5*time.Minute, 1, 0, 0)
+}
