@@ -59,6 +59,7 @@ var proven = map[string]string{
 	"site replace --site": replaced, "site replace --keep-node": replaced, "site replace --lost-node": replaced,
 	"site replace --skip": replaced, "site replace --force": replaced, "site replace --timeout": replaced,
 	"site replace --dry-run": planned, "site replace --accept-loss": planned, "site replace --dismiss": planned,
+	"site reboots": badKernel, "site reboots --resume": badKernel, "site reboots -o": badKernel, "site reboots --output": badKernel,
 	"site forward": colleagues, "site invite": colleagues, "site invite --admin": colleagues,
 	"site grant": colleagues, "site revoke": colleagues, "site users": colleagues, "site users -o": colleagues,
 	"site users --output": colleagues, "site invite --limited": twoShops, "site grant --project": twoShops,
@@ -110,6 +111,7 @@ const (
 	threeSites = "e2e/sites/sites_test.go:TestThreeSites"
 	withList   = "e2e/sites/list_test.go:TestListAfterTheFirstDay"
 	twoShops   = "e2e/sites/shops_test.go:TestTwoShops"
+	badKernel  = "e2e/sites/reboots_test.go:TestBadKernelStopsAtTheFirstShop"
 	colleagues = "e2e/sites/sites_test.go:TestColleagues"
 )
 

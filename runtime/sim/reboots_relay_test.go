@@ -18,6 +18,7 @@ type relayedSite struct{ rebootSite }
 func behindRelay(s rebootSite) relayedSite {
 	r := meta.New[v1.Relay](v1.RelayName)
 	r.Spec = v1.RelaySpec{Address: "relay.example.org:443", Fingerprint: strings.Repeat("a", 26), Site: "shop"}
+	r.Spec.Token.Values = map[string]string{"enrollment": "secret"}
 	must(s.t, s.User(store.CreateOp(r)))
 	return relayedSite{s}
 }

@@ -97,6 +97,10 @@ var annotations = map[string]class{
 	// Relay
 	"warren.io/unapplied": state,
 
+	// Relay
+	"warren.io/reboot-answer":  state,
+	"warren.io/reboot-request": state,
+
 	// Token, User and Node
 	"warren.io/author":             state,
 	"warren.io/author-key":         state,
