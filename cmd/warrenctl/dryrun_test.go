@@ -39,6 +39,7 @@ var previewed = map[string]string{
 	"service update":    "force",
 	"set env":           "selector all env from keys prefix containers overwrite list",
 	"set image":         "selector all",
+	"site retire":       "node yes yes-lose-volumes no-backup force",
 }
 
 // notPreviewed are the flags that choose the dry run and its form, or are about what follows the commit.

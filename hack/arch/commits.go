@@ -36,7 +36,7 @@ var committers = struct {
 		"datakey":      {"runtime/membership/datakey.go", "runtime/pki/autolock.go"},
 		"identity":     {"runtime/membership/member.go"},
 		"machine":      {"runtime/node/internal/cluster/events.go", "runtime/node/internal/cluster/absence.go"},
-		"relay-link":   {"runtime/node/internal/sites/link"},
+		"relay-link":   {"runtime/node/internal/sites/link", "runtime/node/internal/sites/enrollment/unapplied.go"},
 		"sets":         {"runtime/sets/apply.go"},
 		"trials":       {"runtime/trial/trial.go"},
 		"gitops":       {"runtime/sets/submit.go", "runtime/sets/content.go"},
