@@ -80,7 +80,7 @@ var proven = map[string]string{
 	"relay --metrics-listen":       "e2e/sites/link_test.go:TestRelayWithoutRoot",
 	"relay --log-format":           "e2e/sites/link_test.go:TestRelayWithoutRoot",
 	"relay --log-level":            "e2e/sites/link_test.go:TestRelayWithoutRoot",
-	"relay --reboot-timeout":       "e2e/sites/reboots_test.go:restartRelay",
+	"relay --reboot-timeout":       "e2e/sites/reboots_test.go:restartRelayWithTimeout",
 	"relay --notify-dir":           "e2e/sites/office_test.go:startRelay",
 	"relay --notify-format":        "e2e/sites/office_test.go:startRelay",
 	"relay --notify-delay":         "e2e/sites/office_test.go:startRelay",

@@ -79,7 +79,7 @@ func (s rebootingShop) hasRebooted() bool {
 	return err == nil
 }
 
-func (o *office) restartRelay(rebootTimeout string) {
+func (o *office) restartRelayWithTimeout(rebootTimeout string) {
 	o.relay.KillWarren()
 	o.relay.Start("relay", "--advertise", o.address(), "--data-dir", o.relay.DataDir,
 		"--notify-dir", o.notifyDir, "--notify-format", "slack", "--reboot-timeout", rebootTimeout)
@@ -98,9 +98,9 @@ func TestBadKernelStopsAtTheFirstShop(t *testing.T) {
 	must(t, os.WriteFile(south.RebootRequired(), nil, 0o600))
 	anna.at("south").awaits("but it waits for its turn among the sites", "why", "node/south")
 
-	o.restartRelay("1s")
+	o.restartRelayWithTimeout("1s")
 	anna.sees("FAILED relay/reboots.*north did not come back", o.posts.String)
-	o.restartRelay("1h")
+	o.restartRelayWithTimeout("1h")
 	south.KillWarren()
 	south.StartManager(south.flags...)
 	anna.at("south").awaits("but the relay has stopped all reboots", "why", "node/south")
