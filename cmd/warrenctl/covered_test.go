@@ -21,6 +21,8 @@ const (
 	replaced = "e2e/sites/enrollment_test.go:TestReplacement"
 )
 
+const restoredRelay = "e2e/sites/restoredrelay_test.go:TestRestoredRelay"
+
 // proven are the verbs and flags that no script can use, and the test that shows what each of them does instead.
 var proven = map[string]string{
 	"top tasks --node":    farAway,
@@ -60,6 +62,8 @@ var proven = map[string]string{
 	"site replace --skip": replaced, "site replace --force": replaced, "site replace --timeout": replaced,
 	"site replace --dry-run": planned, "site replace --accept-loss": planned, "site replace --dismiss": planned,
 	"site reboots": badKernel, "site reboots --resume": badKernel, "site reboots -o": badKernel, "site reboots --output": badKernel,
+	"site adopt": restoredRelay, "site adopt --yes": restoredRelay, "site adopt --force": restoredRelay,
+	"site adopt --timeout": restoredRelay, "site token --restore": restoredRelay,
 	"site forward": colleagues, "site invite": colleagues, "site invite --admin": colleagues,
 	"site grant": colleagues, "site revoke": colleagues, "site users": colleagues, "site users -o": colleagues,
 	"site users --output": colleagues, "site invite --limited": twoShops, "site grant --project": twoShops,

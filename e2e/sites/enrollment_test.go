@@ -23,6 +23,7 @@ import (
 type box struct {
 	*harness.Node
 	token, code, mac string
+	fullCode         string // code is its first three groups
 }
 
 func (b *box) boot() { b.Start("run", "--relay-token", b.token) }
@@ -38,11 +39,11 @@ func plugIn(n *harness.Node, token string) *box {
 
 func (b *box) readScreen() {
 	b.T.Helper()
-	label := regexp.MustCompile(`box ([\w-]+),.* MAC (\S+).*\nwaiting for head office`)
+	label := regexp.MustCompile(`box ((\w{4}-\w{4}-\w{4})[\w-]*),.* MAC (\S+).*\nwaiting for head office`)
 	b.Await("the box waits", func() bool {
 		shown := label.FindStringSubmatch(b.screen())
 		if shown != nil {
-			b.code, b.mac = shown[1], shown[2]
+			b.fullCode, b.code, b.mac = shown[1], shown[2], shown[3]
 		}
 		return shown != nil
 	})
@@ -121,7 +122,7 @@ func TestEnrollment(t *testing.T) {
 	one := plugIn(nodes[0], token)
 	files := writeFile(t, "site.yaml", shopFiles)
 	approve := []string{
-		"site", "approve", strings.ToUpper(one.code), "shop", "-R", "-f", filepath.Dir(files), "--label", "wave=pilot",
+		"site", "approve", strings.ToUpper(one.fullCode), "shop", "-R", "-f", filepath.Dir(files), "--label", "wave=pilot",
 		"--var", "TOWN=Tromsø", "--env-file", writeFile(t, "shop.env", "PASSWORD=open-sesame"),
 	}
 
@@ -179,7 +180,7 @@ func TestEnrollment(t *testing.T) {
 		t.Fatalf("reset: %v\n%s", err, out)
 	}
 	token = anna.token("site", "token", "second")
-	anna.prints(`\ANAME.*\nsecond .* anna\n\z`, "site", "tokens")
+	anna.prints(`\ANAME.*\nsecond .* anna .* 0\n\nTOKEN.*\nfirst \(revoked\) +`+one.code+` .* shop .*\n\z`, "site", "tokens")
 	anna.prints(`"name": "second"`, "site", "tokens", "-o", "json")
 	anna.prints(`name: second`, "site", "tokens", "--output", "yaml")
 	two, three := plugIn(nodes[1], token), plugIn(nodes[2], token)

@@ -20,10 +20,21 @@ type (
 	SiteStatus = fleet.Status
 	// SiteVoucher names the authority of a site.
 	SiteVoucher = fleet.Voucher
+	// SiteClaimant is a cluster that a relay does not accept as the site that it claims to be.
+	SiteClaimant = fleet.Claimant
+	// SiteEvidence is the argument of FleetSecret.Claimants.
+	SiteEvidence = fleet.Evidence
+	// RelayAdoption is the argument of Relay.Adopt.
+	RelayAdoption = relay.AdoptRequest
+	// RelayRemoval is what remains of a site, a user or an enrollment token.
+	RelayRemoval = relay.Removal
 )
 
 // SiteIsPending is the state of a site whose token has not been used.
 const SiteIsPending = fleet.Pending
+
+// ClaimantLost is the standing of a cluster against whose adoption nothing speaks.
+const ClaimantLost = fleet.Lost
 
 // The results of RelayReasonOf.
 const (
@@ -55,6 +66,11 @@ func FleetSecretOf(t RelayToken) (FleetSecret, error) { return fleet.ParseInvita
 
 // StatusOfSite interprets what a relay knows of a site.
 func StatusOfSite(s RelaySite) SiteStatus { return fleet.StatusOf(s) }
+
+// RevivedAtRelay returns a warning for each removal that a restore of a relay has undone.
+func RevivedAtRelay(lost []RelayRemoval, sites []RelaySite, users []RelayUser, tokens []relay.EnrollmentToken) []string {
+	return fleet.Revived(lost, sites, users, tokens)
+}
 
 // SiteVoucherOf returns the voucher in a summary, or the zero value.
 func SiteVoucherOf(summary []byte) SiteVoucher { return fleet.ParseSummary(summary).Voucher }

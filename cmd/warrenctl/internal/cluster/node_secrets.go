@@ -15,6 +15,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/why"
 )
@@ -77,6 +78,9 @@ func listNodeSecrets(p *ctl.Program, c *cli.Context) error {
 		noteCredentials(p, slices.DeleteFunc(slices.Clone(objects), isLater),
 			"a manager stores only hashes of the credentials %s, but programs send them to it; "+
 				"if it was running in the wrong hands, replace them")
+	}
+	for _, relay := range resource.All[*v1.Relay](objects) {
+		noteEnrollmentTokens(p, c, relay)
 	}
 	noteExposures(p, machine, all)
 	return nil

@@ -8,6 +8,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/relaylogin"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
 )
@@ -58,6 +59,9 @@ func labelSites(p *ctl.Program, c *cli.Context) error {
 			return err
 		}
 		p.Printf("site/%s labelled\n", site.Name)
+		if err := login.ChangeSiteNotes(site.Name, func(n *relaylogin.SiteNotes) { n.Labels = site.Labels.Values }); err != nil {
+			p.Note("warning: cannot keep a note of these labels for warrenctl site adopt: %v", err)
+		}
 	}
 	return nil
 }

@@ -80,6 +80,9 @@ func (o *office) findBox(ctx context.Context, name string) (client.RelayBox, err
 	if errors.Is(err, errNoBox) {
 		err = ctl.WithHint(err, "warrenctl site list; check the power and the network of the box")
 	}
+	if box.State == client.BoxWaiting && box.IsNamedByShortCode(name) { // whatever release the relay lists for it
+		o.Note("warning: three groups of a code are too few against a dishonest relay; if the box shows five, use all")
+	}
 	return box, err
 }
 
@@ -143,6 +146,7 @@ func (o *office) send(c *cli.Context, box client.RelayBox, a client.BoxApproval,
 	if err := o.relay.Approve(c.Context, box.Code, request); err != nil {
 		return err
 	}
+	o.noteApproval(a, labels)
 	o.Printf("box %s approved for site/%s\n", box.Code, a.Site)
 	return nil
 }

@@ -24,7 +24,7 @@ import (
 func Command(p *ctl.Program, execute ctl.Execute) *cli.Command {
 	return &cli.Command{
 		Name: "site", Usage: "add, list and reach clusters behind a relay",
-		ArgsUsage: "login|add|connect|list|rm|token|tokens|approve|replace|cancel|each|forward|reboots|invite|grant|revoke|users ...",
+		ArgsUsage: "login|add|connect|list|rm|token|tokens|approve|replace|cancel|adopt|each|forward|reboots|invite|grant|revoke|users ...",
 		Subcommands: []*cli.Command{
 			loginCommand(p),
 			{
@@ -41,7 +41,7 @@ func Command(p *ctl.Program, execute ctl.Execute) *cli.Command {
 				ArgsUsage: "NAME...", Action: action(p, (*office).remove),
 				Flags: []cli.Flag{&cli.BoolFlag{Name: "yes", Usage: "do not ask"}},
 			},
-			tokenCommand(p), tokensCommand(p), approveCommand(p), replaceCommand(p), cancelCommand(p),
+			adoptCommand(p), tokenCommand(p), tokensCommand(p), approveCommand(p), replaceCommand(p), cancelCommand(p),
 			eachCommand(p, execute), forwardCommand(p), rebootsCommand(p),
 			inviteCommand(p), grantCommand(p), revokeCommand(p), usersCommand(p),
 		},
@@ -165,6 +165,18 @@ func (o *office) list(c *cli.Context) error {
 		return err
 	}
 	defer o.warnOfRevocations(all)
+	defer o.warnOfMove(c.Context)
+	refused, err := o.refusedSites(c.Context, all)
+	if err != nil {
+		return err
+	}
+	if len(refused) > 0 { // also with a selection, which they might match
+		defer o.Note("warning: the relay refuses clusters that claim to be sites; if it was restored from a copy, " +
+			"run: warrenctl site adopt all")
+	}
+	if c.Args().Present() && c.Args().First() != allSites {
+		refused = nil
+	}
 	defer o.warnOfStoppedReboots(all)
 	sites, err := selectFrom(all, cmp.Or(strings.Join(c.Args().Slice(), ","), allSites), o.login.Secret)
 	if err != nil {
@@ -176,7 +188,7 @@ func (o *office) list(c *cli.Context) error {
 		return err
 	}
 	if form := c.String("output"); form != "" {
-		return printer.Document(o.Program, form, siteList{Boxes: boxes, Items: sites})
+		return printer.Document(o.Program, form, siteList{Boxes: boxes, Items: sites, Refused: refused})
 	}
 	if len(sites) == 0 {
 		o.Note("no sites")
@@ -187,13 +199,18 @@ func (o *office) list(c *cli.Context) error {
 		o.Printf("%s", ctl.When(len(sites) > 0, "\n"))
 		o.printBoxes(boxes)
 	}
+	if len(refused) > 0 {
+		o.Printf("%s", ctl.When(len(sites)+len(boxes) > 0, "\n"))
+		o.printClaimants(o.Out, refused)
+	}
 	return nil
 }
 
 // siteList is the result of site list.
 type siteList struct {
-	Boxes []client.BoxStatus  `json:"boxes,omitempty"`
-	Items []client.SiteStatus `json:"items"`
+	Boxes   []client.BoxStatus    `json:"boxes,omitempty"`
+	Items   []client.SiteStatus   `json:"items"`
+	Refused []client.SiteClaimant `json:"refused,omitempty"`
 }
 
 func (o *office) printSites(sites []client.SiteStatus) {
@@ -228,6 +245,7 @@ func (o *office) remove(c *cli.Context) error {
 			return ctl.WithHint(errors.New("not confirmed; nothing was changed"), "the same command with --yes")
 		}
 	}
+	defer o.fetchRemovals(c.Context)
 	for _, name := range names {
 		if err := o.relay.RemoveSite(c.Context, name); err != nil {
 			return err

@@ -1,11 +1,19 @@
 package sites
 
 import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
 	"github.com/urfave/cli/v2"
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
+	"warren.io/warren/runtime/client"
 )
 
 func tokenCommand(p *ctl.Program) *cli.Command {
@@ -14,6 +22,7 @@ func tokenCommand(p *ctl.Program) *cli.Command {
 		Description: "The token goes into the disk image of a fleet. See " + enrollmentHelp,
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "revoke", Usage: "revoke the token instead; sites and approved boxes are not affected"},
+			&cli.StringFlag{Name: "restore", Usage: "make the token in this `FILE` valid again at a restored relay"},
 		},
 		Action: action(p, (*office).token),
 	}
@@ -21,7 +30,8 @@ func tokenCommand(p *ctl.Program) *cli.Command {
 
 func tokensCommand(p *ctl.Program) *cli.Command {
 	return &cli.Command{
-		Name: "tokens", Usage: "list the enrollment tokens", Flags: outputFlags(), Action: action(p, (*office).tokens),
+		Name: "tokens", Usage: "list the enrollment tokens, and the boxes that were installed with them",
+		Flags: outputFlags(), Action: action(p, (*office).tokens),
 	}
 }
 
@@ -36,10 +46,14 @@ func (o *office) token(c *cli.Context) error {
 	if name == "list" || name == "ls" { // as with warrenctl token
 		return ctl.WithHint(ctl.Usagef("%q cannot be the name of a token", name), "warrenctl site tokens")
 	}
+	if c.IsSet("restore") {
+		return o.restoreToken(c, name)
+	}
 	if c.Bool("revoke") {
 		if err := o.relay.RevokeEnrollmentToken(c.Context, name); err != nil {
 			return err
 		}
+		o.fetchRemovals(c.Context)
 		o.Printf("enrollment token %s revoked\n", name)
 		return nil
 	}
@@ -53,6 +67,33 @@ func (o *office) token(c *cli.Context) error {
 	return nil
 }
 
+func (o *office) restoreToken(c *cli.Context, name string) error {
+	if c.Bool("revoke") {
+		return ctl.Usagef("--restore cannot be used with --revoke")
+	}
+	text, err := os.ReadFile(c.String("restore"))
+	if err != nil {
+		return fmt.Errorf("--restore: %w", err)
+	}
+	token, err := client.ParseEnrollmentToken(string(text))
+	switch {
+	case err != nil:
+		return ctl.Usagef("--restore: %v", err)
+	case token.Name != name:
+		return ctl.Usagef("--restore: the file has the token %s, not %s", token.Name, name)
+	case token.Fingerprint != o.login.Fingerprint || token.Login != o.login.Secret.OfficeKey():
+		return errors.New("--restore: the token is of another relay, or older than your shared secret")
+	}
+	if slices.ContainsFunc(o.fetchRemovals(c.Context), token.IsRevokedBy) {
+		return fmt.Errorf("the enrollment token %s was revoked; make a new one", name)
+	}
+	if err := o.relay.RestoreEnrollmentToken(c.Context, token); err != nil {
+		return err
+	}
+	o.Printf("enrollment token %s restored\n", name)
+	return nil
+}
+
 func (o *office) tokens(c *cli.Context) error {
 	if c.Args().Present() {
 		return ctl.Usagef("site tokens takes no arguments")
@@ -61,17 +102,43 @@ func (o *office) tokens(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	if form := c.String("output"); form != "" {
-		return printer.Document(o.Program, form, map[string]any{"items": tokens})
+	history, err := o.relay.Installations(c.Context)
+	if err != nil {
+		return err
 	}
+	defer o.warnOfMove(c.Context)
+	installed := history.Installations
+	if form := c.String("output"); form != "" {
+		document := map[string]any{"items": tokens}
+		if len(installed) > 0 {
+			document["installations"] = installed
+		}
+		return printer.Document(o.Program, form, document)
+	}
+	defer o.printInstallations(installed, len(tokens) > 0)
 	if len(tokens) == 0 {
 		o.Note("no enrollment tokens")
 		return nil
 	}
-	rows := printer.Table{{"NAME", "CREATED", "BY"}}
+	rows := printer.Table{{"NAME", "CREATED", "BY", "ADDRESS", "BOXES"}}
 	for _, t := range tokens {
-		rows = append(rows, []string{t.Name, ctl.Ago(t.Created, o.Now()), t.CreatedBy})
+		isOfOther := func(i client.RelayInstallation) bool { return i.Token != t.Name || i.TokenRevoked }
+		boxes := ctl.When(!history.Unsupported, strconv.Itoa(len(slices.DeleteFunc(slices.Clone(installed), isOfOther))))
+		rows = append(rows, []string{t.Name, ctl.Ago(t.Created, o.Now()), t.CreatedBy, t.Address, boxes})
 	}
 	rows.Print(o.Out)
 	return nil
+}
+
+func (o *office) printInstallations(all []client.RelayInstallation, followsTable bool) {
+	if len(all) == 0 {
+		return
+	}
+	rows := printer.Table{{"TOKEN", "BOX", "SERIAL", "MAC", "SITE", "INSTALLED"}}
+	for _, i := range all {
+		token := i.Token + ctl.When(i.TokenRevoked, " (revoked)")
+		rows = append(rows, []string{token, i.Code, i.Serial, strings.Join(i.MACs, ","), i.Site, ctl.Ago(i.Time, o.Now())})
+	}
+	o.Printf("%s", ctl.When(followsTable, "\n"))
+	rows.Print(o.Out)
 }

@@ -274,6 +274,7 @@ func (o *office) removeFromRelay(ctx context.Context, name string) error {
 	if err := o.relay.RemoveUser(ctx, name); err != nil {
 		return err
 	}
+	o.fetchRemovals(ctx)
 	o.Printf("%s removed from the relay, with any unused tokens that this user has made\n", name)
 	after, err := o.relay.Sites(ctx)
 	if err != nil {

@@ -9,7 +9,9 @@ import (
 	"encoding/base32"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
+	"time"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -101,7 +103,7 @@ func (s Secret) ProvesLabels(site relay.Site) bool {
 
 // Enroll returns the Login of a site token.
 func (s Secret) Enroll(site string, members []Member) Enrollment {
-	nonce := strings.ToLower(rand.Text()[:10])
+	nonce := strings.ToLower(rand.Text()[:nonceSize]) + strconv.FormatInt(time.Now().UnixMilli(), 36)
 	return Enrollment{Nonce: nonce, Secret: s.ofSite(site, nonce), Members: members}
 }
 

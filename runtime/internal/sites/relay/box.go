@@ -2,12 +2,8 @@ package relay
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/base32"
 	"net/http"
 	"net/url"
-	"slices"
-	"strings"
 	"time"
 )
 
@@ -52,6 +48,8 @@ type BoxOffer struct {
 	ID int64 `json:"id,omitempty"`
 	// Sealed is left out if the box has it.
 	Sealed []byte `json:"sealed,omitempty"`
+	// Address is the one that the relay advertises.
+	Address string `json:"address,omitempty"`
 }
 
 // BoxState says how far a box has come.
@@ -99,6 +97,8 @@ type Box struct {
 	// From is the IP address from which it has connected, and Since when it did so first.
 	From  string    `json:"from,omitempty"`
 	Since time.Time `json:"since,omitzero"`
+	// Address is the one of the relay that it has dialed.
+	Address string `json:"address,omitempty"`
 	// Version changes with the report and the connection.
 	Version string `json:"version"`
 }
@@ -123,45 +123,14 @@ type (
 		Name      string    `json:"name"`
 		CreatedBy string    `json:"createdBy"`
 		Created   time.Time `json:"created"`
+		// Address is that of the relay in the token.
+		Address string `json:"address,omitempty"`
 	}
 	// EnrollmentTokenList has all enrollment tokens, by name.
 	EnrollmentTokenList struct {
 		Tokens []EnrollmentToken `json:"tokens"`
 	}
 )
-
-// codeAlphabet is Crockford's, which has no letters that look like digits.
-const codeAlphabet = "0123456789abcdefghjkmnpqrstvwxyz"
-
-// BoxCode returns the code on the screen of a box. It has 60 bits of a hash of both keys, so that whoever approves
-// by the code need not trust the relay to name the right ones.
-func BoxCode(key string, encryptionKey []byte) string {
-	sum := sha256.Sum256(append([]byte("warren box "+key), encryptionKey...))
-	text := base32.NewEncoding(codeAlphabet).EncodeToString(sum[:])
-	return text[:4] + "-" + text[4:8] + "-" + text[8:12]
-}
-
-var withoutSeparators = strings.NewReplacer("-", "", ":", "", ".", "", " ", "")
-
-// parseBoxCode returns the code that somebody has read out or typed, if a text has the form of one: three groups of
-// four. Without the separators it could be a MAC address or a serial number.
-func parseBoxCode(text string) (code string, ok bool) {
-	code = strings.NewReplacer("o", "0", "i", "1", "l", "1", " ", "-").Replace(strings.ToLower(text))
-	groups := strings.Split(code, "-")
-	isWrong := func(group string) bool { return len(group) != 4 || strings.Trim(group, codeAlphabet) != "" }
-	return code, len(groups) == 3 && !slices.ContainsFunc(groups, isWrong)
-}
-
-// IsNamed reports whether a text is the code, the serial number or a MAC address of the box. What has the form of a
-// code is only ever taken for one, since a box can claim any serial number.
-func (b Box) IsNamed(text string) bool {
-	if code, ok := parseBoxCode(text); ok {
-		return code == b.Code
-	}
-	typed := withoutSeparators.Replace(strings.ToLower(text))
-	isTyped := func(mac string) bool { return typed != "" && withoutSeparators.Replace(mac) == typed }
-	return slices.ContainsFunc(b.MACs, isTyped) || b.Serial != "" && strings.EqualFold(b.Serial, text)
-}
 
 func boxPath(code string) string { return "/v1/boxes/" + url.PathEscape(code) }
 

@@ -2,6 +2,7 @@ package relay
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -29,6 +30,11 @@ type BoxLink struct {
 	OnAttempt func(error)
 	// OnOffer is called at the start of each connection, and after each change.
 	OnOffer func(BoxOffer)
+	// Addresses, if set, returns those to try in place of the token's.
+	Addresses func() []string
+	// OnAddress, if set, gets the address that has answered, and the one that the relay advertises. It returns whether
+	// to connect again.
+	OnAddress func(reached, advertised string) bool
 
 	mu      sync.Mutex
 	report  BoxReport
@@ -45,12 +51,9 @@ func (l *BoxLink) Report(r BoxReport) {
 
 // Run connects again and again until ctx ends.
 func (l *BoxLink) Run(ctx context.Context) {
-	e := &endpoint{
-		address: l.Token.Address, fingerprint: l.Token.Fingerprint, dialer: proxy.FromEnvironment().WithoutKeepAlive(),
-	}
+	e := &endpoint{fingerprint: l.Token.Fingerprint, dialer: proxy.FromEnvironment().WithoutKeepAlive()}
 	for failures := 1; ; failures++ {
-		r := request{method: http.MethodPost, path: "/v1/box", upgrade: BoxProtocol, body: l.Hello()}
-		conn, err := e.do(ctx, l.Certificate, r)
+		conn, err := l.connect(ctx, e)
 		if ctx.Err() == nil {
 			l.OnAttempt(err)
 		}
@@ -60,7 +63,7 @@ func (l *BoxLink) Run(ctx context.Context) {
 		}
 		if err == nil {
 			began := time.Now()
-			l.serve(ctx, conn)
+			l.serve(ctx, conn, e.address)
 			if time.Since(began) > stableAfter {
 				failures = 1
 			}
@@ -71,7 +74,24 @@ func (l *BoxLink) Run(ctx context.Context) {
 	}
 }
 
-func (l *BoxLink) serve(ctx context.Context, conn net.Conn) {
+// connect returns the relay's answer at the first address at which it has one, or else the first error.
+func (l *BoxLink) connect(ctx context.Context, e *endpoint) (_ net.Conn, first error) {
+	addresses := []string{l.Token.Address}
+	if l.Addresses != nil {
+		addresses = l.Addresses()
+	}
+	r := request{method: http.MethodPost, path: "/v1/box", upgrade: BoxProtocol, body: l.Hello()}
+	for _, e.address = range addresses {
+		conn, err := e.do(ctx, l.Certificate, r)
+		if ReasonOf(err) != Unreachable {
+			return conn, err
+		}
+		first = cmp.Or(first, err)
+	}
+	return nil, first
+}
+
+func (l *BoxLink) serve(ctx context.Context, conn net.Conn, address string) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	context.AfterFunc(ctx, func() { _ = conn.Close() })
@@ -88,6 +108,9 @@ func (l *BoxLink) serve(ctx context.Context, conn net.Conn) {
 		}
 		var offer BoxOffer
 		if json.Unmarshal(lines.Bytes(), &offer) != nil {
+			return
+		}
+		if l.OnAddress != nil && l.OnAddress(address, offer.Address) {
 			return
 		}
 		l.OnOffer(offer)

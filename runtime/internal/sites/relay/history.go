@@ -30,16 +30,22 @@ const (
 	RemovedSite  RemovalKind = "site"
 	RemovedUser  RemovalKind = "user"
 	RemovedToken RemovalKind = "token"
+	// RemovedAuthority is that of a site which has rotated it, or whose name has gone to another cluster.
+	RemovedAuthority RemovalKind = "authority"
 )
 
 // Removal is what remains of a site, a user or an enrollment token.
 type Removal struct {
 	Kind RemovalKind `json:"kind"`
 	Name string      `json:"name"`
-	// Key is the hash of the user's key, or of the site's authority. A site that has never connected has none.
+	// Key is the hash of the user's key, the token's secret or the site's authority.
+	// A site that has never connected has none.
 	Key  string    `json:"key,omitempty"`
 	Time time.Time `json:"time"`
 }
+
+// IsRevokedBy reports whether a removal is that of an enrollment token.
+func (t Token) IsRevokedBy(r Removal) bool { return r.Kind == RemovedToken && r.Key == Hash(t.Secret) }
 
 // InstallationList is what a relay remembers of the boxes that it has installed.
 type InstallationList struct {
@@ -60,7 +66,7 @@ func (l InstallationList) OfSite(site string) []Installation {
 // returns "". A box that is stolen and reset claims the same numbers again.
 func (l InstallationList) UsedUp(name, site string) string {
 	for _, i := range slices.Backward(l.OfSite(site)) {
-		if (Box{Code: i.Code, BoxIdentity: BoxIdentity{Serial: i.Serial, MACs: i.MACs}}).IsNamed(name) {
+		if i.isNamed(name) {
 			return fmt.Sprintf("box %s was installed for site %s on %s", name, site, i.Time.Format(time.DateOnly))
 		}
 	}

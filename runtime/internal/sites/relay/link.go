@@ -72,7 +72,7 @@ func (l *Link) run(ctx context.Context, d dialer) {
 			}
 		}
 		limit := slowestRetry
-		if errors.As(err, new(answerError)) {
+		if errors.As(err, new(answerError)) && !RetriesSoon(err) {
 			limit = slowestCostlyRetry
 		}
 		wait = min(wait, limit)
@@ -89,6 +89,8 @@ func (l *Link) run(ctx context.Context, d dialer) {
 // connect returns the first link that opens, and the error of the first address.
 func (l *Link) connect(ctx context.Context, e *endpoint) (_ net.Conn, address string, first error) {
 	hello, cert := l.Identify()
+	report, _ := l.Reporter.current()
+	hello.Vouches, hello.Voucher = true, VoucherIn(report.Summary)
 	r := request{method: http.MethodPost, path: "/v1/link", upgrade: LinkProtocol, body: hello}
 	for _, e.address = range l.Addresses() {
 		conn, err := e.do(ctx, cert, r)

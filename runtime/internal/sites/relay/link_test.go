@@ -86,6 +86,7 @@ func TestDroppedDialsDoNotHoldUpRetries(t *testing.T) {
 			Addresses: func() []string { return []string{"relay.test:443"} },
 			Identify:  func() (Hello, tls.Certificate) { return Hello{}, tls.Certificate{} },
 			OnAttempt: func(string, error) {},
+			Reporter:  new(Reporter),
 		}
 		var f firewall
 		l.run(ctx, &f)

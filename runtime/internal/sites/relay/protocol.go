@@ -57,6 +57,10 @@ type Hello struct {
 	Revision int64  `json:"revision"`
 	// Succession is set by a machine that has replaced another.
 	Succession *succession.Notice `json:"succession,omitempty"`
+	// Voucher is that of the summary, for a relay that has lost the site. Vouches is set even while there is none,
+	// but not by a manager of 0.2.5.
+	Voucher json.RawMessage `json:"voucher,omitempty"`
+	Vouches bool            `json:"vouches,omitempty"`
 }
 
 // Report is what a manager says about itself when it connects, and whenever that changes.
@@ -91,6 +95,10 @@ type Site struct {
 	Labels Labels     `json:"labels,omitzero"`
 	// Access says, by user, what was granted or is being revoked. Limited users get only their own entry.
 	Access map[string]Access `json:"access,omitempty"`
+	// Address is the one of the relay that the site has dialed last.
+	Address string `json:"address,omitempty"`
+	// Adopted is when an administrator took the site back, unless it has used a token since.
+	Adopted time.Time `json:"adopted,omitzero"`
 	// ReturnedBoxes are the replaced machines that may have unsaved data, until an administrator dismisses them.
 	ReturnedBoxes []ReturnedBox `json:"returnedBoxes,omitempty"`
 	// RebootTurn is Go, Stopped or Lost, and otherwise absent.
@@ -201,6 +209,8 @@ type Error struct {
 	Message string `json:"message"`
 	// Succession is for a manager that was replaced. The relay only passes it on.
 	Succession *succession.Notice `json:"succession,omitempty"`
+	// RetrySoon is for a manager that an administrator may be about to adopt.
+	RetrySoon bool `json:"retrySoon,omitempty"`
 }
 
 func (e *Error) Error() string { return e.Message }

@@ -155,6 +155,7 @@ func (b *Box) load() (err error) {
 		return err
 	}
 	b.link = &relay.BoxLink{Token: b.token, Certificate: b.keys.certificate}
+	b.link.Addresses, b.link.OnAddress = b.dialOrder, b.learnAddress
 	b.newest.Store(b.state.Newest)
 	b.setApproval(nil)
 	if b.state.Approval != nil {
@@ -232,14 +233,14 @@ func background(ctx context.Context, run func(context.Context)) (stop func()) {
 
 // show tells people at the box how to name it to head office, and how far it has come.
 func (b *Box) show(text string) {
-	label := "box " + b.keys.code
+	label := "box " + b.keys.fullCode
 	if serial := readSerial("/sys"); serial != "" {
 		label += ", serial number " + serial
 	}
 	if macs := readMACs(); len(macs) > 0 {
 		label += ", MAC " + strings.Join(macs, " ")
 	}
-	b.Log.Info("this box is not a node yet", "code", b.keys.code, "state", text)
+	b.Log.Info("this box is not a node yet", "code", b.keys.fullCode, "state", text)
 	b.SetStatus(fmt.Errorf("%s: %s", label, text))
 	showOnScreen(b.RunDir, label+"\n"+text)
 }

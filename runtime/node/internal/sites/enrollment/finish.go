@@ -68,7 +68,7 @@ func (b *Box) setUp(ctx context.Context, a fleet.Approval, s store.Store) error 
 	verb := map[relay.BoxAction]string{relay.FoundSite: "approve", relay.ReplaceSite: "replace"}[a.Action]
 	ctx = store.WithAuthor(ctx, fmt.Sprintf("%s (admin) via site %s, box %s", a.By, verb, b.keys.code))
 	token := relay.Token{
-		Kind: relay.SiteToken, Name: a.Site, Address: b.token.Address, Fingerprint: b.token.Fingerprint,
+		Kind: relay.SiteToken, Name: a.Site, Address: b.addresses().Reached, Fingerprint: b.token.Fingerprint,
 		Secret: b.state.SiteSecret, Login: a.Login,
 	}
 	users := func(ctx context.Context, t relay.Token) ([]store.Op, error) { return userOps(ctx, s, t) }

@@ -69,7 +69,8 @@ func Reset(dataDir, runDir string) error {
 }
 
 func remove(dataDir string) error {
-	return errors.Join(osfile.IgnoreMissing(os.Remove(filepath.Join(dataDir, File))), durable.SyncDir(dataDir))
+	removeFile := func(name string) error { return osfile.IgnoreMissing(os.Remove(filepath.Join(dataDir, name))) }
+	return errors.Join(removeFile(addressFile), removeFile(File), durable.SyncDir(dataDir))
 }
 
 func newState() (s state, err error) {
@@ -125,7 +126,8 @@ func (s state) isFromImage(machine membership.Hardware) bool {
 type keys struct {
 	certificate tls.Certificate
 	encryption  *ecdh.PrivateKey
-	code        string
+	// code names the box, and fullCode is on its screen.
+	code, fullCode string
 }
 
 func (s state) keys() (k keys, err error) {
@@ -139,7 +141,8 @@ func (s state) keys() (k keys, err error) {
 	if k.encryption, err = ecdh.X25519().NewPrivateKey(s.EncryptionKey); err != nil {
 		return k, err
 	}
-	k.code = relay.BoxCode(relay.Hash(k.certificate.Leaf.RawSubjectPublicKeyInfo), k.encryption.PublicKey().Bytes())
+	hash, encryptionKey := relay.Hash(k.certificate.Leaf.RawSubjectPublicKeyInfo), k.encryption.PublicKey().Bytes()
+	k.code, k.fullCode = relay.BoxCode(hash, encryptionKey), relay.FullBoxCode(hash, encryptionKey)
 	return k, nil
 }
 

@@ -27,6 +27,7 @@ type enrollmentToken struct {
 	Hash      string    `json:"hash"`
 	CreatedBy string    `json:"createdBy"`
 	Created   time.Time `json:"created"`
+	Address   string    `json:"address,omitempty"` // of the relay, in the token
 }
 
 // approval is the record of an approved box.
@@ -237,7 +238,7 @@ func (s *Server) createEnrollmentToken(c call) error {
 			return relay.Errorf(relay.Exists, "the enrollment token %s exists already; choose another name", c.name())
 		}
 		r.EnrollmentTokens[c.name()] = enrollmentToken{
-			Hash: relay.Hash(secret), CreatedBy: c.user.Name, Created: time.Now().UTC(),
+			Hash: relay.Hash(secret), CreatedBy: c.user.Name, Created: time.Now().UTC(), Address: s.config.Advertise,
 		}
 		return nil
 	})
@@ -253,7 +254,9 @@ func (s *Server) listEnrollmentTokens(c call) error {
 	list := relay.EnrollmentTokenList{Tokens: []relay.EnrollmentToken{}}
 	for _, name := range meta.SortedKeys(tokens) {
 		t := tokens[name]
-		list.Tokens = append(list.Tokens, relay.EnrollmentToken{Name: name, CreatedBy: t.CreatedBy, Created: t.Created})
+		list.Tokens = append(list.Tokens, relay.EnrollmentToken{
+			Name: name, CreatedBy: t.CreatedBy, Created: t.Created, Address: s.addressOr(t.Address),
+		})
 	}
 	return c.reply(list)
 }

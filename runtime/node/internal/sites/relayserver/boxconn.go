@@ -72,7 +72,7 @@ func (s *Server) acceptBox(c call) error {
 	b := &box{
 		key: c.key(), identity: hello.BoxIdentity, siteToken: hello.SiteToken, token: relay.Hash(hello.Secret),
 		from: c.from(), source: sourceOf(c.Context().Value(connKey{}).(net.Conn)), since: time.Now().UTC(),
-		report: relay.BoxReport{Approval: hello.Approval, Installed: hello.Installed}, conn: conn,
+		report: relay.BoxReport{Approval: hello.Approval, Installed: hello.Installed}, conn: conn, address: c.Host,
 	}
 	if err := s.boxes.add(code, b, stored); err != nil {
 		cancel()
@@ -127,7 +127,7 @@ func (s *Server) sendOffers(ctx context.Context, code string, conn *boxConn, to 
 }
 
 func (s *Server) sendOffer(code string, a approval, conn *boxConn, to net.Conn, has int64) (err error) {
-	offer := relay.BoxOffer{ID: a.ID}
+	offer := relay.BoxOffer{ID: a.ID, Address: s.config.Advertise}
 	if a.isOpen() && a.ID != has {
 		offer.Sealed, err = os.ReadFile(filepath.Join(s.config.Dir, approvalsDir, a.file(code)))
 		if err != nil {

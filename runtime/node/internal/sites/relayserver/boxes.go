@@ -29,7 +29,7 @@ type box struct {
 	key, siteToken string
 	identity       relay.BoxIdentity
 	token          string // the hash of its enrollment token
-	from           string
+	from, address  string
 	source         netip.Addr
 	since, left    time.Time
 	report         relay.BoxReport
@@ -188,6 +188,7 @@ func (all *boxes) describeLocked(code string, stored *records) (relay.Box, bool)
 	if b != nil {
 		out.Key, out.BoxIdentity, out.BoxReport = b.key, b.identity, b.report
 		out.Connected, out.From, out.Since = b.conn != nil, b.from, b.since
+		out.Address = b.address
 	}
 	switch {
 	case !isApproved:

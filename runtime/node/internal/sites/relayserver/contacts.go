@@ -16,6 +16,7 @@ import (
 type contact struct {
 	Time    time.Time       `json:"time"`
 	Summary json.RawMessage `json:"summary,omitempty"`
+	Address string          `json:"address,omitempty"`
 }
 
 // contactsRate limits the writes of a relay whose sites keep changing, in bytes a second.
@@ -49,7 +50,7 @@ func (s *Server) keepContacts(ctx context.Context, changed <-chan struct{}) {
 func (s *Server) saveContacts() (size int, err error) {
 	contacts := map[string]contact{}
 	for _, site := range s.Sites() {
-		contacts[site.Name] = contact{Time: site.LastContact, Summary: site.Summary}
+		contacts[site.Name] = contact{Time: site.LastContact, Summary: site.Summary, Address: site.Address}
 	}
 	data, err := json.Marshal(contacts)
 	if err != nil {

@@ -44,12 +44,19 @@ func (c chain) isOfManager() bool {
 
 // signer returns the authority in the chain that has signed the manager's certificate, or "".
 func (c chain) signer() authority {
-	for _, ca := range c[1:] {
-		if a := authorityOf(ca); ca.IsCA && a.hasSigned(c[0]) {
-			return a
-		}
+	if ca := c.signingCertificate(); ca != nil {
+		return authorityOf(ca)
 	}
 	return ""
+}
+
+func (c chain) signingCertificate() *x509.Certificate {
+	for _, ca := range c[1:] {
+		if ca.IsCA && authorityOf(ca).hasSigned(c[0]) {
+			return ca
+		}
+	}
+	return nil
 }
 
 // descendsFrom reports whether the manager's certificate is from an authority, or from a successor of it.
@@ -79,7 +86,7 @@ func (r siteRecord) admit(c chain, hello relay.Hello) (siteRecord, bool) {
 	case !c.isOfManager():
 		return r, false
 	case r.Token.accepts(hello.Secret):
-		r = r.redeemedBy(c, hello)
+		r = r.redeemedBy(c.signer(), hello)
 	case r.isSuperseded(hello.Revision), !c.descendsFrom(r.Authority) && !c.descendsFrom(r.Recovered):
 		return r, false
 	case c.trusts(r.Authority): // no rotation has ended
@@ -115,7 +122,7 @@ func (s *Server) authenticate(hello relay.Hello, c chain) (authority, error) {
 		if after, ok = before.admit(c, hello); !ok {
 			return refusal
 		}
-		r.Sites[hello.Site] = after
+		r.setSite(hello.Site, after)
 		if after.Token != before.Token {
 			r.recordRedemption(hello.Secret)
 		}

@@ -50,10 +50,22 @@ func (r *records) recordRemoval(kind relay.RemovalKind, name, key string) {
 	r.Removals = appendNewest(r.Removals, relay.Removal{Kind: kind, Name: name, Key: key, Time: time.Now().UTC()})
 }
 
+// setSite keeps the authority that a site gives up, so that a machine which still has it is not taken for a lost site.
+func (r *records) setSite(name string, site siteRecord) {
+	if former := r.Sites[name].Authority; former != "" && former != site.Authority {
+		r.recordRemoval(relay.RemovedAuthority, name, former.hash())
+	}
+	r.Sites[name] = site
+}
+
+func (r *records) hasRemoved(key string) bool {
+	return slices.ContainsFunc(r.Removals, func(x relay.Removal) bool { return x.Key == key })
+}
+
 // revokeEnrollmentToken marks the token's installations, since a later token may get the same name.
 func (r *records) revokeEnrollmentToken(name string) {
+	r.recordRemoval(relay.RemovedToken, name, r.EnrollmentTokens[name].Hash)
 	delete(r.EnrollmentTokens, name)
-	r.recordRemoval(relay.RemovedToken, name, "")
 	r.Installations = slices.Clone(r.Installations)
 	for i := range r.Installations {
 		if r.Installations[i].Token == name {

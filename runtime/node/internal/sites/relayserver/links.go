@@ -28,6 +28,8 @@ const (
 // link is the connection of a manager.
 type link struct {
 	site, node, from string
+	address          string // of the relay, as the manager has dialed it
+	claim            *claim // nil unless it says that it is a successor
 	store            string
 	revision         int64
 	authority        authority // of the site, when the link was admitted
@@ -71,14 +73,17 @@ func (s *Server) acceptLink(c call) error {
 	}
 	l := &link{
 		site: hello.Site, node: c.TLS.PeerCertificates[0].Subject.CommonName, from: c.from(),
-		store: hello.Store, revision: hello.Revision,
+		store: hello.Store, revision: hello.Revision, address: c.Host,
 	}
 	err := cmp.Or(checkName(l.site), checkName(l.node), checkName(l.store))
 	if err != nil {
 		return err
 	}
 	if l.authority, err = s.authenticate(hello, c.TLS.PeerCertificates); err != nil {
-		return err
+		return s.refuseLink(c, hello, err)
+	}
+	if hello.Succession != nil {
+		l.claim = claimOf(c, hello)
 	}
 	s.unknown.admit(c.Request)
 	clear(c.TLS.PeerCertificates) // the connection would keep them: a sixth of its memory
@@ -216,7 +221,7 @@ func (s *Server) removeLinkLocked(l *link) {
 		return
 	}
 	site, _ := s.describeLocked(l.site)
-	s.contacts[l.site] = contact{Time: site.LastContact, Summary: site.Summary}
+	s.contacts[l.site] = contact{Time: site.LastContact, Summary: site.Summary, Address: site.Address}
 	s.links[l.site] = slices.Concat(links[:i], links[i+1:])
 	if len(links) == 1 {
 		delete(s.links, l.site)

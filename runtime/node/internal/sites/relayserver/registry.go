@@ -61,6 +61,7 @@ type siteRecord struct {
 	// Revision is that of Store when it used the token.
 	Revision     int64         `json:"revision,omitempty"`
 	Replacements []replacement `json:"replacements,omitempty"` // oldest first
+	Adopted      time.Time     `json:"adopted,omitzero"`
 }
 
 type invitation struct {

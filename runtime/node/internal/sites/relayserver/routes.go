@@ -50,6 +50,11 @@ func (s *Server) routes() http.Handler {
 		"GET /v1/reboots":         s.forUsers(s.getReboots),
 		"DELETE /v1/reboots/stop": s.forAdminsWithoutName(s.resumeReboots),
 
+		"GET /v1/claims":                                s.forUsers(s.listClaims),
+		"POST /v1/sites/{name}/adoption":                s.forAdmins(s.adopt),
+		"POST /v1/enrollment-tokens/{name}/restoration": s.forAdmins(s.restoreEnrollmentToken),
+		"GET /v1/move":                                  s.forUsers(s.describeMove),
+
 		"POST /v1/box":                            s.acceptBox,
 		"GET /v1/boxes":                           s.forUsers(s.listBoxes),
 		"GET /v1/boxes/{name}":                    s.forAdmins(s.awaitBox),
@@ -133,7 +138,9 @@ func (s *Server) fail(c call, err error) {
 		s.refused.Add(1)
 		s.refusalLog.Do(func() { s.config.Log.Info("refused a request", "from", c.from(), "cause", err.Error()) })
 	}
-	c.write(statusOf(reason), relay.Error{Reason: reason, Message: err.Error(), Succession: relay.SuccessionOf(err)})
+	c.write(statusOf(reason), relay.Error{
+		Reason: reason, Message: err.Error(), Succession: relay.SuccessionOf(err), RetrySoon: relay.RetriesSoon(err),
+	})
 }
 
 func (c call) name() string { return c.PathValue("name") }

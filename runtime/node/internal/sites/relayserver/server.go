@@ -44,6 +44,7 @@ type Server struct {
 	registry     *registry
 	unknown      unknownConns
 	boxes        boxes
+	claims       claims
 	reboots      reboots
 	transport    *http.Transport
 	probeTimeout time.Duration
@@ -68,7 +69,7 @@ func Open(c Config) (*Server, error) {
 		config: c, probeTimeout: 12 * time.Second, refusalLog: rate.Sometimes{First: 20, Interval: 10 * time.Second},
 		transport: newTransport(c.PingAfter),
 		links:     map[string][]*link{}, streams: map[*stream]struct{}{},
-		boxes: boxes{byCode: map[string]*box{}},
+		boxes: boxes{byCode: map[string]*box{}}, claims: claims{byID: map[string]*claim{}},
 	}
 	var err error
 	if s.registry, err = openRegistry(c.Dir); err != nil {
@@ -79,6 +80,7 @@ func Open(c Config) (*Server, error) {
 	}
 	s.loadReboots()
 	s.loadContacts()
+	s.announceMove()
 	return s, s.writeAdminToken()
 }
 

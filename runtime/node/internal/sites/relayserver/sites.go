@@ -44,6 +44,7 @@ func (s *Server) describeLocked(name string) (relay.Site, []*link) {
 	site := relay.Site{Name: name, State: relay.SiteSilent, LastContact: last.Time, RebootTurn: s.rebootTurn(name)}
 	stored := s.registry.get()
 	site.Labels, site.Access = stored.Labels[name], stored.Access[name]
+	site.Adopted, site.Address = stored.Sites[name].Adopted, last.Address
 	site.ReturnedBoxes = stored.Sites[name].returnedBoxes()
 	if stored.Sites[name].Authority == "" {
 		site.State = relay.SitePending
@@ -58,6 +59,9 @@ func (s *Server) describeLocked(name string) (relay.Site, []*link) {
 		site.Links = append(site.Links, info)
 		if heard := l.conn.lastRead(); i == 0 || heard.After(site.LastContact) {
 			site.LastContact = heard
+		}
+		if i == 0 || site.Address == s.config.Advertise { // any manager with another address matters
+			site.Address = l.address
 		}
 		if site.Summary == nil && !info.Twin {
 			site.Summary = info.Summary
@@ -128,6 +132,7 @@ func (s *Server) addSite(c call) error {
 		return err
 	}
 	secret, token := newToken(c.user, siteTokenLifetime)
+	token.Address = s.config.Advertise
 	err := s.update(func(r *records) error {
 		site := r.Sites[c.name()]
 		if site.Authority != "" && !request.Replace {
@@ -160,9 +165,10 @@ func (s *Server) setLabels(c call) error {
 }
 
 func (s *Server) removeSite(c call) error {
+	open := s.openClaims()
 	err := s.update(func(r *records) error {
 		if _, ok := r.Sites[c.name()]; !ok {
-			return noSite(c.name())
+			return r.dismiss(c.name(), open)
 		}
 		r.removeSite(c.name())
 		return nil

@@ -30,8 +30,8 @@ func (r siteRecord) isSuperseded(revision int64) bool {
 
 // redeemedBy returns the record of a site whose token a manager has used. An administrator has chosen that store, so no
 // earlier notice holds against it.
-func (r siteRecord) redeemedBy(c chain, hello relay.Hello) siteRecord {
-	next := siteRecord{Authority: c.signer(), Store: hello.Store, Revision: hello.Revision}
+func (r siteRecord) redeemedBy(a authority, hello relay.Hello) siteRecord {
+	next := siteRecord{Authority: a, Store: hello.Store, Revision: hello.Revision}
 	for _, old := range r.Replacements {
 		if !old.Notice.Supersedes(hello.Revision) {
 			next.Replacements = append(next.Replacements, old)

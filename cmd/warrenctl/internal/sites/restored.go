@@ -1,0 +1,79 @@
+package sites
+
+import (
+	"context"
+	"slices"
+
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/relaylogin"
+	"warren.io/warren/runtime/client"
+)
+
+// keepRemovals copies the relay's removals to the laptop, and returns those that the relay has lost.
+func (o *office) keepRemovals(current []client.RelayRemoval) []client.RelayRemoval {
+	lost, err := o.login.KeepRemovals(current)
+	if err != nil {
+		o.Note("warning: cannot keep the list of what was removed from the relay: %v", err)
+	}
+	return lost
+}
+
+// fetchRemovals follows each removal. If the relay does not answer, the next site list makes up for that.
+func (o *office) fetchRemovals(ctx context.Context) (lost []client.RelayRemoval) {
+	list, err := o.relay.Claims(ctx)
+	if err != nil {
+		return nil
+	}
+	return o.keepRemovals(list.Removals)
+}
+
+// noteApproval keeps what site adopt needs if the relay loses an approval.
+func (o *office) noteApproval(a client.BoxApproval, labels map[string]string) {
+	if a.Action == client.BoxJoinsSite {
+		return
+	}
+	err := o.login.ChangeSiteNotes(a.Site, func(n *relaylogin.SiteNotes) {
+		n.Issued = a.Issued()
+		if a.Action == client.BoxFoundsSite {
+			n.Labels = labels
+		}
+	})
+	if err != nil {
+		o.Note("warning: cannot keep a note of the approval for site %s: %v", a.Site, err)
+	}
+}
+
+// refusedSites returns those that site list shows, and warns of what else a restore of the relay has done.
+func (o *office) refusedSites(ctx context.Context, sites []client.RelaySite) ([]client.SiteClaimant, error) {
+	all, lost, err := o.claimants(ctx, sites)
+	if client.RelayReasonOf(err) == client.RelayUnsupported {
+		return nil, nil
+	}
+	o.warnOfRevived(ctx, lost, sites)
+	return slices.DeleteFunc(all, client.SiteClaimant.StaysOut), err
+}
+
+func (o *office) warnOfRevived(ctx context.Context, lost []client.RelayRemoval, sites []client.RelaySite) {
+	if len(lost) == 0 {
+		return
+	}
+	users, _ := o.relay.Users(ctx)             // without an answer there is nothing to warn of
+	tokens, _ := o.relay.EnrollmentTokens(ctx) // only administrators see them
+	for _, text := range client.RevivedAtRelay(lost, sites, users, tokens) {
+		o.Note("warning: %s", ctl.Sanitize(text))
+	}
+}
+
+// warnOfMove names what still depends on a former address of the relay.
+func (o *office) warnOfMove(ctx context.Context) {
+	move, err := o.relay.Move(ctx)
+	if err != nil {
+		o.Note("warning: cannot ask whether the relay has moved: %v", err)
+	}
+	for _, text := range move.Warnings() {
+		o.Note("warning: %s", ctl.Sanitize(text))
+	}
+	if slices.Contains(move.Former, o.login.Address) {
+		o.Note("warning: you use a former address of the relay; run: warrenctl site login --address %s", ctl.Sanitize(move.Address))
+	}
+}
