@@ -64,7 +64,10 @@ var proven = map[string]string{
 	"site reboots": badKernel, "site reboots --resume": badKernel, "site reboots -o": badKernel, "site reboots --output": badKernel,
 	"site adopt": restoredRelay, "site adopt --yes": restoredRelay, "site adopt --force": restoredRelay,
 	"site adopt --timeout": restoredRelay, "site token --restore": restoredRelay,
-	"site forward": colleagues, "site invite": colleagues, "site invite --admin": colleagues,
+	"site retire": retired, "site retire --node": retired, "site retire --dry-run": retired, "site retire --yes": retired,
+	"site retire --timeout": retired, "site retire --yes-lose-volumes": outOfSight, "site retire --no-backup": outOfSight,
+	"site retire --force": outOfSight,
+	"site forward":        colleagues, "site invite": colleagues, "site invite --admin": colleagues,
 	"site grant": colleagues, "site revoke": colleagues, "site users": colleagues, "site users -o": colleagues,
 	"site users --output": colleagues, "site invite --limited": twoShops, "site grant --project": twoShops,
 
@@ -112,6 +115,8 @@ const (
 
 // These need a relay.
 const (
+	retired    = "e2e/sites/retire_test.go:TestRetirement"
+	outOfSight = "e2e/sites/retire_test.go:TestRetirementOutOfSight"
 	threeSites = "e2e/sites/sites_test.go:TestThreeSites"
 	withList   = "e2e/sites/list_test.go:TestListAfterTheFirstDay"
 	twoShops   = "e2e/sites/shops_test.go:TestTwoShops"

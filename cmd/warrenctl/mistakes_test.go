@@ -163,6 +163,7 @@ var right = map[string]struct {
 	"site approve":           {"k7qm-2xwd-9f4h shop", false},
 	"site replace":           {"shop k7qm-2xwd-9f4h --from /backups", false},
 	"site adopt":             {"all", false},
+	"site retire":            {"shop", false},
 	"site cancel":            {"k7qm-2xwd-9f4h", false},
 	"site users":             {"", false},
 	"whoami":                 {"", true},

@@ -24,7 +24,7 @@ import (
 func Command(p *ctl.Program, execute ctl.Execute) *cli.Command {
 	return &cli.Command{
 		Name: "site", Usage: "add, list and reach clusters behind a relay",
-		ArgsUsage: "login|add|connect|list|rm|token|tokens|approve|replace|cancel|adopt|each|forward|reboots|invite|grant|revoke|users ...",
+		ArgsUsage: "login|add|connect|list|rm|token|tokens|approve|replace|cancel|retire|adopt|each|forward|reboots|invite|grant|revoke|users ...",
 		Subcommands: []*cli.Command{
 			loginCommand(p),
 			{
@@ -37,12 +37,12 @@ func Command(p *ctl.Program, execute ctl.Execute) *cli.Command {
 				ArgsUsage: "[SITES]", Description: selectionHelp, Flags: outputFlags(), Action: action(p, (*office).list),
 			},
 			{
-				Name: "rm", Aliases: []string{"remove"}, Usage: "revoke sites; they keep running, out of your reach",
+				Name: "rm", Aliases: []string{"remove"}, Usage: "revoke sites; they keep running with their secrets, unless you retire them",
 				ArgsUsage: "NAME...", Action: action(p, (*office).remove),
 				Flags: []cli.Flag{&cli.BoolFlag{Name: "yes", Usage: "do not ask"}},
 			},
 			adoptCommand(p), tokenCommand(p), tokensCommand(p), approveCommand(p), replaceCommand(p), cancelCommand(p),
-			eachCommand(p, execute), forwardCommand(p), rebootsCommand(p),
+			retireCommand(p, execute), eachCommand(p, execute), forwardCommand(p), rebootsCommand(p),
 			inviteCommand(p), grantCommand(p), revokeCommand(p), usersCommand(p),
 		},
 	}
@@ -241,6 +241,7 @@ func (o *office) remove(c *cli.Context) error {
 	}
 	if !c.Bool("yes") {
 		o.Note("Connecting %s again will need somebody on site.", strings.Join(names, ", "))
+		o.Note("The boxes keep their secrets and data, and go on running. To wipe them instead: warrenctl site retire %s", names[0])
 		if !o.Confirm(c.Context) {
 			return ctl.WithHint(errors.New("not confirmed; nothing was changed"), "the same command with --yes")
 		}
