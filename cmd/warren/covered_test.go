@@ -81,7 +81,6 @@ var proven = map[string]string{
 	"relay --log-format":           "e2e/sites/link_test.go:TestRelayWithoutRoot",
 	"relay --log-level":            "e2e/sites/link_test.go:TestRelayWithoutRoot",
 	"relay --reboot-timeout":       "e2e/sites/reboots_test.go:restartRelayWithTimeout",
-	"relay --reboot-timeout":       "e2e/sites/reboots_test.go:restartRelay",
 	"relay --notify-dir":           "e2e/sites/office_test.go:startRelay",
 	"relay --notify-format":        "e2e/sites/office_test.go:startRelay",
 	"relay --notify-delay":         "e2e/sites/office_test.go:startRelay",
