@@ -159,6 +159,7 @@ var right = map[string]struct {
 	"site grant":             {"bob viewer all", false},
 	"site revoke":            {"bob all", false},
 	"site token":             {"image", false},
+	"site reboots":           {"", false},
 	"site tokens":            {"", false},
 	"site approve":           {"k7qm-2xwd-9f4h shop", false},
 	"site replace":           {"shop k7qm-2xwd-9f4h --from /backups", false},
