@@ -39,6 +39,7 @@ var previewed = map[string]string{
 	"service update":    "force",
 	"set env":           "selector all env from keys prefix containers overwrite list",
 	"set image":         "selector all",
+	"site each":         "parallel fail-fast list env yes max-failures", // in TestEachWithList
 	"site retire":       "node yes yes-lose-volumes no-backup force",
 }
 

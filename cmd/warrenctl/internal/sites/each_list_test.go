@@ -95,3 +95,11 @@ func TestEachWithList(t *testing.T) {
 		})
 	}
 }
+
+func TestMaskOf(t *testing.T) {
+	values := map[string]string{"KEY": "sesame", "OLD_KEY": `sesame"2`, "CA_KEY": "first\nsecond", "WAVE": "pilot"}
+	got := maskOf(values, nil).Replace(fmt.Sprintf("%s %[1]q second pilot", values["OLD_KEY"]))
+	if want := `*** "***" *** pilot`; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
@@ -69,7 +70,8 @@ func maskOf(values map[string]string, alsoSecret []string) *strings.Replacer {
 	slices.SortFunc(secrets, func(a, b string) int { return cmp.Compare(len(b), len(a)) }) // one may begin with another
 	for _, secret := range secrets {
 		if len(secret) >= minMasked {
-			pairs = append(pairs, secret, "***")
+			quoted := strconv.Quote(secret) // as errors have it
+			pairs = append(pairs, quoted[1:len(quoted)-1], "***", secret, "***")
 		}
 	}
 	return strings.NewReplacer(pairs...)

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/runtime/manifest"
@@ -183,7 +184,7 @@ func (l *fleetList) addRow(line int, cells []string, base candidate) error {
 	for i, cell := range named {
 		column, cell := l.columns[i], strings.TrimSpace(cell)
 		next.setCell(column, cell)
-		if isMangled := scientific.MatchString(cell) || formulaError.MatchString(cell); isMangled && column != "" && column != "serial" {
+		if looksRewritten(column, cell) {
 			l.warn(line, "%s looks like a number or a formula that a spreadsheet has rewritten; %s", column, formatAsText)
 		}
 	}
@@ -197,6 +198,16 @@ func (l *fleetList) addRow(line int, cells []string, base candidate) error {
 	}
 	l.rows = append(l.rows, next)
 	return nil
+}
+
+// looksRewritten leaves serial numbers to be compared with the boxes. Only a key is suspect for a point or a comma,
+// since another value may be a version or an address.
+func looksRewritten(column, cell string) bool {
+	if column == "" || column == "serial" {
+		return false
+	}
+	isFormatted := decorated.MatchString(cell) && strings.Trim(cell, "0123456789") != ""
+	return scientific.MatchString(cell) || formulaError.MatchString(cell) || isFormatted && secretColumn.MatchString(column)
 }
 
 const formatAsText = "format the column as text, and enter the value again"
@@ -221,7 +232,7 @@ func (x *candidate) setCell(column, cell string) {
 }
 
 // decorated is a number with a spreadsheet's apostrophe, separators of thousands, or decimal places.
-var decorated = regexp.MustCompile(`^'?(\d+|\d{1,3}(?:[., ]\d{3})+)(?:[.,]00?)?$`)
+var decorated = regexp.MustCompile(`^'?(\d+|\d{1,3}(?:[.,\pZ]\d{3})+)(?:[.,]00?)?$`)
 
 // isRewritten reports whether a spreadsheet would save a serial number as a cell.
 func isRewritten(serial, cell string) bool {
@@ -236,5 +247,6 @@ func isRewritten(serial, cell string) bool {
 	}
 	digits := cmp.Or(strings.TrimLeft(serial, "0"), "0")
 	kept := digits[:min(len(digits), precision)] + strings.Repeat("0", max(len(digits)-precision, 0))
-	return slices.Contains([]string{serial, digits, kept}, strings.NewReplacer(".", "", ",", "", " ", "").Replace(found[1]))
+	groups := strings.FieldsFunc(found[1], func(r rune) bool { return !unicode.IsDigit(r) })
+	return slices.Contains([]string{serial, digits, kept}, strings.Join(groups, ""))
 }

@@ -57,14 +57,15 @@ func TestMistakesInLists(t *testing.T) {
 		"":                          "^1: no line names the columns",
 		"A1,north,sesame\n":         "^1: no line names the columns",
 		"Shops\nserial,site,Site\n": "^2: column 3 has the same name",
-		"serial,site,KEY\nA1,north,sesame,more\n":    "^2: has 4 cells, but there are 3 columns",
-		"serial,site,KEY\nA1,north,\"sesame\nB2,a\n": "^2: extraneous or missing \"",
-		"serial,site\nA1,north\nB2,north\n":          "^3: line 2 has the first box of north",
-		"serial,site,A,B\nA1,north,sesame,more,\n":   "^2: there are more cells than columns",
-		"serial,site,KEY\nA1,,sesame\n":              "^2: skipping a line without a site",
-		"site;KEY\nnorth;1,2E+11\n":                  "^2: KEY looks like a number or a formula",
-		"site;KEY\nnorth;#NAME?\n":                   "^2: KEY looks like a number or a formula",
-		"site,Key\nnorth,sesame\n":                   `^1: ignoring the column "Key"`,
+		"serial,site,KEY\nA1,north,sesame,more\n":           "^2: has 4 cells, but there are 3 columns",
+		"serial,site,KEY\nA1,north,\"sesame\nB2,a\n":        "^2: extraneous or missing \"",
+		"serial,site\nA1,north\nB2,north\n":                 "^3: line 2 has the first box of north",
+		"serial,site,A,B\nA1,north,sesame,more,\n":          "^2: there are more cells than columns",
+		"serial,site,KEY\nA1,,sesame\n":                     "^2: skipping a line without a site",
+		"site;KEY\nnorth;1,2E+11\n":                         "^2: KEY looks like a number or a formula",
+		"site;KEY\nnorth;#NAME?\n":                          "^2: KEY looks like a number or a formula",
+		"site;IP;KEY\nnorth;192.168.100.200;120\u00a0000\n": "\\A2: KEY looks like",
+		"site,Key\nnorth,sesame\n":                          `^1: ignoring the column "Key"`,
 	} {
 		l, err := parseText(t, text)
 		got := strings.Join(append(l.warnings, fmt.Sprint(err)), "\n")
