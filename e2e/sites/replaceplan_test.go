@@ -118,7 +118,7 @@ func TestReplacementKeepsTheLastSales(t *testing.T) {
 	must(t, errors.Join(os.WriteFile(filepath.Join(dirs[0], "receipt"), nil, 0o600), s.first.Heal()))
 	s.first.Start("run")
 	s.standsDown(s.first)
-	const notice = `replaced box \(node n1\) has returned with data that no backup has: volume db .* in /\S+/db-\d+/data`
+	const notice = `replaced box \(node n1\) has returned with data that the site lacks: volume db .* in /\S+/db-\d+/data`
 	anna.sees(notice, s.posts.String)
 	s.relay.KillWarren()
 	s.startRelay()

@@ -62,6 +62,8 @@ type Identity struct {
 	Succession *succession.Notice `json:"succession,omitempty"`
 	// ReplacedAt is the epoch of the machine that has replaced this one.
 	ReplacedAt int64 `json:"replacedAt,omitempty"`
+	// SuccessorRestored is succession.Notice.Restored of that machine.
+	SuccessorRestored int64 `json:"successorRestored,omitempty"`
 }
 
 // IsWorker reports whether the node has no store of its own.

@@ -160,6 +160,7 @@ func (r SiteRecovery) commit(ctx context.Context, plan *restore.Plan, state *bac
 	id.Role, id.Managers = "", nil
 	if r.Succeed {
 		id.Epoch = max(id.Epoch, r.successor.after)
+		r.successor.restored = plan.NewestFrom(id.Name)
 	}
 	id.Epoch = newEpoch(max(state.Revision, id.Epoch), state.Created, time.Now())
 	if err := area.Begin(plan); err != nil {

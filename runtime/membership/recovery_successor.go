@@ -45,6 +45,8 @@ type successor struct {
 	listen   string
 	// after is the latest epoch on the target. The successor's is higher whatever its clock says.
 	after int64
+	// restored is that of the notice.
+	restored int64
 }
 
 // planSuccession finds what the successor takes over besides the data, and warns of what cannot be carried over.
@@ -143,7 +145,7 @@ func (r SiteRecovery) succeed(id Identity) (err error) {
 	if s == nil {
 		return nil
 	}
-	n := succession.Notice{Cluster: id.Cluster, Node: id.Name, Epoch: id.Epoch}
+	n := succession.Notice{Cluster: id.Cluster, Node: id.Name, Epoch: id.Epoch, Restored: s.restored}
 	if n.Signature, err = pki.SignDigest(r.keysDir(), n.Digest()); err != nil {
 		return fmt.Errorf("sign the notice for the machine that is replaced: %w", err)
 	}

@@ -43,7 +43,7 @@ func (m *Member) StandDown(ctx context.Context, n succession.Notice) {
 	if revision := s.Health().Revision; revision == 0 || !n.Supersedes(max(revision, m.Identity().Epoch)) {
 		return
 	}
-	if err := m.Update(func(id *Identity) { id.ReplacedAt = n.Epoch }); err != nil {
+	if err := m.Update(func(id *Identity) { id.ReplacedAt, id.SuccessorRestored = n.Epoch, n.Restored }); err != nil {
 		// The next process would start the tasks again. This one hears the notice again, and has another try.
 		m.Log.Error(err, "another machine has replaced this one, which cannot record that; stopping its tasks")
 		m.StopTasks(ctx)

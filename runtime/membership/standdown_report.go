@@ -82,7 +82,8 @@ func objectsIn[P meta.Object](all []meta.Object) (found []P) {
 
 // findUnsaved compares the volumes of this machine with the backups in its store.
 func (m *Member) findUnsaved(objects []meta.Object) (u relay.Unsaved, unread error) {
-	replaced := time.Unix(m.Identity().ReplacedAt/maxCommitRate, 0)
+	id := m.Identity()
+	lastUsed := cmp.Or(id.SuccessorRestored, id.ReplacedAt/maxCommitRate) // a successor of 0.2.5 tells only when it began
 	for _, v := range objectsIn[*v1.Volume](objects) {
 		if v.Status.Node != m.Name {
 			continue
@@ -95,7 +96,7 @@ func (m *Member) findUnsaved(objects []meta.Object) (u relay.Unsaved, unread err
 		one := relay.UnsavedVolume{Name: v.Metadata.Name, Path: path, Changed: changed}
 		for _, s := range objectsIn[*v1.BackupSeries](objects) {
 			made := s.Status.Found.Time
-			mayBeOnSuccessor := s.Spec.VolumeUID == v.Metadata.UID && made.Before(replaced)
+			mayBeOnSuccessor := s.Spec.VolumeUID == v.Metadata.UID && made.Unix() <= lastUsed
 			if mayBeOnSuccessor && made.After(one.BackedUp) {
 				one.BackedUp = made
 			}

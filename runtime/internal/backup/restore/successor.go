@@ -20,6 +20,16 @@ func (c Catalog) LatestEpoch(cluster string) (epoch int64) {
 	return epoch
 }
 
+// NewestFrom returns when a node made the newest of the volume backups that the plan uses, in Unix seconds, or 0.
+func (p *Plan) NewestFrom(node string) (made int64) {
+	for _, part := range p.Parts {
+		if b := part.Backup; b.Node == node && b.Of.Volume() != "" {
+			made = max(made, b.Time.Unix())
+		}
+	}
+	return made
+}
+
 // FollowSuccession returns a choice in which a site that was replaced before is that of its successor. It leaves the
 // choice to the user if there is a later epoch, which may be a rehearsal, or another cluster.
 func (s *Source) FollowSuccession(ctx context.Context, all Catalog, w Choice) (Choice, error) {

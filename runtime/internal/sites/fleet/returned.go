@@ -10,7 +10,7 @@ func (s Status) withReturnedBoxes() Status {
 		}
 		s.Problems++
 		if s.Verdict != "Degraded" && s.Verdict != "Failing" {
-			s.Verdict, s.Cause = "Degraded", "its replaced box has data that no backup has"
+			s.Verdict, s.Cause = "Degraded", "its replaced box has data that the site lacks"
 		}
 	}
 	return s

@@ -20,7 +20,7 @@ type UnsavedVolume struct {
 	// Path is the directory with its files.
 	Path    string    `json:"path"`
 	Changed time.Time `json:"changed"`
-	// BackedUp is zero if the machine knows of no backup.
+	// BackedUp is zero if the machine knows of no backup that its successor can have used.
 	BackedUp time.Time `json:"backedUp,omitzero"`
 }
 
@@ -48,11 +48,11 @@ type ReturnedBox struct {
 // Describe says what the box has, as a clause about its site.
 func (b ReturnedBox) Describe() string {
 	if len(b.Volumes) == 0 {
-		return fmt.Sprintf("its replaced box (node %s) has returned, and may have data that no backup has", b.Node)
+		return fmt.Sprintf("its replaced box (node %s) has returned, and may have data that the site lacks", b.Node)
 	}
 	var all []string
 	for _, v := range b.Volumes {
-		backup := "no known backup"
+		backup := "no known backup from before the replacement"
 		if !v.BackedUp.IsZero() {
 			backup = "backed up " + v.BackedUp.UTC().Format(time.RFC3339)
 		}
@@ -61,7 +61,7 @@ func (b ReturnedBox) Describe() string {
 	if b.MoreVolumes > 0 {
 		all = append(all, fmt.Sprintf("%d more", b.MoreVolumes))
 	}
-	return fmt.Sprintf("its replaced box (node %s) has returned with data that no backup has: %s", b.Node, strings.Join(all, ", "))
+	return fmt.Sprintf("its replaced box (node %s) has returned with data that the site lacks: %s", b.Node, strings.Join(all, ", "))
 }
 
 // ReturnedRemedy says what to do about a returned box of a site.

@@ -15,6 +15,9 @@ type Notice struct {
 	// Epoch is the revision at which the successor's store began. The notice concerns only stores below it.
 	Epoch     int64  `json:"epoch"`
 	Signature []byte `json:"signature"`
+	// Restored is when the newest volume backup that the successor has used was made, in Unix seconds, or 0. It is not
+	// signed: it only decides what the replaced machine reports.
+	Restored int64 `json:"restored,omitempty"`
 }
 
 // MaxSize is the size of a Notice in JSON.
