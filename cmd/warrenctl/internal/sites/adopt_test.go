@@ -1,0 +1,60 @@
+package sites
+
+import (
+	"io"
+	"strings"
+	"testing"
+	"time"
+
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/runtime/client"
+)
+
+func someClaimants() (*office, []client.SiteClaimant) {
+	all := []client.SiteClaimant{
+		{Name: "lost@1", Standing: "Lost"}, {Name: "lost@2", Standing: "Disputed"}, {Name: "lost@3", Standing: "Foreign"},
+		{Name: "stolen@1", Standing: "Removed"}, {Name: "stranger@1", Standing: "Foreign"},
+		{Name: "old@1", Standing: "Undated"}, {Name: "locked@1", Standing: "Unproven"},
+		{Name: "twice@1", Standing: "Disputed"}, {Name: "twice@2", Standing: "Disputed"}, {Name: "done@2", Standing: "Disputed"},
+	}
+	for i := range all {
+		all[i].Site, _, _ = strings.Cut(all[i].Name, "@")
+	}
+	return &office{Program: &ctl.Program{Out: io.Discard, Err: io.Discard, Now: time.Now}}, all
+}
+
+func namesOf(all []client.SiteClaimant) string {
+	return ctl.CommaList(all, func(x client.SiteClaimant) string { return x.Name })
+}
+
+func TestAllAdoptsOnlyLostSites(t *testing.T) {
+	o, all := someClaimants()
+	if chosen, err := o.chooseLost(all[:5]); namesOf(chosen) != "lost@1" || err != nil {
+		t.Errorf("chosen = %s, %v", namesOf(chosen), err)
+	}
+	chosen, err := o.chooseLost(all)
+	if namesOf(chosen) != "lost@1" || err == nil || !strings.Contains(err.Error(), "adopted: old@1, locked@1, twice@1, twice@2, done@2") {
+		t.Errorf("chosen = %s, %v", namesOf(chosen), err)
+	}
+}
+
+func TestAdoptionByNameNeverGuesses(t *testing.T) {
+	o, all := someClaimants()
+	sites := []client.RelaySite{{Name: "done", Adopted: time.Now()}}
+	for args, want := range map[string]string{
+		"lost old": "lost@1, old@1", "lost!": "lost@1", "lost@2!": "lost@2", "stolen!": "stolen@1", "twice@2!": "twice@2",
+		"done@2!": "done@2", "done@1!": "",
+		"lost@2": "not adopting", "lost stolen": "not adopting", "stranger!": "cannot adopt", "locked!": "cannot adopt",
+		"twice!": "several", "done!": "several", "twice@1 twice@2!": "site twice is named twice", "absent": "no cluster",
+	} {
+		names, force := strings.CutSuffix(args, "!")
+		chosen, err := o.chooseNamed(all, sites, strings.Fields(names), force)
+		got := namesOf(chosen)
+		if err != nil && want != "" && strings.HasPrefix(err.Error(), want) && got == "" {
+			continue
+		}
+		if got != want || err != nil {
+			t.Errorf("%s: %s, %v; want %s", args, got, err, want)
+		}
+	}
+}

@@ -1,0 +1,143 @@
+//go:build e2e
+
+package sites
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// copyRelay returns what kills the relay, and restores its directory to this moment.
+func (o *office) copyRelay() (restore func()) {
+	saved := o.T.TempDir()
+	names := []string{"relay.key", "admin.token", "registry.json"}
+	copyFiles := func(from, to string) {
+		for _, name := range names {
+			data, err := os.ReadFile(filepath.Join(from, name))
+			must(o.T, err)
+			must(o.T, os.WriteFile(filepath.Join(to, name), data, 0o600))
+		}
+	}
+	copyFiles(o.relay.DataDir, saved)
+	return func() {
+		o.relay.KillWarren()
+		must(o.T, os.RemoveAll(o.relay.DataDir))
+		must(o.T, os.Mkdir(o.relay.DataDir, 0o700))
+		copyFiles(saved, o.relay.DataDir)
+		o.startRelay()
+	}
+}
+
+func releasedPrograms(t *testing.T) string {
+	t.Helper()
+	dir, err := exec.Command("../../hack/released-build", "0.2.5").Output()
+	must(t, err)
+	return strings.TrimSpace(string(dir))
+}
+
+// TestRestoredRelay loses a day in which three shops opened, of which one runs 0.2.5 and one was stolen.
+func TestRestoredRelay(t *testing.T) {
+	t.Parallel()
+	released := releasedPrograms(t)
+	o := newOffice(t)
+	anna, bob := o.anna, o.laptop("bob")
+	bob.Ctl("site", "login", anna.token("site", "invite", "bob"))
+	o.laptop("carl").Ctl("site", "login", anna.token("site", "invite", "carl"))
+	anna.Ctl("site", "token", "leaked")
+	restore := o.copyRelay()
+
+	token := anna.token("site", "token", "image")
+	nodes := o.shop("north", "south", "stolen", "spare")
+	nodes[1].BinDir = released
+	north, south, stolen := plugIn(nodes[0], token), plugIn(nodes[1], token), plugIn(nodes[2], token)
+	anna.Ctl("site", "approve", north.fullCode, "north", "--label", "wave=stable")
+	anna.Ctl("label", "site/north", "wave=pilot", "--overwrite")
+	if _, errs, err := anna.Try("site", "approve", south.fullCode, "south"); err != nil || !strings.Contains(errs, "three groups") {
+		t.Fatalf("approving a box of 0.2.5: %v, want a warning:\n%s", err, errs)
+	}
+	older := *anna.Node
+	older.BinDir = released
+	older.Ctl("site", "approve", stolen.code, "stolen")
+	anna.at("stolen").awaits("enrollment token image .* still valid", "node", "secrets", "stolen")
+	anna.Ctl("site", "rm", "stolen", "--yes")
+	anna.prints("^image .* 3\n(?s:.*)^image +"+stolen.code+" .* stolen ", "site", "tokens")
+	anna.Ctl("site", "revoke", "carl", "all")
+	anna.Ctl("site", "token", "leaked", "--revoke")
+
+	restore()
+	anna.awaits(`^north@\w+ .* no record of this site\nsouth@\w+ .* no record of this site$`, "site", "ls")
+	anna.awaits(`site revoke carl all(?s:.*)site token leaked --revoke`, "site", "ls")
+	bob.fails("bob is not an administrator", "site", "adopt", "all", "--yes")
+	anna.fails("not confirmed", "site", "adopt", "all")
+	anna.awaits("not adopting stolen .* was removed", "site", "adopt", "stolen", "--yes")
+
+	t.Log("the command and the relay die after the first adoption")
+	must(t, north.Reboot())
+	command := anna.Program(anna.Binary("warrenctl"), "site", "adopt", "north", "--yes")
+	must(t, command.Start())
+	anna.awaits(`^north +Silent .* wave=pilot `, "site", "ls")
+	must(t, command.Process.Signal(syscall.SIGKILL))
+	_ = command.Wait()
+	o.restartRelay()
+	anna.fails("adopted, but not connected after 1s: north", "site", "adopt", "north", "--timeout", "1s")
+	north.boot()
+	anna.awaits(`^south@\w+ .* no record of this site$`, "site", "ls")
+	anna.prints(`(?s)site/south adopted.*site/south is connected`, "site", "adopt", "all", "--yes")
+	anna.at("north").awaits("^north +Ready", "get", "nodes")
+	anna.at("south").awaits("^south +Ready", "get", "nodes")
+	if out := anna.Ctl("site", "ls"); strings.Contains(out, "stolen") {
+		t.Errorf("the stolen site is listed:\n%s", out)
+	}
+
+	t.Log("what was removed is removed again, and the lost token works again")
+	anna.Ctl("site", "revoke", "carl", "all")
+	anna.Ctl("site", "token", "leaked", "--revoke")
+	if _, errs, err := anna.Try("site", "ls"); err != nil || errs != "" {
+		t.Errorf("site ls: %v, want no warning:\n%s", err, errs)
+	}
+	anna.Ctl("site", "token", "image", "--restore", writeFile(t, "fleet.token", token+"\n"))
+	plugIn(nodes[3], token)
+	anna.prints("site/stolen is connected", "site", "adopt", "stolen", "--force", "--yes")
+}
+
+// TestMovedRelay moves the relay to another port, while the former one works for a while.
+func TestMovedRelay(t *testing.T) {
+	t.Parallel()
+	o := newOffice(t)
+	anna := o.anna
+	token := anna.token("site", "token", "image")
+	nodes := o.shop("shop", "spare")
+	shop, spare := plugIn(nodes[0], token), plugIn(nodes[1], token)
+	anna.Ctl("site", "approve", shop.fullCode, "shop")
+
+	address := o.relay.Address.Addr().String() + ":8443"
+	start := func(listen string) {
+		o.relay.KillWarren()
+		o.relay.Start("relay", "--advertise", address, "--listen", listen, "--data-dir", o.relay.DataDir)
+	}
+	start(":443")
+	mend := "site each shop -- site connect --address " + address
+	anna.awaits(mend+`\n.*boxes `+spare.code+` still dial.*\n.*tokens image have .*\n.*site login --address `, "site", "ls")
+	anna.awaits("tokens image have the relay's former address "+o.address(), "site", "tokens")
+	if log := o.relay.Log(); !strings.Contains(log, mend) {
+		t.Errorf("the log of the relay lacks %q:\n%s", mend, log)
+	}
+	anna.awaits("^shop +Connected", "site", "ls")
+	anna.Ctl(strings.Fields(mend)...)
+	spare.Await("the box has learned the address", func() bool { return strings.Contains(spare.Log(), "the relay has moved") })
+
+	start(":8443")
+	spare.cutPower()
+	anna.awaits("^logged in", "site", "login", "--address", address)
+	spare.readScreen()
+	anna.Ctl("site", "approve", spare.fullCode, "depot")
+	anna.at("depot").prints(address, "get", "relays")
+	anna.awaits("^shop +Connected", "site", "ls")
+	if _, errs, err := anna.Try("site", "ls"); err != nil || strings.Contains(errs, "still dial") {
+		t.Errorf("site ls: %v, want nothing that dials the former address:\n%s", err, errs)
+	}
+}

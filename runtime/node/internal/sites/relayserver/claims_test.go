@@ -1,0 +1,229 @@
+package relayserver
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"net"
+	"net/http"
+	"net/netip"
+	"os"
+	"strconv"
+	"testing"
+	"time"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/sites/relay"
+	"warren.io/warren/runtime/internal/sites/relay/relaytest"
+)
+
+const testVoucher = `{"mac":"proof"}`
+
+// copyRegistry returns what restores the relay to this moment.
+func (f *fixture) copyRegistry() (restore func()) {
+	data := must(os.ReadFile(f.file(registryFile)))
+	return func() {
+		f.stop()
+		f.expect(os.WriteFile(f.file(registryFile), data, 0o600), "")
+		f.start(f.config)
+	}
+}
+
+func (f *fixture) vouching(l *relay.Link) *relay.Link {
+	f.expect(l.Reporter.SetSummary([]byte(`{"voucher":`+testVoucher+`}`)), "")
+	return l
+}
+
+func (f *fixture) awaitClaim() (claim relay.Claim) {
+	f.t.Helper()
+	f.await("a claim with a voucher", func() bool {
+		for _, x := range f.openClaims() {
+			claim = x.Claim
+		}
+		return string(claim.Voucher) == testVoucher
+	})
+	return claim
+}
+
+func TestLostSiteIsAdopted(t *testing.T) {
+	f := newFixture(t, 0)
+	ctx := t.Context()
+	colleague := must(f.login(must(f.admin.Invite(ctx, "bob", false))))
+	limited := must(f.login(must(f.admin.InviteLimited(ctx, "carl"))))
+	f.expect(f.admin.RemoveSite(ctx, "shop"), "")
+	restore := f.copyRegistry()
+	f.token = must(f.admin.AddSite(ctx, "shop", false))
+	f.run(f.vouching(f.link("n1")), "a")
+	f.awaitLinks("n1")
+	restore()
+	records := f.registry.get()
+	claim := f.awaitClaim()
+	if claim.Authority != v1.Fingerprint(f.ca.Cert.Raw) || f.registry.get() != records {
+		t.Errorf("claim = %+v; want the site's authority, and no write", claim)
+	}
+	if got := must(limited.Claims(ctx)); len(got.Claims)+len(got.Removals) > 0 {
+		t.Errorf("a limited user sees %+v", got)
+	}
+	request := relay.AdoptRequest{Claim: claim.ID, Labels: relay.Labels{Values: map[string]string{"wave": "pilot"}}}
+	f.expect(colleague.Adopt(ctx, "shop", request), relay.Forbidden)
+	f.expect(limited.Adopt(ctx, "shop", request), relay.Forbidden)
+	f.expect(f.admin.Adopt(ctx, "depot", request), relay.NotFound)
+	f.expect(f.admin.Adopt(ctx, "shop", request), "")
+	f.restart()
+	f.awaitLinks("n1")
+	f.dial(f.admin, "", "a")
+	if got := must(f.admin.Claims(ctx)).Claims; len(got) > 0 || f.shop().Labels.Values["wave"] != "pilot" {
+		t.Errorf("claims = %+v, site = %+v; want no claim, and the label", got, f.shop())
+	}
+}
+
+func TestForgottenSuccessorIsAdopted(t *testing.T) {
+	f := newFixture(t, 0)
+	a, original := f.ca.Issue("a", v1.RoleManager), relay.Hello{Store: "1", Revision: 1}
+	f.expect(f.attempt(f.token, a), "")
+	restore := f.copyRegistry()
+	f.run(f.vouching(f.linkWith(f.successorAt("2", 100), a)), "s")
+	f.await("the notice", func() bool { return f.registry.get().Sites["shop"].isSuperseded(1) })
+	if got := f.openClaims(); len(got) > 0 {
+		t.Errorf("a known successor has a claim: %+v", got)
+	}
+	restore()
+	f.expectAnswer(original, a, "", 0)
+	request := relay.AdoptRequest{Claim: f.awaitClaim().ID}
+	f.expect(f.admin.Adopt(t.Context(), "shop", request), relay.Exists)
+	request.Force = true
+	f.expect(f.admin.Adopt(t.Context(), "shop", request), "")
+	f.expectAnswer(original, a, relay.Unauthenticated, 100)
+	f.awaitLinks("a")
+	f.dial(f.admin, "", "s")
+	if got := f.openClaims(); len(got) > 0 {
+		t.Errorf("claims are left: %+v", got)
+	}
+}
+
+func TestRotationSinceTheCopyNeedsNoAdoption(t *testing.T) {
+	f := newFixture(t, 0)
+	old, next := f.ca.Issue("a", v1.RoleManager), relaytest.NewAuthority()
+	rotated := next.Issue("a", v1.RoleManager, f.ca.Endorse(next))
+	f.expect(f.attempt(f.token, old), "")
+	restore := f.copyRegistry()
+	f.expect(f.attempt(f.token, rotated), "")
+	restore()
+	f.expect(f.attempt(f.token, rotated), "")
+	f.expect(f.attempt(f.token, old), relay.Unauthenticated)
+	list := must(f.admin.Claims(t.Context()))
+	if len(list.Claims) != 1 || len(list.Removals) != 1 || list.Removals[0].Key != list.Claims[0].Key {
+		t.Errorf("%+v, want the claim of the former authority, and its removal", list)
+	}
+}
+
+func TestRemovalEndsTheClaimOfAnUnknownSite(t *testing.T) {
+	f := newFixture(t, 0)
+	f.token.Name = "closed"
+	attempt := func() (refusal error) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		l := f.vouching(f.link("n1"))
+		l.OnAttempt = func(_ string, err error) {
+			refusal = err
+			cancel()
+		}
+		l.Run(ctx)
+		f.expect(refusal, relay.Unauthenticated)
+		return refusal
+	}
+	if !relay.RetriesSoon(attempt()) {
+		t.Error("a site that may be adopted is left to its longest wait")
+	}
+	f.expect(f.admin.RemoveSite(t.Context(), "closed"), "")
+	f.expect(f.admin.RemoveSite(t.Context(), "closed"), relay.NotFound)
+	if relay.RetriesSoon(attempt()) {
+		t.Error("a removed site is asked to keep dialing often")
+	}
+}
+
+// dialAsReleased makes one attempt as a manager of 0.2.5 does, and serves a link until the relay closes it.
+func (f *fixture) dialAsReleased(cert tls.Certificate) (status int) {
+	config := relay.ClientTLS(f.token.Fingerprint)
+	config.Certificates = []tls.Certificate{cert}
+	conn := must(tls.Dial("tcp", f.token.Address, config))
+	defer conn.Close()
+	body := must(json.Marshal(relay.Hello{Site: "lost", Store: "1", Revision: 1}))
+	request := must(http.NewRequest(http.MethodPost, "https://relay/v1/link", bytes.NewReader(body)))
+	request.Header.Set("Upgrade", relay.LinkProtocol)
+	f.expect(request.Write(conn), "")
+	reader := bufio.NewReader(conn)
+	response := must(http.ReadResponse(reader, request))
+	defer response.Body.Close()
+	if response.StatusCode == http.StatusSwitchingProtocols {
+		one := relay.NewListener()
+		server := &http.Server{Handler: f.vouching(f.link("n1")).Reporter, ConnState: func(_ net.Conn, state http.ConnState) {
+			if state == http.StateClosed {
+				one.Close()
+			}
+		}}
+		server.Protocols, server.HTTP2 = relay.HTTP2(time.Minute)
+		go one.Deliver(f.t.Context(), readerConn{conn, reader})
+		server.Serve(one)
+	}
+	return response.StatusCode
+}
+
+type readerConn struct {
+	net.Conn
+	reader *bufio.Reader
+}
+
+func (c readerConn) Read(b []byte) (int, error) { return c.reader.Read(b) }
+
+func TestVoucherOfAnEarlierReleaseIsFetchedOnce(t *testing.T) {
+	f := newFixture(t, 0)
+	cert := f.ca.Issue("n1", v1.RoleManager)
+	first := f.dialAsReleased(cert)
+	f.claims.mu.Lock()
+	for _, x := range f.claims.byID {
+		x.since = x.since.Add(-peekAfter)
+	}
+	f.claims.mu.Unlock()
+	second := f.dialAsReleased(cert)
+	f.awaitClaim()
+	if third := f.dialAsReleased(cert); first != http.StatusForbidden || second != http.StatusSwitchingProtocols || third != first {
+		t.Errorf("answers = %d, %d, %d; want a link between two refusals", first, second, third)
+	}
+	f.expect(errorOf(f.admin.Dial(t.Context(), "lost", "")), relay.NotFound)
+}
+
+func TestClaimsAreLimitedAndExpire(t *testing.T) {
+	all := claims{byID: map[string]*claim{}}
+	add := func(id, source string, at time.Time) {
+		all.add(claim{Claim: relay.Claim{ID: id, LastAttempt: at}, source: netip.MustParseAddr(source)}, false)
+	}
+	add("gone", "192.0.2.3", time.Now().Add(-2*claimLifetime))
+	add("shop", "192.0.2.2", time.Now().Add(-claimLifetime/2))
+	for i := range maxClaims + 10 {
+		add(strconv.Itoa(i), "192.0.2.1", time.Now())
+	}
+	if len(all.byID) != maxClaims || all.byID["shop"] == nil || all.byID["gone"] != nil {
+		t.Errorf("%d claims; want %d, with shop and without gone", len(all.byID), maxClaims)
+	}
+}
+
+func TestLostEnrollmentTokenIsRestored(t *testing.T) {
+	f := newFixture(t, 0)
+	ctx := t.Context()
+	colleague := must(f.login(must(f.admin.Invite(ctx, "bob", false))))
+	restore := f.copyRegistry()
+	token := must(f.admin.CreateEnrollmentToken(ctx, "image"))
+	restore()
+	f.expect(colleague.RestoreEnrollmentToken(ctx, token), relay.Forbidden)
+	f.expect(f.admin.RestoreEnrollmentToken(ctx, token), "")
+	f.expect(f.admin.RestoreEnrollmentToken(ctx, token), "")
+	f.waitingBox(token)
+	other := token
+	other.Secret = relay.NewSecret()
+	f.expect(f.admin.RestoreEnrollmentToken(ctx, other), relay.Exists)
+	f.expect(f.admin.RevokeEnrollmentToken(ctx, "image"), "")
+	f.expect(f.admin.RestoreEnrollmentToken(ctx, token), relay.Invalid)
+}
