@@ -202,7 +202,7 @@ func (x *RetireResponse) GetBoxes() []*RetiringBox {
 type RetiringBox struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// key is the hash of the key with which the box will wait. Each process of warren has another, and after PLAN obeys
+	// key is the full code under which the blank box will wait. Each process of warren has another, and after PLAN obeys
 	// only requests with its own.
 	Key         string   `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
 	Refusal     string   `protobuf:"bytes,3,opt,name=refusal,proto3" json:"refusal,omitempty"` // why the step was not taken

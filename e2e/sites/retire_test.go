@@ -37,12 +37,12 @@ func (b *box) awaitLog(text string, work func()) {
 	b.Await(b.Name+" logs "+text, func() bool { return strings.Count(b.Log(), text) > before })
 }
 
-// requireBlank fails unless a box waits under a new name that some output has, and has nothing left of its node.
+// requireBlank fails unless a box waits under a new code that some output has, and has nothing left of its node.
 func (b *box) requireBlank(output string, secrets ...string) {
 	b.T.Helper()
 	before := b.code
 	b.readScreen()
-	if name := b.code[:len("k7qm-2xwd-9f4h")]; b.code == before || !strings.Contains(output, "waits as box "+name) {
+	if b.code == before || !strings.Contains(output, "waits as box "+b.fullCode) {
 		b.T.Errorf("box %s was %s before, and the command has printed:\n%s", b.code, before, output)
 	}
 	left, err := os.ReadDir(b.DataDir)
@@ -90,7 +90,13 @@ func TestRetirement(t *testing.T) {
 	shop.feed(slowTill, "apply", "-f", "-", "--wait")
 	rows := filepath.Join(strings.TrimSpace(shop.Ctl("get", "volume/db", "-o", "jsonpath={.status.path}")), "rows")
 	must(t, os.WriteFile(rows, []byte("sold on Monday"), 0o644))
-	sells := func() { shop.awaits("^$", "exec", "service/till", "--", "/hello", "-exit", "0") }
+	sellsOn := func() {
+		anna.awaits("can be retired", "site", "retire", "shop", "--dry-run") // all nodes are back
+		shop.Await("the till runs", func() bool {
+			_, _, err := shop.Try("exec", "service/till", "--", "/hello", "-exit", "0")
+			return err == nil
+		})
+	}
 	retire := []string{"site", "retire", "shop", "--yes"}
 
 	t.Log("data without a copy stops the command")
@@ -120,7 +126,7 @@ func TestRetirement(t *testing.T) {
 
 	t.Log("the shop sells on after a backup that has failed")
 	anna.fails(`(?s)nothing was wiped.*volume/db on node/till has no last backup`, retire...)
-	sells()
+	sellsOn()
 
 	t.Log("and after kill -9 of a box that has stopped its tasks")
 	var said *transcript
@@ -128,8 +134,7 @@ func TestRetirement(t *testing.T) {
 	two.KillWarren()
 	two.boot()
 	anna.sees("node/till (has restarted|does not answer)", said.String)
-	sells()
-	anna.awaits("can be retired", "site", "retire", "shop", "--dry-run")
+	sellsOn()
 
 	t.Log("the wipe outlasts a power cut, the command and the relay")
 	bucket.ServeOn(t, two.Host)

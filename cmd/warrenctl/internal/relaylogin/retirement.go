@@ -16,7 +16,7 @@ type Retirement struct {
 	Left    []string `json:"left,omitempty"`
 }
 
-// RetiringBox is a node that is to wait at the relay with a new key.
+// RetiringBox is a node that is to wait at the relay. Key is its next code.
 type RetiringBox struct {
 	Node string `json:"node"`
 	UID  int64  `json:"uid"`

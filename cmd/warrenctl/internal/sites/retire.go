@@ -294,7 +294,7 @@ func (r *retirement) finish(ctx context.Context, isOrdered bool) error {
 					return err
 				}
 			}
-			r.Printf("node/%s is wiped, and waits as box %s\n", box.Node, blank.Code)
+			r.Printf("node/%s is wiped, and waits as box %s\n", box.Node, box.Key)
 		}
 	}
 	if err := r.removeRetired(ctx); err != nil {
@@ -309,13 +309,13 @@ func (r *retirement) finish(ctx context.Context, isOrdered bool) error {
 	return nil
 }
 
-// awaitBlank waits for a key that only the box and this command know, and that the box uses only after its wipe. So the
-// relay cannot invent the result. It has no way to watch for a box whose code is not known.
+// awaitBlank waits for the keys behind a code, which the box shows only after its wipe. So the relay cannot invent the
+// result. It has no way to watch for a box that has not connected yet.
 func (r *retirement) awaitBlank(ctx context.Context, box relaylogin.RetiringBox) (client.RelayBox, error) {
 	var blank client.RelayBox
 	err := r.until(ctx, func(ctx context.Context) (string, error) {
 		all, err := r.relay.Boxes(ctx)
-		if i := slices.IndexFunc(all, func(b client.RelayBox) bool { return b.Key == box.Key }); i >= 0 {
+		if i := slices.IndexFunc(all, func(b client.RelayBox) bool { return b.IsNamed(box.Key) }); i >= 0 {
 			blank = all[i]
 			return "", nil
 		}

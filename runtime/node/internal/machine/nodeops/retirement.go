@@ -19,7 +19,7 @@ const holdTimeout = 2 * time.Minute
 
 // BlankBox is what a node becomes when it retires.
 type BlankBox interface {
-	// NextKey returns the same key for as long as this process runs.
+	// NextKey returns the code of the blank box, which stays the same for as long as this process runs.
 	NextKey() (string, error)
 	// Forecast describes the enrollment token, and says why the relay would not accept the box, if it would not.
 	Forecast(ctx context.Context, relayAddress string) (token, officeKey string, stranded error)

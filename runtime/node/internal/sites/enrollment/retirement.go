@@ -1,6 +1,7 @@
 package enrollment
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -13,6 +14,7 @@ import (
 
 	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/internal/sites/fleet"
 	"warren.io/warren/runtime/internal/sites/relay"
 	"warren.io/warren/runtime/internal/upgrade/guard"
@@ -62,10 +64,7 @@ func (r *Retiree) nextState() (state, keys, error) {
 // NextKey implements nodeops.BlankBox.
 func (r *Retiree) NextKey() (string, error) {
 	_, k, err := r.nextState()
-	if err != nil {
-		return "", err
-	}
-	return relay.Hash(k.certificate.Leaf.RawSubjectPublicKeyInfo), nil
+	return k.fullCode, err
 }
 
 // Forecast implements nodeops.BlankBox.
@@ -77,8 +76,9 @@ func (r *Retiree) Forecast(ctx context.Context, relayAddress string) (name, offi
 	if err != nil {
 		return "", "", err
 	}
-	if relayAddress != "" {
-		token.Address = relayAddress
+	// A node that has upgraded itself goes back to the program of its image, which may know only the token's address.
+	if !osfile.Exists(string(guard.DirIn(r.Box.DataDir))) {
+		token.Address = cmp.Or(relayAddress, token.Address)
 	}
 	return token.Name, token.Login, probe(ctx, token)
 }
@@ -173,7 +173,12 @@ func (r *Retiree) wipe(ctx context.Context, s state) error {
 	if err := r.Wipe(ctx, orderFile, filepath.Base(programs)); err != nil {
 		return err
 	}
-	_ = s
+	token, err := fleet.ParseEnrollmentToken(r.Box.Token)
+	if address := s.Retired.RelayAddress; err == nil && address != "" && address != token.Address {
+		if err := RememberAddress(dir, token.Fingerprint, address); err != nil {
+			return err
+		}
+	}
 	if err := durable.Rename(filepath.Join(dir, orderFile), filepath.Join(dir, File)); err != nil {
 		return err
 	}

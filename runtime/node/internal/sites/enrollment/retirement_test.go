@@ -12,7 +12,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/sites/fleet"
-	"warren.io/warren/runtime/internal/sites/relay"
 	"warren.io/warren/runtime/internal/sites/unapplied"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/store"
@@ -26,7 +25,7 @@ func condemnedBox(t *testing.T, failures ...error) (r *Retiree, key string) {
 	must(t, membership.Identity{Name: "shop", Cluster: "c"}.Save(b.DataDir))
 	first := &Retiree{Box: b}
 	key, err := first.NextKey()
-	must(t, errors.Join(err, first.Condemn("")))
+	must(t, errors.Join(err, first.Condemn("127.0.0.1:2")))
 	return &Retiree{Box: b, Wipe: func(context.Context, ...string) (err error) { // as in the next process
 		files, _ := filepath.Glob(filepath.Join(b.DataDir, "node*.json"))
 		for _, file := range files {
@@ -48,8 +47,11 @@ func TestStartsRepeatAWipeUntilItIsDone(t *testing.T) {
 			}
 		}
 		must(t, errors.Join(r.Resume(t.Context()), r.Box.load()))
-		if got := relay.Hash(r.Box.keys.certificate.Leaf.RawSubjectPublicKeyInfo); got != key {
+		if got := r.Box.keys.fullCode; got != key {
 			t.Errorf("the box waits with key %s, want %s", got, key)
+		}
+		if got := r.Box.dialOrder()[0]; got != "127.0.0.1:2" {
+			t.Errorf("the box dials %s first, and not the address to which the relay has moved", got)
 		}
 		r.Box.Token = ""
 		if err := r.Resume(t.Context()); err == nil || !strings.Contains(err.Error(), "no enrollment token") {
