@@ -240,7 +240,7 @@ func (o *office) remove(c *cli.Context) error {
 		return err
 	}
 	if !c.Bool("yes") {
-		o.Note("Connecting %s again will need somebody on site.", strings.Join(names, ", "))
+		o.Note("Connecting %s again will need somebody on site, or warrenctl site adopt --force.", strings.Join(names, ", "))
 		o.Note("The boxes keep their secrets and data, and go on running. To wipe them instead: warrenctl site retire %s", names[0])
 		if !o.Confirm(c.Context) {
 			return ctl.WithHint(errors.New("not confirmed; nothing was changed"), "the same command with --yes")
