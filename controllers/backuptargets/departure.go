@@ -9,7 +9,7 @@ import (
 )
 
 // requestBeforeDeparture asks a series for a backup if its node is about to reboot or upgrade. The request ends with
-// the user's latest one, so that it changes when that does.
+// the last one that a user has made of this series, so that it changes when that does.
 func (p *plan) requestBeforeDeparture(s *v1.BackupSeriesSpec) {
 	n, exists := control.Get[v1.Node](p.tx, s.Node)
 	if !exists {
@@ -17,7 +17,7 @@ func (p *plan) requestBeforeDeparture(s *v1.BackupSeriesSpec) {
 	}
 	u, _ := control.Get[v1.Upgrade](p.tx, v1.UpgradeName)
 	if departure := cmp.Or(policy.RebootDeparture(n), policy.UpgradeDeparture(u, n)); departure != "" {
-		s.Request = departure + p.target.Metadata.Annotations[v1.AnnotationBackupAt]
+		s.Request = departure + policy.UsersRequest(s.Request)
 	}
 }
 

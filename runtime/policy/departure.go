@@ -17,17 +17,24 @@ import (
 // backupTimeout is how long backups that fail hold up departures. Security updates must not wait for ever.
 const backupTimeout = 7 * 24 * time.Hour
 
+// renewalPause is the least time between two renewals, so that a frequent job costs few backups.
+const renewalPause = 5 * time.Minute
+
 // RebootDeparture names the reboot that a node is about to begin, or returns "".
 //
 // A wait for an update lock changes the name, since the holder has written meanwhile. It does so only when the sum of
-// the waits has doubled, so that a lock which is taken all the time costs few backups.
+// the waits has doubled, so that a lock which is taken all the time costs few backups. For other waits, see Renew.
 func RebootDeparture(n *v1.Node) string {
 	order, report := n.Status.RebootOrder, n.Status.Reboot
 	if order.Boot == "" || order.Boot != report.Boot || report.State != "" {
 		return ""
 	}
+	return rebootDeparture(report, order.Until)
+}
+
+func rebootDeparture(report v1.RebootReport, closes time.Time) string {
 	waits := bits.Len64(uint64(time.Duration(report.LockWait).Milliseconds()))
-	return fmt.Sprintf("reboot-%.8s-%d-%d:", order.Boot, order.Until.Unix(), waits)
+	return fmt.Sprintf("reboot-%.8s-%d-%d-%d:", report.Boot, closes.Unix(), waits, max(report.Since.Unix(), 0))
 }
 
 // UpgradeDeparture names the upgrade that a node is about to try, or returns "". The Upgrade may be nil.
@@ -41,6 +48,15 @@ func UpgradeDeparture(u *v1.Upgrade, n *v1.Node) string {
 		return ""
 	}
 	return fmt.Sprintf("upgrade-%s-%d:", u.Status.Attempt, wait.Since.Unix())
+}
+
+// UsersRequest returns the request of a series without the name of a departure: the last one that a user has made.
+func UsersRequest(request string) string {
+	name, rest, hasName := strings.Cut(request, ":")
+	if hasName && (strings.HasPrefix(name, "reboot-") || strings.HasPrefix(name, "upgrade-")) {
+		return rest
+	}
+	return request
 }
 
 // DepartureBackups are the series that a node backs up before it departs.
@@ -93,4 +109,21 @@ func (b DepartureBackups) AreAttempted(departure string) bool {
 		}
 	}
 	return true
+}
+
+// Renew changes the report of a node that has lost its turn, so that its next turn in this window asks for new backups.
+// What it waits for, such as a job, may write meanwhile. Renew returns the time after which to call it again, or 0.
+//
+// It does nothing while the backups still run, or slow ones would never count. Nor does it once the reboot is a week
+// late, since they may take longer than the gaps between the jobs.
+func (b DepartureBackups) Renew(report *v1.RebootReport, closes, now time.Time) (again time.Duration) {
+	departure := rebootDeparture(*report, closes)
+	if !b.AreAttempted(departure) || len(b.series) == 0 || now.Sub(report.RequiredSince) >= backupTimeout {
+		return 0
+	}
+	if !report.Since.IsZero() && now.Sub(report.Since).Abs() < renewalPause {
+		return renewalPause - now.Sub(report.Since).Abs()
+	}
+	report.Since = now.UTC()
+	return 0
 }

@@ -32,3 +32,22 @@ func TestFailingBackupsHoldUpForAWeek(t *testing.T) {
 		}
 	}
 }
+
+func TestFrequentJobCostsFewBackups(t *testing.T) {
+	required := time.Date(2027, 1, 1, 3, 0, 0, 0, time.UTC)
+	for late, want := range map[time.Duration]int{0: 12, 7 * 24 * time.Hour: 0} {
+		s, opens := meta.New[v1.BackupSeries]("offsite-state"), required.Add(late)
+		report, closes := v1.RebootReport{Boot: "boot", RequiredSince: required}, opens.Add(time.Hour)
+		renewals := 0
+		for now := opens; now.Before(closes); now = now.Add(time.Minute) {
+			s.Status.Request = rebootDeparture(report, closes)
+			DepartureBackups{series: []*v1.BackupSeries{s}}.Renew(&report, closes, now)
+			if rebootDeparture(report, closes) != s.Status.Request {
+				renewals++
+			}
+		}
+		if renewals != want {
+			t.Errorf("%s late: 60 lost turns ask for %d backups, want %d", late, renewals, want)
+		}
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/registry"
+	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/store"
 )
 
@@ -90,6 +91,40 @@ func TestBackupFollowsTheLastSale(t *testing.T) {
 	s.rows++
 	sale.end()
 	r.after(4*time.Minute, 0, 1, 0)
+}
+
+func TestBackupFollowsAJobThatTakesTheTurn(t *testing.T) {
+	for delay := range 4 {
+		s, r, node := departingSite(t, alwaysOpen)
+		l := watchJobs(s.Cluster)
+		s.wantBackupAtReboot(t, node)
+		s.RequireReboot(node, usualBoot)
+		must(t, s.Run(time.Duration(delay)*100*time.Millisecond))
+		j := simJob("nightly", "20m", "0", nil)
+		must(t, s.User(store.CreateOp(j)))
+		must(t, l.run(10*time.Minute))
+		r.after(0, 0, 0, 0)
+		s.rows++
+		must(t, s.writesNothing(5*time.Minute))
+		r.after(10*time.Minute, 0, 1, 0)
+	}
+}
+
+func TestDepartureRepeatsNoRequestOfAUser(t *testing.T) {
+	s, r, node := departingSite(t, alwaysOpen)
+	s.editTarget(t, func(x *v1.BackupTarget) { x.Metadata.Annotate(v1.AnnotationBackupAt, "12:00") })
+	must(t, s.Run(time.Minute))
+	s.setURL("s3://other/shop") // its series are newer than that request
+	s.editTarget(t, func(x *v1.BackupTarget) { x.Metadata.Annotate(v1.AnnotationBackupAt, "12:00") })
+	must(t, s.Run(5*time.Minute))
+	s.RequireReboot(node, usualBoot)
+	r.after(4*time.Minute, 0, 1, 0)
+	r.input().Snapshot.Each(v1.BackupSeriesKind.Name, func(o meta.Object) bool {
+		if request := o.(*v1.BackupSeries).Spec.Request; policy.UsersRequest(request) != "" {
+			t.Errorf("%s has the request %q", o.Key(), request)
+		}
+		return true
+	})
 }
 
 func TestFailingBackupDefersReboot(t *testing.T) {

@@ -1,6 +1,8 @@
 package reboot
 
 import (
+	"time"
+
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy"
@@ -17,6 +19,18 @@ func (r *run) backups() policy.DepartureBackups {
 // awaitsBackups reports whether the turn has yet to make its backups. They follow each wait for an update lock.
 func (r *run) awaitsBackups() bool {
 	return r.report.State != v1.RebootRebooting && !r.backups().AreAttempted(policy.RebootDeparture(r.node))
+}
+
+// renewBackups keeps the backups of a turn that the leader has withdrawn from counting for the next one.
+func (r *run) renewBackups() {
+	isOpen, closes := v1.InRebootWindow(r.node, r.tx.Now())
+	switch {
+	case r.report.State != "":
+	case r.report.RequiredSince.IsZero():
+		r.report.Since = time.Time{}
+	case isOpen && !v1.HasRebootTurn(r.node):
+		r.tx.RequeueAfter(r.backups().Renew(&r.report, closes, r.tx.Now()))
+	}
 }
 
 // seriesChanged runs the controller when a backup of this node has ended or changed its state.

@@ -108,6 +108,7 @@ func (r *run) update() {
 	} else { // each further package touches the file
 		r.report.RequiredSince = cmp.Or(r.report.RequiredSince, earlier(r.facts.File, r.tx.Now()).Truncate(time.Second).UTC())
 	}
+	r.renewBackups()
 	if r.report == (v1.RebootReport{Boot: r.facts.Boot}) {
 		r.report = v1.RebootReport{} // a node that has nothing to say writes nothing
 	}

@@ -12,6 +12,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/backup/repository"
 	"warren.io/warren/runtime/internal/backup/target"
+	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/why"
 )
 
@@ -20,7 +21,7 @@ import (
 func (r *round) otherClusters(ctx context.Context, has repository.Inventory) string {
 	s := r.Series
 	isNew := len(has.Kept)+len(has.Foreign)+has.Unreadable+has.Archived == 0 && s.Status.Found.ID == ""
-	isSettled := why.OtherClusterFinding(s) != "" || strings.HasPrefix(s.Spec.Request, why.AcceptLossPrefix)
+	isSettled := why.OtherClusterFinding(s) != "" || strings.HasPrefix(policy.UsersRequest(s.Spec.Request), why.AcceptLossPrefix)
 	if s.Spec.Content != v1.BackupOfState || !isNew || isSettled {
 		return ""
 	}

@@ -24,6 +24,7 @@ import (
 	"warren.io/warren/runtime/internal/backup/site"
 	"warren.io/warren/runtime/internal/backup/target"
 	"warren.io/warren/runtime/internal/volume/blocks"
+	"warren.io/warren/runtime/policy"
 )
 
 // writersFolder is the part of the data directory with the notes of the writers.
@@ -192,7 +193,7 @@ func (n *Node) withRound(ctx context.Context, asked backupseries.Round, do func(
 	w.Recheck = time.Hour
 	w.Metered = l.location.Kind != target.Node
 	requested := spec.Request != asked.Series.Status.Request
-	w.ReplaceArchived = requested
+	w.ReplaceArchived = isAskedByUser(asked.Series)
 	if requested { // somebody wants to be sure
 		w.Recheck = 0
 		w.versions.at = time.Time{}
@@ -201,6 +202,12 @@ func (n *Node) withRound(ctx context.Context, asked backupseries.Round, do func(
 		Round: asked, node: n, link: l, target: l.targetFor(g), writer: w.Writer, about: n.about(asked),
 		readers: n.readersOf(g), versions: &w.versions, checkedKey: &w.checkedKey,
 	})
+}
+
+// isAskedByUser reports whether a user waits for a backup, and not only a reboot or an upgrade. Only a user may have
+// all the data of an archived backup sent again, since the link may be metered.
+func isAskedByUser(s *v1.BackupSeries) bool {
+	return policy.UsersRequest(s.Spec.Request) != policy.UsersRequest(s.Status.Request)
 }
 
 func (n *Node) about(r backupseries.Round) repository.About {
