@@ -82,7 +82,7 @@ func TestReplacementKeepsTheLastSales(t *testing.T) {
 	s.spare.KillWarren()
 	s.bucket.ServeOn(t, s.spare.Host)
 	s.spare.boot()
-	anna.awaits("a dry run of site replace has ended", "site", "ls")
+	anna.awaits("a dry run of site replace has failed", "site", "ls")
 	anna.fails("(?s)may still exist.*--passphrase-file.*--accept-loss", s.replacement("--dry-run")...)
 	anna.prints(`(?s)^volume/db +20.*^gives up: newer backups of state, .*can be replaced`, s.replacement("--dry-run", "--accept-loss")...)
 	s.awaitSpare("Waiting")

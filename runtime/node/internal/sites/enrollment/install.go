@@ -65,7 +65,7 @@ func (b *Box) dryRun(ctx context.Context, a fleet.Approval) error {
 		b.progress.update(func(p *fleet.Progress) {
 			p.Step = fleet.DryRunEnded
 			if err != nil {
-				p.Error = err.Error()
+				p.Error = "a dry run of site replace has failed: " + err.Error()
 			}
 		})
 	}
