@@ -107,6 +107,7 @@ func TestBadKernelStopsAtTheFirstShop(t *testing.T) {
 	anna.awaits(`^south +Connected .* south for \w+ \(reboots are stopped\)$`, "site", "ls")
 	bob.prints(`^reboots are stopped since .*: north did not`, "site", "reboots")
 	bob.prints(`"sites": \[\s*"north"`, "site", "reboots", "-o", "json")
+	bob.prints(`^ *- north`, "site", "reboots", "--output", "yaml")
 	bob.fails("not an administrator", "site", "reboots", "--resume")
 	if south.hasRebooted() {
 		t.Fatal("south has rebooted although north is silent")

@@ -15,24 +15,57 @@ import (
 // relayedSite has a Relay, for whose link the test stands in.
 type relayedSite struct{ rebootSite }
 
-func behindRelay(s rebootSite) relayedSite {
+func newRelay() *v1.Relay {
 	r := meta.New[v1.Relay](v1.RelayName)
 	r.Spec = v1.RelaySpec{Address: "relay.example.org:443", Fingerprint: strings.Repeat("a", 26), Site: "shop"}
 	r.Spec.Token.Values = map[string]string{"enrollment": "secret"}
-	must(s.t, s.User(store.CreateOp(r)))
-	return relayedSite{s}
+	return r
 }
 
-func (s relayedSite) relay() *v1.Relay {
-	o, err := s.store.Get(context.Background(), meta.Key{Kind: v1.RelayKind.Name, Name: v1.RelayName})
-	must(s.t, err)
+// storedRelay returns a copy of the Relay, or nil.
+func (w *Cluster) storedRelay() *v1.Relay {
+	o, err := w.store.Get(context.Background(), meta.Key{Kind: v1.RelayKind.Name, Name: v1.RelayName})
+	if err != nil {
+		return nil
+	}
 	return meta.CloneOf(o.(*v1.Relay))
 }
 
-func (s relayedSite) request() batches.Request { return batches.SiteOf(s.relay()).Request(s.now) }
+// giveTurns puts the cluster behind a relay for a time. That keeps changing its answer, and no node may reboot without Go.
+func (s *story) giveTurns(d time.Duration) (checkTurn func(*node)) {
+	const interval = 15 * time.Second
+	if s.storedRelay() != nil || s.User(store.CreateOp(newRelay())) != nil {
+		return func(*node) {}
+	}
+	verdicts, granted := []batches.Verdict{batches.Wait, batches.Go, batches.Go, batches.Stopped}, map[int64]string{}
+	for i := range int(d / interval) {
+		s.after(time.Duration(i)*interval, func() {
+			r := s.storedRelay()
+			request := batches.SiteOf(r).Request(s.now)
+			answer := batches.Answer{Number: request.Number, Verdict: verdicts[i%len(verdicts)]}
+			if batches.StoreAnswer(r, answer) && s.User(store.UpdateOp(r)) == nil && answer.Verdict == batches.Go {
+				granted[request.Number] = request.Node
+			}
+		})
+	}
+	isOver := false
+	s.lasts("a relay gives the turns to reboot", d, func() { isOver = s.User(store.DeleteOp(s.storedRelay())) == nil })
+	return func(n *node) {
+		if request := batches.SiteOf(s.storedRelay()).Request(s.now); !isOver && granted[request.Number] != n.name {
+			s.violated(trueStatus, "%s reboots without a turn of the relay: %+v", n.name, request)
+		}
+	}
+}
+
+func behindRelay(s rebootSite) relayedSite {
+	must(s.t, s.User(store.CreateOp(newRelay())))
+	return relayedSite{s}
+}
+
+func (s relayedSite) request() batches.Request { return batches.SiteOf(s.storedRelay()).Request(s.now) }
 
 func (s relayedSite) answer(verdict batches.Verdict) {
-	if r := s.relay(); batches.StoreAnswer(r, batches.Answer{Number: s.request().Number, Verdict: verdict}) {
+	if r := s.storedRelay(); batches.StoreAnswer(r, batches.Answer{Number: s.request().Number, Verdict: verdict}) {
 		must(s.t, s.User(store.UpdateOp(r)))
 	}
 }
@@ -110,7 +143,7 @@ func TestRebootsWithoutAnAnswerOfTheRelay(t *testing.T) {
 	s := behindRelay(withRebootWindow(t, siteToUpgrade(t, 1), "00:00-01:00"))
 	s.requireAll()
 	s.after(time.Minute, 0, 0, 0)
-	r := s.relay() // a fortnight would take long to simulate
+	r := s.storedRelay() // a fortnight would take long to simulate
 	const request = "warren.io/reboot-request"
 	r.Metadata.Annotations[request] = strings.Replace(r.Metadata.Annotations[request], `"unanswered":"2026`, `"unanswered":"2025`, 1)
 	must(t, s.User(store.UpdateOp(r)))

@@ -38,6 +38,10 @@ func (s *story) rebootInWindow(a *application) {
 	if a.wanted.features.has("update lock") {
 		s.beginSales(a)
 	}
+	checkTurn := func(*node) {}
+	if s.Seed%2 == 0 {
+		checkTurn = s.giveTurns(time.Minute + d)
+	}
 	for i, n := range s.nodes {
 		s.RequireReboot(i, s.upTo([]time.Duration{usualBoot, usualBoot, slowBoot}[s.rng.IntN(3)]))
 		n.system.onReboot = func() {
@@ -47,6 +51,7 @@ func (s *story) rebootInWindow(a *application) {
 			}
 			s.rebootedAt[n] = s.now
 			s.checkNoChangeUnderWay(n)
+			checkTurn(n)
 		}
 	}
 	s.maybeUpdate(a)

@@ -5,8 +5,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -133,6 +136,11 @@ func TestDamagedRebootsAreStopped(t *testing.T) {
 	f.restart()
 	r := f.rebooter("north", func(*rebooter) {})
 	f.awaitVerdicts([]*rebooter{r}, batches.Stopped, 1)
+	metrics := httptest.NewRecorder()
+	f.MetricsHandler().ServeHTTP(metrics, httptest.NewRequest(http.MethodGet, "/metrics", nil))
+	if !strings.Contains(metrics.Body.String(), "\nwarren_relay_reboots_stopped 1\n") {
+		t.Errorf("the metrics lack the stop:\n%s", metrics.Body)
+	}
 	must(f.admin.ResumeReboots(t.Context()))
 	f.awaitVerdicts([]*rebooter{r}, batches.Go, 1)
 }
