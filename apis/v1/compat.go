@@ -76,6 +76,8 @@ var featureSince = map[Feature]string{
 	FeatureClosedPorts: "0.2.6",
 	FeatureDataRecords: "0.2.6",
 
+	FeatureVariableGuard: "0.2.6",
+
 	FeatureDepartureBackups: "0.2.6",
 }
 

@@ -79,6 +79,8 @@ const (
 	FeatureClosedPorts Feature = "ClosedPorts" // status.ingress.closedPorts of a node
 	FeatureDataRecords Feature = "DataRecords" // the records of kept data, and status.inherited of a volume
 
+	FeatureVariableGuard Feature = "VariableGuard" // its API lets no unfilled variable replace a value
+
 	FeatureDepartureBackups Feature = "DepartureBackups" // as the leader, it asks a node for backups before a reboot
 )
 

@@ -51,7 +51,9 @@ func TestListAfterTheFirstDay(t *testing.T) {
 		}
 		must(t, os.WriteFile(list, []byte(text+"  \n;later\n"+more), 0o600))
 	}
-	each := func(words ...string) []string { return append([]string{"site", "each", "all", "--list", list}, words...) }
+	each := func(words ...string) []string {
+		return append([]string{"site", "each", "all", "--list", list}, words...)
+	}
 	// says checks the success and all output of a command, which never has a secret.
 	says := func(succeeds bool, args []string, patterns ...string) {
 		t.Helper()

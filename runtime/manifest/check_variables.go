@@ -44,7 +44,7 @@ func digestOfKey(secret meta.Object, key string) string {
 func managersCheckVariables(before State) bool {
 	nodes := before(v1.NodeKind)
 	return len(nodes) > 0 && !slices.ContainsFunc(nodes, func(o meta.Object) bool {
-		status := o.(*v1.Node).Status
-		return status.Role == v1.RoleManager && !meta.Supports(meta.ReleaseOf(status.Version), "Since 0.2.6.")
+		n := o.(*v1.Node)
+		return n.Status.Role == v1.RoleManager && !v1.Supports(n, v1.FeatureVariableGuard)
 	})
 }

@@ -19,7 +19,7 @@ import (
 const Annotation = "manifests.warren.io/literal"
 
 // variable matches a name in capitals anywhere, and any other name only as a whole value: within a text, other programs
-// have such placeholders, too.
+// have variables of this form, too.
 var variable = regexp.MustCompile(`^\$\{([A-Za-z_][\w.-]*)(?::-[^}]*)?\}$|\$\{([A-Z_][A-Z0-9_]*)(?::-[^}]*)?\}`)
 
 // expanding are the fields in which a shell or a regular expression gives ${NAME} its meaning.

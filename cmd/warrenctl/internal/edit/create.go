@@ -119,7 +119,8 @@ func createObject(p *ctl.Program, c *cli.Context, o meta.Object, hint string, dr
 	if dryRun {
 		run = manifest.Compare
 	}
-	plan, err := run(c.Context, resource.WritableKinds(s), []meta.Object{o}, manifest.Options{Check: true})
+	options := manifest.Options{Check: true, Documents: []manifest.Document{{Object: o}}}
+	plan, err := run(c.Context, resource.WritableKinds(s), []meta.Object{o}, options)
 	if err == nil && dryRun {
 		_, err = plan.Commit(c.Context, resource.NewDryStore(p, c.Context, s))
 	}
