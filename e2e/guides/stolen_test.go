@@ -81,6 +81,7 @@ type theft struct {
 func newTheft(t *testing.T, machines ...string) *theft {
 	s := &theft{reader: newReader(t, "production", "dead-machine", "stolen-machine")}
 	s.skip("Work from your laptop", "See what is lost", "Remove the node", "Take over")
+	s.skip("If it came from a fleet's image") // see TestRestoredRelay in e2e/sites
 	s.bucket = backupservers.Versioned(t, t.TempDir())
 	for _, name := range append(machines, "office") {
 		s.bucket.Site.ServeOn(t, s.add(name).Host)

@@ -100,8 +100,33 @@ func TestRestoredRelay(t *testing.T) {
 		t.Errorf("site ls: %v, want no warning:\n%s", err, errs)
 	}
 	anna.Ctl("site", "token", "image", "--restore", writeFile(t, "fleet.token", token+"\n"))
-	plugIn(nodes[3], token)
+	spare := plugIn(nodes[3], token)
+	_, errs, err := anna.Try("site", "approve", "--list", writeFile(t, "shops.csv", "serial,site\n"+spare.mac+",stolen\n"))
+	if err != nil || !strings.Contains(errs, "site stolen was removed") {
+		t.Errorf("site approve --list: %v, want the line of the removed site to be used up:\n%s", err, errs)
+	}
 	anna.prints("site/stolen is connected", "site", "adopt", "stolen", "--force", "--yes")
+}
+
+// TestRestoredRelayLacksASuccessor accepts the replaced box again, until the successor is adopted.
+func TestRestoredRelayLacksASuccessor(t *testing.T) {
+	t.Parallel()
+	s := newReplacedShop(t, "")
+	anna, second := s.anna, s.box("second")
+	restore := s.copyRelay()
+	must(t, s.first.Reboot())
+	anna.awaits(`^shop +Silent`, "site", "ls")
+	s.replace(second)
+	restore()
+	anna.awaits(`^shop@\w+ .* one may have replaced the other$`, "site", "ls")
+	anna.fails("not adopted: shop@", "site", "adopt", "all", "--yes")
+	anna.fails("--force", "site", "adopt", "shop", "--yes")
+	anna.prints("site/shop is connected", "site", "adopt", "shop", "--force", "--yes")
+	s.first.Start("run") // it has no way to the bucket, so only the relay can tell it
+	s.standsDown(s.first)
+	if log := s.relay.Log(); !matches(`site adopted.* by=anna`, log) {
+		t.Errorf("the log of the relay lacks the adoption:\n%s", log)
+	}
 }
 
 // TestMovedRelay moves the relay to another port, while the former one works for a while.

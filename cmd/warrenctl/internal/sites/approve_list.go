@@ -99,6 +99,7 @@ func (o *office) readWaitingRoom(c *cli.Context) (w waitingRoom, err error) {
 		w.exists[s.Name] = client.StatusOfSite(s).State != client.SiteIsPending
 	}
 	history, err := o.relay.Installations(c.Context)
+	history.AddLost(o.fetchRemovals(c.Context), w.exists)
 	w.usedUp, w.forgets = history.UsedUp, history.Unsupported
 	return w, err
 }

@@ -357,5 +357,6 @@ func (r *retirement) removeRetired(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	r.fetchRemovals(ctx)
 	return errors.Join(r.login.ForgetRetirement(r.site), r.login.Forget(r.site))
 }

@@ -122,12 +122,16 @@ func (s Secret) verifyClaim(claim relay.Claim, removals []relay.Removal) Claiman
 	}
 	c.Issued = issued(v.Nonce)
 	for _, r := range removals {
+		date, hasEarlierToken := r.Time.Format(time.DateOnly), c.Issued.Before(r.Time)
 		switch {
 		case r.Name != c.Site:
-		case r.Kind == relay.RemovedSite && (r.Key == claim.Key || c.Issued.Before(r.Time)):
-			c.Standing, c.Message = Removed, "it was removed on "+r.Time.Format(time.DateOnly)
-		case r.Kind == relay.RemovedAuthority && r.Key == claim.Key:
-			c.Standing, c.Message = Removed, "its authority was replaced on "+r.Time.Format(time.DateOnly)
+		case r.Kind == relay.RemovedSite && hasEarlierToken:
+			c.Standing, c.Message = Removed, "it was removed on "+date
+		case r.Key != claim.Key:
+		case hasEarlierToken:
+			c.Standing, c.Message = Removed, "its authority was replaced on "+date
+		case c.Standing != Removed: // or the clock of a laptop was ahead
+			c.Standing, c.Message = Disputed, "its authority was shut out on "+date+", but its token is later"
 		}
 	}
 	return c

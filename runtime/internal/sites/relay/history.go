@@ -62,6 +62,15 @@ func (l InstallationList) OfSite(site string) []Installation {
 	return slices.DeleteFunc(slices.Clone(l.Installations), func(i Installation) bool { return i.Site != site })
 }
 
+// AddLost counts the removed sites that a restored relay has forgotten, together with their boxes.
+func (l *InstallationList) AddLost(lost []Removal, isEnrolled map[string]bool) {
+	for _, r := range lost {
+		if r.Kind == RemovedSite && r.Key != "" && !isEnrolled[r.Name] {
+			l.Unrecorded = append(l.Unrecorded, r)
+		}
+	}
+}
+
 // UsedUp says why a list may no longer approve the box with a code, a serial number or a MAC address for a site, or
 // returns "". A box that is stolen and reset claims the same numbers again.
 func (l InstallationList) UsedUp(name, site string) string {
