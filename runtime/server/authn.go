@@ -145,7 +145,7 @@ func (p peerRoute) serve(h http.Handler) http.Handler {
 		r.TLS = &state // net/http does not see it behind connMux
 		if peers := p.Handler(); peers != nil {
 			conn := connOf(r).(*sniffedConn)
-			conn.servesPeer.Store(true)
+			conn.servesPeer.Store(r.ProtoMajor == 1) // members use HTTP/1; with HTTP/2, other calls would be spared too
 			defer conn.servesPeer.Store(false)
 			peers.ServeHTTP(w, r)
 			return

@@ -219,7 +219,7 @@ type sniffedConn struct {
 	onClose func() // may be nil, and may be called more than once
 
 	hasStreamed atomic.Bool // see dismiss
-	servesPeer  atomic.Bool // it carries a request between members of the store
+	servesPeer  atomic.Bool // it carries only a request between members of the store
 
 	mu       sync.Mutex
 	closed   bool

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"io"
 	"net/http"
@@ -193,4 +194,32 @@ func TestRemovalCutsAPush(t *testing.T) {
 	eventually(t, "the push has begun", func() bool { return pushes() == 1 })
 	commit(t, c.store, store.Op{Verb: store.Delete, Key: meta.Key{Kind: "User", Name: "otto"}, Guard: store.Any})
 	eventually(t, "the push has ended", func() bool { return pushes() == 0 })
+}
+
+// TestRemovalSparesOnlyAStreamOfTheStore keeps a request to the store from protecting the other calls on its connection.
+func TestRemovalSparesOnlyAStreamOfTheStore(t *testing.T) {
+	stream := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_ = http.NewResponseController(w).Flush()
+		<-r.Context().Done()
+	})
+	c := newCluster(t, func(cfg *Config) {
+		cfg.Peers.Match = func(r *http.Request) bool { return r.URL.Path == "/raft" }
+		cfg.Peers.Handler = func() http.Handler { return stream }
+	})
+	for name, isShared := range map[string]bool{"m1": false, "m2": true} {
+		web := &http.Transport{TLSClientConfig: c.admit(t, name, v1.RoleManager).options.TLS.Clone(), ForceAttemptHTTP2: isShared}
+		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "https://"+c.address+"/raft", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		answer, err := web.RoundTrip(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		isCut := c.CloseConns(name, func(*x509.Certificate) bool { return false }) > 0
+		if isCut != isShared || answer.StatusCode != http.StatusOK {
+			t.Errorf("%s, %s: cut = %v, want %v", answer.Proto, answer.Status, isCut, isShared)
+		}
+		_ = answer.Body.Close()
+	}
 }
