@@ -52,10 +52,33 @@ func S3(t *testing.T, dir string) Server {
 	s := newS3(freePorts(t, 1)[0])
 	s.Dir = filepath.Join(dir, "backups", "shop")
 	must(t, os.MkdirAll(filepath.Dir(s.Dir), 0o700))
-	start(t, nil, "rclone", "serve", "s3", dir, "--addr", s.Address, "--config", "",
-		"--auth-key", fmt.Sprintf("%s,%s", s.Credentials["accessKeyID"], s.Credentials["secretAccessKey"]))
-	await(t, http.MethodGet, s.Address)
+	serveS3(t, dir, s)
 	return s
+}
+
+// S3WithTwoKeys is S3 for a rotation. Both keys work until revokeFirst has returned.
+func S3WithTwoKeys(t *testing.T, dir string) (first, second Server, revokeFirst func()) {
+	t.Helper()
+	port := freePorts(t, 1)[0]
+	first, second = newS3(port), newS3(port)
+	must(t, os.MkdirAll(filepath.Join(dir, "backups"), 0o700))
+	stop := serveS3(t, dir, first, second)
+	return first, second, func() {
+		stop()
+		serveS3(t, dir, second)
+	}
+}
+
+// serveS3 starts rclone with the keys of servers that have one address.
+func serveS3(t *testing.T, dir string, keys ...Server) (stop func()) {
+	t.Helper()
+	args := []string{"serve", "s3", dir, "--addr", keys[0].Address, "--config", ""}
+	for _, s := range keys {
+		args = append(args, "--auth-key", fmt.Sprintf("%s,%s", s.Credentials["accessKeyID"], s.Credentials["secretAccessKey"]))
+	}
+	stop = start(t, nil, "rclone", args...)
+	await(t, http.MethodGet, keys[0].Address)
+	return stop
 }
 
 // SeaweedFS starts an object store that is closer to Amazon's than rclone is, but takes longer.
