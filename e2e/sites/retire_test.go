@@ -107,6 +107,8 @@ func TestRetirement(t *testing.T) {
 	shop.awaits(`volume/db`, "get", "backupseries")
 	anna.prints(`^site/shop can be retired \(dry run\)`, "site", "retire", "shop", "--dry-run")
 	anna.fails("not confirmed", "site", "retire", "shop")
+	anna.fails("(?s)keep their secrets.*site retire shop", "site", "rm", "shop")
+	anna.fails("--node: the name", append(retire, "--node", "")...)
 
 	t.Log("only an admin of the site and the relay gives the order")
 	bob, carl := o.laptop("bob"), o.laptop("carl")

@@ -66,6 +66,9 @@ func (o *office) retire(c *cli.Context, execute ctl.Execute) (err error) {
 	if why := meta.CheckName(r.only); c.IsSet("node") && why != "" { // an empty variable must not mean all nodes
 		return ctl.Usagef("--node: the name of a node %s", why)
 	}
+	if r.only != "" && c.Bool("no-backup") {
+		return ctl.Usagef("--node makes no backup anyway; to give up the data on the node, use --%s", resource.LoseVolumesFlag)
+	}
 	if r.record, err = o.login.Retirement(r.site); err != nil {
 		return err
 	}

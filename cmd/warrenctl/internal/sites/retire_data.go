@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -43,10 +44,15 @@ func (r *retirement) assess(objects []meta.Object, request string) stake {
 			s.lost[subject] = name + " " + gap
 		}
 	}
+	switching := map[string]string{} // to their standbys, in the drain
 	for _, v := range volumes {
 		_, hasStandby := v.Status.Standby.CopyTime(r.Now())
-		survives := r.only != "" && hasStandby // the drain switches over to it
-		if v.Status.Made && r.isLive(v.Status.Node) && !survives {
+		switch {
+		case !v.Status.Made || !r.isLive(v.Status.Node):
+		case r.only != "" && hasStandby:
+			switching["volume/"+v.Metadata.Name] = fmt.Sprintf("the standby of volume/%s has not taken over, and may lack "+
+				"the last writes; first: warrenctl --context %s node drain %s", v.Metadata.Name, r.site, r.only)
+		default:
 			need("volume/"+v.Metadata.Name, fmt.Sprintf("volume/%s on node/%s", v.Metadata.Name, v.Status.Node))
 		}
 		own := resource.Find[*v1.Node](objects, v.Status.Node)
@@ -76,6 +82,9 @@ func (r *retirement) assess(objects []meta.Object, request string) stake {
 		for _, d := range why.LocalDataOn(in, box.Node) {
 			s.lost[d.Describe("")] = d.Describe("is in no backup")
 		}
+	}
+	if willDrain := len(s.lost) == 0 && request == ""; !willDrain {
+		maps.Copy(s.lost, switching)
 	}
 	for _, subject := range meta.SortedKeys(s.lost) {
 		s.losses = append(s.losses, s.lost[subject])

@@ -64,6 +64,12 @@ func TestWhatARetirementWouldLose(t *testing.T) {
 		"one node with a volume and a target": {
 			change: func(s closingShop) { s.state.Spec.StoredOn = "n1" }, only: "n1", want: "backuptarget/offsite,volume/db",
 		},
+		"a standby that has not taken over": {
+			change: func(s closingShop) {
+				s.volume.Status.Standby.Node, s.volume.Status.Standby.Copy.Time = "n2", time.Unix(1, 0)
+			},
+			only: "n1", want: "volume/db",
+		},
 		"the standby of a lost volume": {
 			change: func(s closingShop) {
 				s.volume.Status.Node, s.volume.Status.Standby.Node = "gone", "n1"

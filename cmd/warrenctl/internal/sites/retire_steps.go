@@ -241,11 +241,6 @@ func (r *retirement) secure(ctx context.Context, planned stake) error {
 	if r.c.Bool("no-backup") {
 		return nil
 	}
-	if r.only != "" && !r.acceptsLosses() { // a standby has to have taken over by now
-		if err := resource.CheckVolumeData(ctx, r.store, []meta.Key{{Kind: v1.NodeKind.Name, Name: r.only}}); err != nil {
-			return ctl.WithHint(fmt.Errorf("%s; nothing was wiped", err.Error()), "warrenctl help retire")
-		}
-	}
 	request, err := r.backUp(ctx, planned.targets)
 	if err != nil {
 		return fmt.Errorf("the last backup has failed; nothing was wiped: %w", err)
@@ -261,9 +256,10 @@ func (r *retirement) secure(ctx context.Context, planned stake) error {
 			lost = append(lost, ctl.Sanitize(now.lost[subject]))
 		}
 	}
-	if len(lost) > 0 {
-		return ctl.WithHint(fmt.Errorf("nothing was wiped, and the tasks start again:\n%s", strings.Join(lost, "\n")),
-			"the same command once that is mended; or --no-backup, which gives up all that is in no earlier backup")
+	if len(lost) == 0 {
+		return nil
 	}
-	return nil
+	return ctl.WithHint(fmt.Errorf("nothing was wiped, and the tasks start again:\n%s", strings.Join(lost, "\n")),
+		"the same command once that is mended%s",
+		ctl.When(r.only == "", "; or --no-backup, which gives up all that is in no earlier backup"))
 }

@@ -252,6 +252,12 @@ func (o *office) remove(c *cli.Context) error {
 			return err
 		}
 		o.Printf("site/%s removed\n", name)
+		if c.Bool("yes") {
+			o.Note("Its boxes, if it has any, keep their secrets and go on running; see warrenctl help retire")
+		}
+		if err := o.login.ForgetRetirement(name); err != nil { // another cluster may get the name
+			return err
+		}
 	}
 	return nil
 }
