@@ -77,3 +77,22 @@ func TestTimesOfLiveness(t *testing.T) {
 	}
 	settle(t, w, 2*time.Minute)
 }
+
+// The task may still run on its node, so not even its deletion lets a successor start that must not overlap with it.
+func TestSuccessorWaitsForKeptTask(t *testing.T) {
+	w := New(Config{Seed: 1, Nodes: 1, Lag: 50 * time.Millisecond, StepTime: time.Second})
+	put(t, w, Service("poller", "hello:1", 1, func(s *v1.Service) {
+		s.Spec.NodeLoss, s.Spec.Update = &v1.NodeLoss{Action: v1.Keep}, &v1.Update{Order: v1.StopFirst}
+	}))
+	settle(t, w, time.Minute)
+	w.newNode("n002")
+	w.Cut(0, 10*time.Minute)
+	must(t, w.Run(time.Minute))
+	first := meta.Key{Kind: v1.TaskKind.Name, Name: "poller-1-1"}
+	must(t, w.User(store.Op{Verb: store.Delete, Key: first, Guard: store.Any}), w.Run(5*time.Minute))
+	for name, task := range w.check.tasks {
+		if task.Spec.Node == "n002" {
+			t.Errorf("%s has been bound while %s may still run", name, first.Name)
+		}
+	}
+}

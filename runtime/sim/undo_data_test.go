@@ -11,6 +11,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/fake"
+	"warren.io/warren/runtime/policy/provenance"
 	"warren.io/warren/runtime/store"
 )
 
@@ -157,6 +158,27 @@ func TestRollbackPassesNoVersionWithData(t *testing.T) {
 			must(t, s.ship(db.next(c.db), sign.next(c.sign)), s.Run(20*time.Minute), s.serving("db:2")(), s.neverStarted("db:1"))
 		})
 	}
+}
+
+// A version that a leader of 0.2.5 has rolled out is in no record of its volume. Its revision still protects its data.
+func TestRollbackPassesNoUnrecordedVersion(t *testing.T) {
+	db, sign := app{name: "db", version: 1, volume: true, data: "rows", schema: 1}, app{name: "sign", version: 1}
+	s := runningSite(t, byGit, db, sign)
+	db, sign = db.migrating(), sign.next(neverAnswers)
+	must(t, s.ship(db, sign), s.Run(2*time.Minute), s.serving("db:2")())
+	must(t, s.ship(db.next(crashesAtStart), sign.next("")))
+	for range 600 {
+		objects, _, err := s.store.List(t.Context())
+		must(t, err)
+		for _, o := range objects {
+			if v, ok := o.Clone().(*v1.Volume); ok && v.Metadata.Annotations[provenance.WrittenBy] != "" {
+				delete(v.Metadata.Annotations, provenance.WrittenBy)
+				s.mustCommit(store.UpdateOp(v))
+			}
+		}
+		must(t, s.Run(time.Second))
+	}
+	must(t, s.serving("db:2")(), s.neverStarted("db:1"))
 }
 
 func TestOwnRollbackPassesNoVersionWithData(t *testing.T) {
