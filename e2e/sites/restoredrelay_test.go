@@ -129,6 +129,24 @@ func TestRestoredRelayLacksASuccessor(t *testing.T) {
 	}
 }
 
+// TestRelayOfAnEarlierRelease enrolls a box by its full code, and is then upgraded.
+func TestRelayOfAnEarlierRelease(t *testing.T) {
+	t.Parallel()
+	released := releasedPrograms(t)
+	o := newOffice(t)
+	anna, current := o.anna, o.relay.BinDir
+	o.relay.BinDir = released
+	o.restartRelay()
+	b := plugIn(o.shop("one")[0], anna.token("site", "token", "image"))
+	anna.Ctl("site", "approve", b.fullCode, "shop")
+	anna.prints("^shop +Connected ", "site", "ls")
+	anna.prints("^image .* anna +- +-$", "site", "tokens")
+	anna.fails("may need an upgrade", "site", "adopt", "all", "--yes")
+	o.relay.BinDir = current
+	o.restartRelay()
+	anna.prints("^- +"+b.code+" .* shop ", "site", "tokens")
+}
+
 // TestMovedRelay moves the relay to another port, while the former one works for a while.
 func TestMovedRelay(t *testing.T) {
 	t.Parallel()
