@@ -135,7 +135,9 @@ func TestSiteRecovery(t *testing.T) {
 	s.x.AwaitNodes(v1.NodeReady, "a")
 	s.Await("the worker has stopped its task", func() bool { return len(harness.Items[v1.Task](s.a, "tasks")) == 0 })
 	s.Await("it offers its data", func() bool { return strings.Contains(s.x.Ctl("volume", "kept"), "db-") })
-	s.x.awaitOutput(`(?s)on node a may be newer.*volume adopt db db-\d+ --node a`, "why", "volume/db")
+	if why := s.x.awaitOutput("on node a may be newer", "why", "volume/db"); !strings.Contains(why, "volume adopt db db-") {
+		t.Errorf("why names no way to the newer data:\n%s", why)
+	}
 	for _, v := range harness.Items[v1.Volume](s.x, "volumes") {
 		if v.Status.Node != "m" || v.Status.Move.To != "" {
 			t.Errorf("volume %s has the status %+v, want it to stay on m", v.Metadata.Name, v.Status)

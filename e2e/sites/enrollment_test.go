@@ -312,6 +312,8 @@ func TestReplacement(t *testing.T) {
 	}
 	bob.Ctl("config", "delete-context", "site:shop")
 	rows(second.Node)
+	anna.awaits("replaced box .* may have data", "site", "ls") // with its newer authority, it cannot verify the notice
+	anna.Ctl("site", "replace", "shop", "--dismiss")
 	anna.awaits(`\ANAME.*\n(other .*\n)?shop +Connected .* Yes .*\n(other .*\n)?\z`, "site", "ls")
 	bob.at("shop").prints("viewer", "whoami")
 }

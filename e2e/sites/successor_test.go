@@ -167,7 +167,9 @@ func (s replacedShop) serveAtOffice(record func(*http.Request)) (address string)
 		return err
 	}))
 	s.T.Cleanup(func() { _ = l.Close() })
-	go func() { _ = http.Serve(l, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { record(r) })) }()
+	go func() {
+		_ = http.Serve(l, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { record(r) }))
+	}()
 	return l.Addr().String()
 }
 

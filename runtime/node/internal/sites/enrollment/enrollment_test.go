@@ -93,8 +93,8 @@ func TestOnlyBackupsOfTheSiteAreRestored(t *testing.T) {
 		"another relay": {linked("shop", "other"), false, true},
 		"no relay":      {nil, false, true},
 	} {
-		plain := b.checkSite(c.objects, fleet.Approval{Site: "shop"})
-		named := b.checkSite(c.objects, fleet.Approval{Site: "shop", Restore: fleet.Restore{Site: "CLUSTER@0"}})
+		plain := b.recovery(fleet.Approval{Site: "shop"}).CheckState(c.objects)
+		named := b.recovery(fleet.Approval{Site: "shop", Restore: fleet.Restore{Site: "CLUSTER@0"}}).CheckState(c.objects)
 		if (plain == nil) != c.plain || (named == nil) != c.named {
 			t.Errorf("%s: %v, and with --site: %v", name, plain, named)
 		}
