@@ -17,7 +17,8 @@ type RebootReport struct {
 	RequiredSince time.Time `json:"requiredSince,omitzero"`
 	// State is Refused, Locked, Rebooting or Requested. It is empty while the node waits for its turn, or needs none.
 	State RebootState `json:"state,omitempty"`
-	// Message is the cause of Refused, or names the tasks whose update locks are held.
+	// Message is the cause of Refused, or names the tasks whose update locks are held. Without a state, it names the next
+	// kernel. With Rebooting or Requested, it says that the machine does not shut down.
 	Message string `json:"message,omitempty"`
 	// Since is when the state began. Until is when a wait ends at the latest: for update locks or, with Refused, for the
 	// package manager or an inhibitor.

@@ -34,6 +34,11 @@ type chain struct {
 	ci     string // the directory with the pipeline's login
 	repo   *gittest.Server
 	bucket backupservers.Server
+	// nextKey opens the bucket, too, and is the only one that does after revokeKey.
+	nextKey   backupservers.Server
+	revokeKey func()
+	gitTokens sync.Map // those that the git server accepts
+
 	image  *harness.Node // the box whose disk is copied
 	alerts sync.Map      // the names of the shops that have posted about the till
 }
@@ -54,6 +59,7 @@ func TestWaves(t *testing.T) {
 
 	shops := c.open("pilot", "stable", "stable", "stable", "stable")
 	c.skip("Replace a dead box")
+	c.skip(laterSections...)
 	for _, shop := range shops {
 		c.awaitRow(shop, first+".* Yes ")
 	}
@@ -115,10 +121,8 @@ func TestOneImageAndADeadBox(t *testing.T) {
 	t.Parallel()
 	c := newChain(t)
 	c.skip("The pipeline", "Watch a release")
-	till := strings.Replace(c.code("Fill the repository"), "  readiness:",
-		"  args: [-rows, /data/rows]\n  user: '0'\n  ports: [{port: 8080, publish: Host, hostPort: 8088}]\n  readiness:", 1)
-	c.repo.Commit(map[string]string{"shop/shop.yaml": till})
-	c.repo.Git(c.repo.Work, "push", "origin", "HEAD:pilot", "HEAD:stable")
+	c.skip(laterSections...)
+	c.release(c.sellingTill())
 	shops := c.open("pilot", "stable", "stable")
 	for i, shop := range shops {
 		c.awaitRow(shop, " Yes .*wave=")
@@ -146,7 +150,7 @@ func TestOneImageAndADeadBox(t *testing.T) {
 	spare := c.copyImage("spare")
 	c.plugIn(spare)
 	code, _ := c.readScreen(spare)
-	c.replace("k7qm-2xwd-9f4h", code)
+	c.replace("k7qm-2xwd-9f4h-3hv8-c0ze", code)
 	c.replace("shop-1", dead.Name)
 	c.follow("Replace a dead box")
 	if got := sell(spare); got != 4 {
@@ -154,6 +158,19 @@ func TestOneImageAndADeadBox(t *testing.T) {
 	}
 	c.awaitRow(dead, " Connected .* Yes .*wave=pilot")
 	c.laptop.Ctl("--context", dead.Name, "backup", "run", "offsite")
+}
+
+// sellingTill returns the guide's manifests, with a till that keeps rows.
+func (c *chain) sellingTill() string {
+	return strings.Replace(c.code("Fill the repository"), "  readiness:",
+		"  args: [-rows, /data/rows]\n  user: '0'\n  ports: [{port: 8080, publish: Host, hostPort: 8088}]\n  readiness:", 1)
+}
+
+// release gives manifests to all waves at once, and returns the commit.
+func (c *chain) release(manifests string) string {
+	commit := c.repo.Commit(map[string]string{"shop/shop.yaml": manifests})
+	c.repo.Git(c.repo.Work, "push", "origin", "HEAD:pilot", "HEAD:stable")
+	return v1.ShortCommit(commit)
 }
 
 // sell adds a row at the till of a shop, as a client in the shop does, and returns its number.
@@ -171,7 +188,7 @@ func newChain(t *testing.T) *chain {
 	c := &chain{reader: newReader(t, "waves")}
 	c.laptop = c.add("laptop")
 	c.laptop.Env = append(c.laptop.Env, "WARREN_SERVER=")
-	c.laptop.Start("relay", "--advertise", c.laptop.APIAddress(), "--data-dir", c.laptop.DataDir)
+	c.startRelay()
 	var token []byte
 	c.Await("the relay has written a token", func() bool {
 		token, _ = os.ReadFile(filepath.Join(c.laptop.DataDir, "admin.token"))
@@ -184,8 +201,9 @@ func newChain(t *testing.T) *chain {
 	c.replace("https://git.example.org/shops.git", c.repo.URL)
 	c.replace("GIT_USER", "anna")
 	c.replace("GIT_PASSWORD", "secret")
+	c.gitTokens.Store("secret", true)
 
-	c.bucket = backupservers.S3(t, t.TempDir())
+	c.bucket, c.nextKey, c.revokeKey = backupservers.S3WithTwoKeys(t, t.TempDir())
 	c.replace("https://s3.example.org", "http://"+c.bucket.Address)
 	c.replace("KEY_ID", string(c.bucket.Credentials["accessKeyID"]))
 	c.replace("SECRET_KEY", string(c.bucket.Credentials["secretAccessKey"]))
@@ -194,6 +212,10 @@ func newChain(t *testing.T) *chain {
 	serveOn(c.laptop, webhook, http.HandlerFunc(c.recordAlert))
 	c.replace("https://ops.example.org", "http://"+webhook)
 	return c
+}
+
+func (c *chain) startRelay() {
+	c.laptop.Start("relay", "--advertise", c.laptop.APIAddress(), "--data-dir", c.laptop.DataDir)
 }
 
 func serveOn(n *harness.Node, address string, handler http.Handler) {
@@ -252,7 +274,16 @@ func (c *chain) plugIn(box *harness.Node) {
 	git, err := url.Parse(c.repo.URL)
 	must(c.T, err)
 	// Without TLS, a password goes only to loopback.
-	serveOn(box, git.Host, httputil.NewSingleHostReverseProxy(&url.URL{Scheme: git.Scheme, Host: git.Host}))
+	server := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: git.Scheme, Host: git.Host})
+	serveOn(box, git.Host, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, token, _ := r.BasicAuth()
+		if _, isValid := c.gitTokens.Load(token); !isValid {
+			http.Error(w, "wrong token", http.StatusUnauthorized)
+			return
+		}
+		r.SetBasicAuth("anna", "secret")
+		server.ServeHTTP(w, r)
+	}))
 	c.bucket.ServeOn(c.T, box.Host)
 	box.Start("run")
 }
@@ -311,10 +342,15 @@ func (c *chain) begin(script string) (wait func() error) {
 // awaitRow waits until a shop's row in the list of sites matches.
 func (c *chain) awaitRow(shop *harness.Node, pattern string) {
 	c.T.Helper()
+	c.awaitSite(shop.Name, pattern)
+}
+
+func (c *chain) awaitSite(name, pattern string) {
+	c.T.Helper()
 	var row string
 	defer func() { c.T.Log(row) }()
-	c.Await(shop.Name+" is listed with "+pattern, func() bool {
-		_, row, _ = strings.Cut(c.laptop.Ctl("site", "ls", shop.Name), "\n")
+	c.Await(name+" is listed with "+pattern, func() bool {
+		_, row, _ = strings.Cut(c.laptop.Ctl("site", "ls", name), "\n")
 		return regexp.MustCompile(pattern).MatchString(row)
 	})
 }
