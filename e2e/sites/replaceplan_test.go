@@ -4,12 +4,14 @@ package sites
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
@@ -150,4 +152,39 @@ func TestHeadOfficePlansForAnEarlierBox(t *testing.T) {
 	if out, errs, err := s.anna.Try(s.replacement("--passphrase-file", s.current)...); err != nil || !strings.Contains(errs, "stays on node w1") {
 		t.Fatalf("site replace: %v, want the till to keep its volume:\n%s%s", err, out, errs)
 	}
+}
+
+const copiedVolume = `{apiVersion: warren.io/v1, kind: Volume, metadata: {name: %s}, spec: {node: n1, standby: {every: 10s, node: w1}}}`
+
+// TestReplacementBesideAStandby keeps the newer copy of one volume as the help says, and gives up that of another.
+func TestReplacementBesideAStandby(t *testing.T) {
+	t.Parallel()
+	s := newReplacedShop(t, "")
+	shop, second := s.anna.at("shop"), s.box("second")
+	s.addWorker("w1", "8001")
+	for _, name := range []string{"kept", "given"} {
+		shop.Apply(fmt.Sprintf(copiedVolume, name))
+		shop.Ctl("volume", "import", name, filepath.Dir(writeFile(t, "rows", "opened")))
+		shop.awaits("has a copy", "why", "volume/"+name)
+	}
+	shop.Ctl("backup", "run", "offsite")
+	s.block(s.first, s.bucket.Address)
+	shop.Ctl("volume", "import", "kept", filepath.Dir(writeFile(t, "rows", "paid")))
+	paid := time.Now()
+	s.Await("the standby has what no backup has", func() bool {
+		return slices.ContainsFunc(harness.Items[v1.Volume](s.first, "volumes"), func(v v1.Volume) bool {
+			copied, _ := v.Status.Standby.CopyTime(time.Now())
+			return v.Metadata.Name == "kept" && copied.After(paid)
+		})
+	})
+	must(t, errors.Join(s.first.Reboot(), s.first.Cut()))
+	progress := s.replace(second, "--skip", "volume/kept", "--accept-loss")
+	if !strings.Contains(progress, "gives up: the copy of volume/given on its standby, node w1") {
+		t.Error("the plan does not name the standby")
+	}
+	second.AwaitNodes(v1.NodeReady, "w1")
+	shop.awaits("on node w1 may be newer", "why", "volume/given")
+	shop.awaits("volume promote kept", "why", "volume/kept")
+	shop.Ctl("volume", "promote", "kept", "--yes")
+	shop.awaits("paid", "volume", "export", "kept")
 }

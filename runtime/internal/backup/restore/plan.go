@@ -363,7 +363,11 @@ func (p *Plan) Apply(turn int64) []meta.Object {
 	for _, part := range filter(p.Parts, Part.restoresVolume) {
 		v := part.volume
 		restored[v.Metadata.Name] = true
-		v.Status = failedOver(v, part.home, self, turn)
+		newest := part.home // why watches that node for data that may be newer
+		if newest == self {
+			newest = cmp.Or(v.Status.Standby.Node, self)
+		}
+		v.Status = failedOver(v, newest, self, turn)
 	}
 	return filter(p.objects, func(o meta.Object) bool {
 		op, isOperation := o.(*v1.VolumeOperation)
