@@ -3,7 +3,9 @@
 package sites
 
 import (
+	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -12,6 +14,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/backupservers"
+	"warren.io/warren/e2e/harness"
+	"warren.io/warren/e2e/testrelease"
 )
 
 // earlyFiles fail until the node till has joined.
@@ -126,12 +130,18 @@ func TestRetirement(t *testing.T) {
 	shop.fails("not found", "get", "node/stray")
 	anna.fails("only manager", append(retire, "--node", "shop")...)
 
-	t.Log("the shop sells on after a backup that has failed")
-	anna.fails(`(?s)nothing was wiped.*volume/db on node/till has no last backup`, retire...)
+	t.Log("the command waits for a sale, and the shop sells on after a backup that has failed")
+	pid := harness.Items[v1.Task](one.Node, "tasks")[0].Status.PID
+	sale := fmt.Sprintf("/proc/%d/root%s", pid, v1.UpdateLockPath)
+	must(t, os.Mkdir(sale, 0o755))
+	said := anna.begin(retire...)
+	anna.sees("waiting for the update lock of till", said.String)
+	lacks(two.Node, t.TempDir(), "asked to retire")
+	must(t, os.Remove(sale))
+	anna.sees(`(?s)nothing was wiped.*volume/db on node/till has no last backup`, said.String)
 	sellsOn()
 
 	t.Log("and after kill -9 of a box that has stopped its tasks")
-	var said *transcript
 	two.awaitLog("asked to retire", func() { said = anna.begin(retire...) })
 	two.KillWarren()
 	two.boot()
@@ -166,6 +176,12 @@ func TestRetirement(t *testing.T) {
 		"--passphrase-file", writeFile(t, "passphrase", passphrase), "--lost-node", "till")
 	two.awaitLog("node is up", two.cutPower)
 	shop.awaits("at closing time", "cp", "service/till:/data/rows", "-")
+
+	t.Log("a box opens another shop, whose admin gives up the files of its approval")
+	anna.fails("manifests were not applied", "site", "approve", three.code, "depot", "-f", files)
+	anna.awaits(`^depot +Connected .* Degraded `, "site", "ls")
+	anna.at("depot").Ctl("annotate", "relay/warren", "warren.io/unapplied-")
+	anna.awaits(`^depot +Connected .* Healthy `, "site", "ls")
 }
 
 // TestRetirementOutOfSight has a box without an enrollment token, one whose token is revoked, and one that is off.
@@ -207,4 +223,42 @@ func TestRetirementOutOfSight(t *testing.T) {
 	if out, err := old.Warren("reset", "--yes").CombinedOutput(); err != nil {
 		t.Errorf("reset: %v\n%s", err, out)
 	}
+}
+
+// TestRetirementOfAnEarlierImage has boxes of 0.2.5, which can retire once they have upgraded themselves.
+func TestRetirementOfAnEarlierImage(t *testing.T) {
+	t.Parallel()
+	dir, err := exec.Command("../../hack/released-build", "0.2.5").Output()
+	must(t, err)
+	release := testrelease.Get(t, testrelease.Good)
+	o := newOffice(t)
+	anna, shop := o.anna, o.anna.at("shop")
+	token := anna.token("site", "token", "image")
+	var boxes []*box
+	for _, n := range o.shop("one", "two") {
+		n.BinDir = strings.TrimSpace(string(dir))
+		b := &box{Node: n}
+		b.Start("run", "--relay-token", token, "--release-keys", testrelease.KeysFile(t))
+		b.readScreen()
+		boxes = append(boxes, b)
+	}
+	one, two := boxes[0], boxes[1]
+	retire := []string{"site", "retire", "shop", "--yes", "--no-backup"}
+	anna.Ctl("site", "approve", one.code, "shop")
+	anna.fails("runs a release before 0.2.6", retire...)
+	shop.Ctl("cluster", "upgrade", release.File, "--probation", "2s")
+	anna.awaits("upgrade is not confirmed", retire...)
+
+	shop.Ctl("cluster", "upgrade", "--confirm")
+	anna.awaits("can be retired", append(retire, "--dry-run")...)
+	shop.Ctl("delete", "upgrade/warren") // or the next box would upgrade itself, too
+	anna.Ctl("site", "approve", two.code, "shop", "--role", "worker", "--node-name", "till")
+	one.AwaitNodes(v1.NodeReady, "till")
+	anna.fails("(?s)node/till runs a release before 0.2.6.*nothing was changed", retire...)
+	out, errs, err := anna.Try(append(retire, "--force")...)
+	if err == nil || !matches("(?s)may still have their secrets.*node/till", errs) {
+		t.Errorf("site retire --force: %v, want a failure that names the worker:\n%s%s", err, out, errs)
+	}
+	one.requireBlank(out)
+	anna.Ctl("site", "approve", one.code, "other")
 }

@@ -361,5 +361,6 @@ func (r *retirement) removeRetired(ctx context.Context) error {
 		return err
 	}
 	r.fetchRemovals(ctx)
+	r.fetchRemovals(ctx)
 	return errors.Join(r.login.ForgetRetirement(r.site), r.login.Forget(r.site))
 }
