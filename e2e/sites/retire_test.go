@@ -180,7 +180,9 @@ func TestRetirement(t *testing.T) {
 	t.Log("a box opens another shop, whose admin gives up the files of its approval")
 	anna.fails("manifests were not applied", "site", "approve", three.code, "depot", "-f", files)
 	anna.awaits(`^depot +Connected .* Degraded `, "site", "ls")
-	anna.at("depot").Ctl("annotate", "relay/warren", "warren.io/unapplied-")
+	const patch = `{"metadata":{"annotations":{"warren.io/unapplied":null}}}`
+	anna.at("depot").awaits("patch relay/warren -p '"+patch, "why", "relay/warren")
+	anna.at("depot").Ctl("patch", "relay/warren", "-p", patch)
 	anna.awaits(`^depot +Connected .* Healthy `, "site", "ls")
 }
 

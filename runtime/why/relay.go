@@ -16,9 +16,9 @@ func (s *explainer) relay(r *v1.Relay) {
 	}
 	if files, exists := unapplied.Of(r); exists {
 		s.addDetail("%s", files.Cause)
-		s.addDetail("this ends once the objects of the files exist, or when you remove the annotation")
+		s.addDetail("this ends once the objects of the files exist, or with the patch below")
 		s.addCommand("warrenctl help enrollment")
-		s.addCommand("warrenctl annotate relay/warren " + unapplied.Annotation + "-")
+		s.addCommand(`warrenctl patch relay/warren -p '{"metadata":{"annotations":{"` + unapplied.Annotation + `":null}}}'`)
 	} else if s.assessment.Health >= Degraded {
 		s.addCommand("warrenctl help relay")
 	}
