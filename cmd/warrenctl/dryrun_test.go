@@ -40,6 +40,7 @@ var previewed = map[string]string{
 	"set env":           "selector all env from keys prefix containers overwrite list",
 	"set image":         "selector all",
 	"site each":         "parallel fail-fast list env yes max-failures", // in TestEachWithList
+	"site replace":      "from credentials-file passphrase-file unlock-key-file at site keep-node lost-node skip force accept-loss dismiss",
 	"site retire":       "node yes yes-lose-volumes no-backup force",
 }
 
