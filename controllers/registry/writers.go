@@ -34,6 +34,8 @@ var otherWriters = []control.Contract{
 		Reads:   []control.Input{{Kind: "Relay"}, {Kind: "Node"}, {Kind: "Authority"}, {Kind: "Cluster"}},
 		Commits: []string{"Relay", "User", "Cluster.status.relayTokens"},
 	},
+	// The objects that a failed approval lacks can be of any kind, so this watches their kinds only while it lacks some.
+	{Name: "unapplied-files", Runs: onManagers, Reads: []control.Input{{Kind: "Cluster"}}, Commits: []string{"Cluster.metadata.annotations"}},
 	// Only the manager itself knows that its directory cannot be read, or that its backups fail.
 	{
 		Name: "manager-conditions", Runs: onManagers,

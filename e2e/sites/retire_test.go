@@ -181,8 +181,8 @@ func TestRetirement(t *testing.T) {
 	anna.fails("manifests were not applied", "site", "approve", three.code, "depot", "-f", files)
 	anna.awaits(`^depot +Connected .* Degraded `, "site", "ls")
 	const patch = `{"metadata":{"annotations":{"warren.io/unapplied":null}}}`
-	anna.at("depot").awaits("patch relay/warren -p '"+patch, "why", "relay/warren")
-	anna.at("depot").Ctl("patch", "relay/warren", "-p", patch)
+	anna.at("depot").awaits("patch cluster/"+v1.ClusterName+" -p '"+patch, "why", "relay/warren")
+	anna.at("depot").Ctl("patch", "cluster/"+v1.ClusterName, "-p", patch)
 	anna.awaits(`^depot +Connected .* Healthy `, "site", "ls")
 }
 

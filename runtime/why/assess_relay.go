@@ -8,7 +8,7 @@ import (
 )
 
 func (v *Input) relayAspects(r *v1.Relay) []Assessment {
-	if _, exists := unapplied.Of(r); exists { // the relay sees this message, so it has nothing of the files
+	if _, exists := unapplied.Of(get[v1.Cluster](v, v1.ClusterName)); exists { // the relay sees this message, so it has nothing of the files
 		return []Assessment{assessed(Degraded, "NotApplied", "the files of this site's approval were not applied"), v.assessLinks(r)}
 	}
 	return []Assessment{v.assessLinks(r)}

@@ -14,11 +14,12 @@ func (s *explainer) relay(r *v1.Relay) {
 			s.addDetail("manager %s has been unable to connect for %s", l.Node, v1.Age(l.Since, s.Now))
 		}
 	}
-	if files, exists := unapplied.Of(r); exists {
+	if files, exists := unapplied.Of(get[v1.Cluster](&s.Input, v1.ClusterName)); exists {
 		s.addDetail("%s", files.Cause)
 		s.addDetail("this ends once the objects of the files exist, or with the patch below")
 		s.addCommand("warrenctl help enrollment")
-		s.addCommand(`warrenctl patch relay/warren -p '{"metadata":{"annotations":{"` + unapplied.Annotation + `":null}}}'`)
+		s.addCommand(`warrenctl patch cluster/%s -p '{"metadata":{"annotations":{%q:null}}}'`,
+			v1.ClusterName, unapplied.Annotation)
 	} else if s.assessment.Health >= Degraded {
 		s.addCommand("warrenctl help relay")
 	}

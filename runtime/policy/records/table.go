@@ -27,6 +27,7 @@ var annotations = map[string]class{
 	// Cluster and Authority
 	"warren.io/overrides":     state,
 	"warren.io/removed-nodes": state,
+	"warren.io/unapplied":     state,
 
 	// Service
 	"warren.io/aborted":                   state,
@@ -93,9 +94,6 @@ var annotations = map[string]class{
 	"warren.io/upgrade-confirm":  state,
 	"warren.io/upgrade-retry":    state,
 	"warren.io/upgrade-rollback": state,
-
-	// Relay
-	"warren.io/unapplied": state,
 
 	// Relay
 	"warren.io/reboot-answer":  state,

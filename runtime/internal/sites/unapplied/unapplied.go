@@ -8,7 +8,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 )
 
-// Annotation on the Relay has Files.
+// Annotation has Files. It is on the Cluster, which an admin can patch, unlike the Relay that reports it.
 const Annotation = "warren.io/unapplied"
 
 // Files describes manifests that have failed.
@@ -24,11 +24,11 @@ func (f Files) Encode() string {
 	return string(data)
 }
 
-// Of returns the record of a Relay, which may be nil.
-func Of(r *v1.Relay) (f Files, exists bool) {
-	if r == nil || r.Metadata.Annotations[Annotation] == "" {
+// Of returns the record of a Cluster, which may be nil.
+func Of(c *v1.Cluster) (f Files, exists bool) {
+	if c == nil || c.Metadata.Annotations[Annotation] == "" {
 		return f, false
 	}
-	_ = json.Unmarshal([]byte(r.Metadata.Annotations[Annotation]), &f) // one that is damaged still counts
+	_ = json.Unmarshal([]byte(c.Metadata.Annotations[Annotation]), &f) // one that is damaged still counts
 	return f, true
 }

@@ -77,12 +77,12 @@ func TestUnappliedFilesEndWithTheirLastObject(t *testing.T) {
 		}
 		isReported := func() bool {
 			synctest.Wait()
-			o, err := s.Get(t.Context(), relayKey)
+			o, err := s.Get(t.Context(), clusterKey)
 			must(t, err)
-			_, exists := unapplied.Of(o.(*v1.Relay))
+			_, exists := unapplied.Of(o.(*v1.Cluster))
 			return exists
 		}
-		create(meta.New[v1.Relay](v1.RelayName))
+		create(meta.New[v1.Cluster](v1.ClusterName))
 		defer background(t.Context(), func(ctx context.Context) { FollowUnapplied(ctx, s) })()
 		files := "kind: Config\nmetadata: {name: site}\n---\nkind: GitSource\nmetadata: {name: shop}\nspec: {newField: 1}\n"
 		recordUnapplied(t.Context(), s, []byte(files), errors.New("unknown field"))

@@ -17,7 +17,7 @@ import (
 	"warren.io/warren/runtime/store"
 )
 
-var relayKey = meta.Key{Kind: v1.RelayKind.Name, Name: v1.RelayName}
+var clusterKey = meta.Key{Kind: v1.ClusterKind.Name, Name: v1.ClusterName}
 
 // recordUnapplied makes the site unhealthy after the manifests of its approval have failed.
 func recordUnapplied(ctx context.Context, s store.Store, manifests []byte, cause error) {
@@ -50,10 +50,10 @@ func keysIn(manifests []byte) (keys []meta.Key) {
 	}
 }
 
-// setUnapplied returns when the Relay has the annotation, or is gone, or ctx ends. An empty value removes it.
+// setUnapplied returns when the Cluster has the annotation, or ctx ends. An empty value removes it.
 func setUnapplied(ctx context.Context, s store.Store, value string) {
 	for failures := 1; ; failures++ {
-		o, err := s.Get(ctx, relayKey)
+		o, err := s.Get(ctx, clusterKey)
 		if err == nil {
 			o = o.Clone()
 			o.Meta().Annotate(unapplied.Annotation, value)
@@ -75,9 +75,9 @@ func isPassing(err error) bool {
 func FollowUnapplied(ctx context.Context, s store.Store) {
 	stop, followed := func() {}, ""
 	defer func() { stop() }()
-	listwatch.Follow(ctx, s, v1.RelayKind.Name, time.Second, func(_ string, o meta.Object) {
-		r, _ := o.(*v1.Relay)
-		files, _ := unapplied.Of(r)
+	listwatch.Follow(ctx, s, v1.ClusterKind.Name, time.Second, func(_ string, o meta.Object) {
+		c, _ := o.(*v1.Cluster)
+		files, _ := unapplied.Of(c)
 		if files.Encode() == followed {
 			return
 		}
