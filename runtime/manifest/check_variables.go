@@ -3,6 +3,9 @@ package manifest
 import (
 	"fmt"
 	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -47,4 +50,48 @@ func managersCheckVariables(before State) bool {
 		n := o.(*v1.Node)
 		return n.Status.Role == v1.RoleManager && !v1.Supports(n, v1.FeatureVariableGuard)
 	})
+}
+
+// guardedAmong returns those of the escaped variables of a text that would be taken for unfilled ones.
+func guardedAmong(escaped []string, path, text string) []string {
+	if len(escaped) == 0 {
+		return nil
+	}
+	slices.Sort(escaped)
+	return slices.DeleteFunc(unfilled.Guarded(path, text), func(name string) bool {
+		_, isEscaped := slices.BinarySearch(escaped, name)
+		return !isEscaped
+	})
+}
+
+// declareLiteral adds variables to the annotation of a document, since a manager does not see that they were escaped.
+func declareLiteral(doc *yaml.Node, names []string) {
+	if len(names) == 0 {
+		return
+	}
+	annotations := ownChild(ownChild(doc, "metadata", yaml.MappingNode), "annotations", yaml.MappingNode)
+	if text := ownChild(annotations, unfilled.Annotation, yaml.ScalarNode); text != nil {
+		names = append(names, strings.FieldsFunc(text.Value, func(r rune) bool { return r == ',' || r == ' ' })...)
+		slices.Sort(names)
+		text.SetString(strings.Join(slices.Compact(names), ","))
+	}
+}
+
+// ownChild returns a field of a mapping, which it adds if need be. It returns nil for one of another kind, and for one
+// that an anchor or a merge key may share with another place.
+func ownChild(n *yaml.Node, name string, kind yaml.Kind) *yaml.Node {
+	if n == nil || n.Kind != yaml.MappingNode || Child(n, "<<") != nil {
+		return nil
+	}
+	child := Child(n, name)
+	if child == nil {
+		key := &yaml.Node{Line: n.Line}
+		key.SetString(name)
+		child = &yaml.Node{Kind: kind, Line: n.Line}
+		n.Content = append(n.Content, key, child)
+	}
+	if child.Kind != kind || child.Anchor != "" {
+		return nil
+	}
+	return child
 }

@@ -273,16 +273,19 @@ func (r *reader) substitute(file string, before int, n *yaml.Node) (ok bool) {
 		return ok
 	}
 	added := 0
+	var literal []string
 	eachText(n, "", func(path string, text *yaml.Node) {
 		if !strings.Contains(text.Value, "${") {
 			return
 		}
 		whole := reference.FindString(text.Value) == text.Value
+		var escaped []string
 		filled := reference.ReplaceAllStringFunc(text.Value, func(found string) string {
+			parts := reference.FindStringSubmatch(found)
 			if strings.HasPrefix(found, "$$") {
+				escaped = append(escaped, parts[1])
 				return found[1:]
 			}
-			parts := reference.FindStringSubmatch(found)
 			value, known := r.Values[parts[1]]
 			added += len(value)
 			switch {
@@ -300,11 +303,13 @@ func (r *reader) substitute(file string, before int, n *yaml.Node) (ok bool) {
 		if filled == text.Value {
 			return
 		}
+		literal = append(literal, guardedAmong(escaped, path, filled)...)
 		plain := text.Style == 0
 		if text.Value, text.Tag = filled, "!!str"; whole && plain && filled != "" && !strings.HasPrefix(filled, "$") {
 			text.Tag = ""
 		}
 	})
+	declareLiteral(n, literal)
 	r.expanded += min(added, maxSubstituted)
 	if added > maxSubstituted {
 		line := min(before+n.Line, r.last)

@@ -22,6 +22,9 @@ const Annotation = "manifests.warren.io/literal"
 // have variables of this form, too.
 var variable = regexp.MustCompile(`^\$\{([A-Za-z_][\w.-]*)(?::-[^}]*)?\}$|\$\{([A-Z_][A-Z0-9_]*)(?::-[^}]*)?\}`)
 
+// anyVariable also matches those of other programs, but not a password that happens to have these two characters.
+var anyVariable = regexp.MustCompile(`\$\{[\w.-]+(?:[:#%/][^}]*)?\}`)
+
 // expanding are the fields in which a shell or a regular expression gives ${NAME} its meaning.
 var expanding = []string{"command", "args", "to", "replacement"}
 
@@ -101,6 +104,20 @@ func Refuse(key meta.Key, uses []Use) error {
 	return invalid
 }
 
+// Guarded returns the variables in a text that could be refused. path is that of its field, in any format.
+func Guarded(path, text string) (names []string) {
+	field, _, _ := strings.Cut(path[strings.LastIndexByte(path, '.')+1:], "[")
+	isUsersKey := strings.HasSuffix(strings.ToLower(path), "data."+field)
+	text = strings.TrimSpace(text)
+	if strings.Contains(text, "\n") || !isUsersKey && slices.Contains(expanding, field) {
+		return nil
+	}
+	for _, found := range variable.FindAllStringSubmatch(text, -1) {
+		names = append(names, found[1]+found[2])
+	}
+	return names
+}
+
 type finder struct {
 	literal []string
 	uses    []Use
@@ -108,7 +125,7 @@ type finder struct {
 
 // add completes and notes a use, if a text has a variable and its predecessor had none.
 func (f *finder) add(u Use, was, is string) {
-	if !strings.Contains(is, "${") || strings.Contains(was, "${") {
+	if !strings.Contains(is, "${") || anyVariable.MatchString(was) {
 		return
 	}
 	if was != "" {

@@ -39,6 +39,7 @@ func TestGuard(t *testing.T) {
 		"a passphrase":        {kind: "Secret", spec: secret, was: "sesame", is: "${PASSPHRASE}", refused: true},
 		"with a newline":      {kind: "Secret", spec: secret, was: "sesame", is: "${passphrase}\n", refused: true},
 		"part of a Secret":    {kind: "Secret", spec: secret, was: "db://u:sesame@h", is: "db://u:${PW}@h", refused: true},
+		"a random password":   {kind: "Secret", spec: secret, was: "sesame${7(q", is: "${PASSPHRASE}", refused: true},
 		"in base64":           {kind: "Secret", spec: `{"data": {"key": %q}}`, was: "c2VzYW1l", is: "JHtQV30=", refused: true},
 		"a Config":            {kind: "Config", spec: config, was: "shop-1", is: "${SITE:-none}", refused: true},
 		"a branch":            {kind: "GitSource", spec: `{"url": "https://git.example.org/a", "ref": %q}`, was: "pilot", is: "${WAVE}", refused: true},
