@@ -93,7 +93,7 @@ func (r *run) rebootHolds() (v1.UpgradeWait, bool) {
 
 // backupsHold lets the next node make its backups. The stored wait is what asks for them.
 func (r *run) backupsHold(next *v1.Node) (v1.UpgradeWait, bool) {
-	backups := policy.DepartureBackupsOf(r.tx, next.Metadata.Name)
+	backups := policy.DepartureBackupsOf(r.tx, next.Metadata.Name, r.status.Since)
 	if failing := backups.Failing(); failing != "" && !r.upgrade.Spec.IgnoreHealth {
 		r.tx.RequeueAfter(clockInterval)
 		return waitFor(v1.UpgradeWaitUnhealthy, next, "waits, because %s", failing), true

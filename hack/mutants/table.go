@@ -365,7 +365,7 @@ var mutants = []mutant{
 	{"undo: a replaced version has written nothing", "controllers/internal/rollback/data.go", "case hasServed && i > 0:", "case hasServed && i < 0:",
 		"RollbackPassesNoUnrecordedVersion$"},
 	{"departure: a reboot waits for no backup", "controllers/agent/reboot/backups.go",
-		"return r.report.State != v1.RebootRebooting &&", "return false &&", "BackupPrecedesReboot$"},
+		"return !b.AreAttempted(", "return false && !b.AreAttempted(", "BackupPrecedesReboot$"},
 	{"departure: an upgrade waits for no backup", "controllers/upgrades/holds.go",
 		"r.status.Version), !areMade", "r.status.Version), !areMade && false", "BackupPrecedesUpgrade$"},
 	{"undo: a shared value goes back", "runtime/internal/undo/values.go", "return p.stays(reader) && p.differs[reader]", "return false && p.differs[reader]",

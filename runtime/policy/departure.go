@@ -62,22 +62,33 @@ func UsersRequest(request string) string {
 // DepartureBackups are the series that a node backs up before it departs.
 type DepartureBackups struct {
 	series []*v1.BackupSeries
+	// wanted is since when the departure has been due, or zero.
+	wanted time.Time
 }
 
 // DepartureBackupsOf leaves out the series that the node only checks, and those that have failed for too long.
-func DepartureBackupsOf(tx *control.Tx, node string) DepartureBackups {
-	var b DepartureBackups
+func DepartureBackupsOf(tx *control.Tx, node string, wanted time.Time) DepartureBackups {
+	b := DepartureBackups{wanted: wanted}
 	for _, s := range control.Where[v1.BackupSeries](tx, v1.ByNode, node) {
-		if !isGivenUp(s, tx.Now()) && hasSource(tx, s) {
+		if !b.isGivenUp(s, tx.Now()) && hasSource(tx, s) {
 			b.series = append(b.series, s)
 		}
 	}
 	return b
 }
 
-func isGivenUp(s *v1.BackupSeries, now time.Time) bool {
+func (b DepartureBackups) isGivenUp(s *v1.BackupSeries, now time.Time) bool {
 	c := s.Status.Conditions.Find(v1.ConditionBackedUp)
-	return c.Status == meta.False && now.Sub(c.TransitionTime).Abs() >= backupTimeout
+	return c.Status == meta.False && now.Sub(b.failsSince(c)).Abs() >= backupTimeout
+}
+
+// failsSince returns from when a failure counts. A target that is switched off every night fails anew in each window, so
+// a departure that is a week late begins the count, too.
+func (b DepartureBackups) failsSince(c meta.Condition) time.Time {
+	if late := b.wanted.Add(backupTimeout); !b.wanted.IsZero() && late.Before(c.TransitionTime) {
+		return late
+	}
+	return c.TransitionTime
 }
 
 func hasSource(tx *control.Tx, s *v1.BackupSeries) bool {
@@ -92,7 +103,7 @@ func hasSource(tx *control.Tx, s *v1.BackupSeries) bool {
 func (b DepartureBackups) Failing() string {
 	for _, s := range b.series {
 		if c := s.Status.Conditions.Find(v1.ConditionBackedUp); c.Status == meta.False {
-			until := c.TransitionTime.Add(backupTimeout).UTC().Format(time.DateOnly)
+			until := b.failsSince(c).Add(backupTimeout).UTC().Format(time.DateOnly)
 			return fmt.Sprintf("its backup of %s to backuptarget/%s fails; from %s on it goes ahead without one",
 				s.Spec.Subject(), s.Spec.Target, until)
 		}
@@ -109,6 +120,12 @@ func (b DepartureBackups) AreAttempted(departure string) bool {
 		}
 	}
 	return true
+}
+
+// AreTooSlow reports whether a reboot that is two weeks late would miss yet another window by waiting for its backups.
+func (b DepartureBackups) AreTooSlow(closes, now time.Time) bool {
+	const lastCall = 5 * time.Minute
+	return !b.wanted.IsZero() && now.Sub(b.wanted) >= 2*backupTimeout && closes.Sub(now) <= lastCall
 }
 
 // Renew changes the report of a node that has lost its turn, so that its next turn in this window asks for new backups.

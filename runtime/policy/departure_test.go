@@ -27,8 +27,19 @@ func TestFailingBackupsHoldUpForAWeek(t *testing.T) {
 	s.Spec = v1.BackupSeriesSpec{Target: "offsite", Content: v1.BackupOfState}
 	s.Status.Conditions = s.Status.Conditions.With(meta.Condition{Type: v1.ConditionBackedUp, Status: meta.False}, since)
 	for after, want := range map[time.Duration]bool{0: false, 6 * 24 * time.Hour: false, 7 * 24 * time.Hour: true} {
-		if got := isGivenUp(s, since.Add(after)); got != want {
+		if got := (DepartureBackups{wanted: since}).isGivenUp(s, since.Add(after)); got != want {
 			t.Errorf("after %s: given up = %v, want %v", after, got, want)
+		}
+	}
+}
+
+func TestNightlyFailuresHoldUpForTwoWeeks(t *testing.T) {
+	b := DepartureBackups{wanted: time.Date(2027, 1, 1, 12, 0, 0, 0, time.UTC)}
+	for night := range 20 {
+		s, off := meta.New[v1.BackupSeries]("offsite-state"), b.wanted.AddDate(0, 0, night).Add(10*time.Hour)
+		s.Status.Conditions = s.Status.Conditions.With(meta.Condition{Type: v1.ConditionBackedUp, Status: meta.False}, off)
+		if got := b.isGivenUp(s, off.Add(5*time.Hour)); got != (night >= 14) {
+			t.Errorf("night %d: given up = %v", night, got)
 		}
 	}
 }

@@ -139,6 +139,40 @@ func TestFailingBackupDefersReboot(t *testing.T) {
 	r.after(15*time.Minute, 0, 1, 0)
 }
 
+func TestLateRebootWaitsForNoBackupForEver(t *testing.T) {
+	const week = 7 * 24 * time.Hour
+	neverEnds := func(s *backedUpSite, node int) {
+		n := s.nodes[node]
+		equip := n.equip
+		n.equip = func(a *registry.Agent) {
+			equip(a)
+			a.BackupSeries = nil
+		}
+		s.RestartAgent(node, time.Second)
+	}
+	fails := func(s *backedUpSite, _ int) { s.offline = errors.New("switched off for the night") }
+	for name, x := range map[string]struct {
+		disturb      func(s *backedUpSite, node int)
+		late         time.Duration
+		early, atEnd int
+	}{
+		"slow":           {neverEnds, week, 0, 0},
+		"slow, late":     {neverEnds, 2 * week, 0, 1},
+		"it fails":       {fails, week, 0, 0},
+		"it fails, late": {fails, 2 * week, 1, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, r, node := departingSite(t, "00:00-01:00")
+			x.disturb(s, node)
+			must(t, s.Run(time.Minute))
+			s.RequireReboot(node, usualBoot)
+			s.nodes[node].system.file = s.now.Add(-x.late)
+			r.after(10*time.Minute, 0, x.early, 0)
+			r.after(time.Hour, 0, x.atEnd, 0)
+		})
+	}
+}
+
 func TestBackupPrecedesUpgrade(t *testing.T) {
 	s, _, node := departingSite(t, v1.NoRebootWindow)
 	s.full = errors.New("full")

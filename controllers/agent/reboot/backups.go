@@ -13,12 +13,16 @@ func (r *run) backups() policy.DepartureBackups {
 	if v1.ManagerLacking(control.List[v1.Node](r.tx), v1.FeatureDepartureBackups) != nil {
 		return policy.DepartureBackups{}
 	}
-	return policy.DepartureBackupsOf(r.tx, r.Node)
+	return policy.DepartureBackupsOf(r.tx, r.Node, r.report.RequiredSince)
 }
 
 // awaitsBackups reports whether the turn has yet to make its backups. They follow each wait for an update lock.
 func (r *run) awaitsBackups() bool {
-	return r.report.State != v1.RebootRebooting && !r.backups().AreAttempted(policy.RebootDeparture(r.node))
+	b := r.backups()
+	if r.report.State == v1.RebootRebooting || b.AreTooSlow(r.node.Status.RebootOrder.Until, r.tx.Now()) {
+		return false
+	}
+	return !b.AreAttempted(policy.RebootDeparture(r.node))
 }
 
 // renewBackups keeps the backups of a turn that the leader has withdrawn from counting for the next one.
