@@ -45,7 +45,8 @@ type Use struct {
 	// Key is set for a value of a Secret.
 	Key    string
 	Before Before
-	// InFile is true in a text of several lines, which may be a script or a template.
+	// InFile is true in a text of several lines, which may be a script or a template. It is false if the variable has
+	// taken the place of a value in a line of a Secret.
 	InFile bool
 }
 
@@ -109,7 +110,8 @@ func Guarded(path, text string) (names []string) {
 	field, _, _ := strings.Cut(path[strings.LastIndexByte(path, '.')+1:], "[")
 	isUsersKey := strings.HasSuffix(strings.ToLower(path), "data."+field)
 	text = strings.TrimSpace(text)
-	if strings.Contains(text, "\n") || !isUsersKey && slices.Contains(expanding, field) {
+	isTemplate := strings.Contains(text, "\n") && !strings.Contains(path, "stringData.")
+	if isTemplate || !isUsersKey && slices.Contains(expanding, field) {
 		return nil
 	}
 	for _, found := range variable.FindAllStringSubmatch(text, -1) {
@@ -133,12 +135,40 @@ func (f *finder) add(u Use, was, is string) {
 	}
 	is = strings.TrimSpace(is)
 	u.InFile = strings.Contains(is, "\n")
+	if u.InFile && u.Key != "" {
+		if lines := overwritingLines(was, is); f.hasUndeclared(lines) {
+			is, u.InFile = lines, false
+		}
+	}
 	for _, found := range variable.FindAllStringSubmatch(is, -1) {
 		if u.Name = found[1] + found[2]; !slices.Contains(f.literal, u.Name) {
 			f.uses = append(f.uses, u)
 			return
 		}
 	}
+}
+
+func (f *finder) hasUndeclared(text string) bool {
+	isUndeclared := func(found []string) bool { return !slices.Contains(f.literal, found[1]+found[2]) }
+	return slices.ContainsFunc(variable.FindAllStringSubmatch(text, -1), isUndeclared)
+}
+
+// setting matches a line of a file with credentials or settings, and has its key.
+var setting = regexp.MustCompile(`(?m)^[ \t]*(?:export )?"?([\w.-]+)"?[ \t]*[=:][ \t]*\S.*$`)
+
+// overwritingLines returns the settings of a file that its earlier version has had, too.
+func overwritingLines(was, is string) string {
+	had := map[string]bool{}
+	for _, line := range setting.FindAllStringSubmatch(was, -1) {
+		had[line[1]] = true
+	}
+	var lines strings.Builder
+	for _, line := range setting.FindAllStringSubmatch(is, -1) {
+		if had[line[1]] {
+			lines.WriteString(line[0] + "\n")
+		}
+	}
+	return lines.String()
 }
 
 func (f *finder) secret(old meta.Object, written *v1.SecretSpec) {

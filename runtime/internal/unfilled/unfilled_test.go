@@ -41,6 +41,8 @@ func TestGuard(t *testing.T) {
 		"part of a Secret":    {kind: "Secret", spec: secret, was: "db://u:sesame@h", is: "db://u:${PW}@h", refused: true},
 		"a random password":   {kind: "Secret", spec: secret, was: "sesame${7(q", is: "${PASSPHRASE}", refused: true},
 		"in base64":           {kind: "Secret", spec: `{"data": {"key": %q}}`, was: "c2VzYW1l", is: "JHtQV30=", refused: true},
+		"a line of a Secret":  {kind: "Secret", spec: secret, was: "[a]\nkey = sesame\n", is: "[a]\nkey = ${KEY}\n", refused: true},
+		"a new line":          {kind: "Secret", spec: secret, was: "#!/bin/sh\nA=1\n", is: "#!/bin/sh\nA=1\nB=${A}\n"},
 		"a Config":            {kind: "Config", spec: config, was: "shop-1", is: "${SITE:-none}", refused: true},
 		"a branch":            {kind: "GitSource", spec: `{"url": "https://git.example.org/a", "ref": %q}`, was: "pilot", is: "${WAVE}", refused: true},
 		"a bucket":            {kind: "BackupTarget", spec: target, was: "s3://backups/shop-1", is: "s3://backups/${SITE}", refused: true},
