@@ -213,3 +213,14 @@ func TestRebootWithoutEffectIsPostedAtOnce(t *testing.T) {
 	s.says(0, "has not begun to shut down")
 	must(t, s.heard("Failure n001 RebootStalled")())
 }
+
+func TestWhyNamesTheBackupBeforeAReboot(t *testing.T) {
+	s, r, node := departingSite(t, alwaysOpen)
+	s.RequireReboot(node, usualBoot)
+	for !strings.Contains(r.why(node), "it makes its backups first") {
+		must(t, s.Run(10*time.Millisecond))
+		if s.nodes[node].system.reboots > 0 {
+			t.Fatal("the node has rebooted, and why has never named the backups")
+		}
+	}
+}

@@ -203,6 +203,8 @@ func (s *explainer) addReboot(n *v1.Node) {
 	case isOpen:
 		if obstacle := cmp.Or(ObstacleToReboot(s.Input, n), turns.Obstacle(n, s.Now)); obstacle != "" {
 			text += ", but " + obstacle
+		} else if s.backsUpForReboot(n) {
+			text += ", and it makes its backups first"
 		}
 	case turns.IsStopped():
 		text += "; when the site last asked, the relay had stopped all reboots"
@@ -214,6 +216,13 @@ func (s *explainer) addReboot(n *v1.Node) {
 	if changes.IsZero() {
 		s.addCommand("warrenctl help reboots")
 	}
+}
+
+func (v *Input) backsUpForReboot(n *v1.Node) bool {
+	isAwaited := func(s *v1.BackupSeries) bool {
+		return s.Spec.Node == n.Metadata.Name && s.Status.Request != s.Spec.Request
+	}
+	return v1.HasRebootTurn(n) && slices.ContainsFunc(objectsOf[v1.BackupSeries](v), isAwaited)
 }
 
 const notBack = "it has not come back from its reboot, so no other node reboots"

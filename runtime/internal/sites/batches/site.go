@@ -26,8 +26,9 @@ const (
 	// shortestSilence is how long a site asks in vain before it goes on alone. Its name adds up to as much again, so that
 	// the sites of a dead relay do not all reboot in one night.
 	shortestSilence = 7 * 24 * time.Hour
-	// answerTime gives a relay that is back the chance to answer a site that has asked in vain for long.
-	answerTime = time.Minute
+	// answerTime gives a relay that is back the chance to answer a site that has asked in vain for long. It is shorter
+	// than the pause between the runs of a CronJob, each of which ends the request.
+	answerTime = 15 * time.Second
 )
 
 // Site is a site's side of the turns. The zero value is a cluster without a relay, which needs none.
