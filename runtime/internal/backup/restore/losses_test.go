@@ -29,6 +29,10 @@ func TestLosses(t *testing.T) {
 	accept := func(c *trial) { c.AcceptLoss = true }
 	onStandby := func(c *trial) { c.db.Status.Node, c.db.Status.Standby.Node = "n1", "n2" }
 	rotated := hidden(Unreadable{Of: "volume/db", order: newer})
+	onLaterNode := func(c *trial) {
+		c.backups[0] = made("x", "A@0", "volume/new", 21, 3)
+		c.backups[0].Node = "n7"
+	}
 	type changes = []func(*trial)
 	for name, want := range map[string]struct {
 		changes changes
@@ -55,6 +59,9 @@ func TestLosses(t *testing.T) {
 			false, "T03:00"},
 		"later volume": {changes{succeed, func(c *trial) { c.backups[0] = made("x", "A@0", "volume/new", 21, 3) }},
 			true, "volume/new on node n2"},
+		"later node":       {changes{succeed, onLaterNode}, true, "volume/new on node n7"},
+		"later node, lost": {changes{succeed, onLaterNode, func(c *trial) { c.LostNodes = []string{"n7"} }}, false, "kept data"},
+		"later node, kept": {changes{succeed, onLaterNode, func(c *trial) { c.KeepNodes = []string{"n7"} }}, false, "waits for node n2"},
 	} {
 		c := &trial{shop: newShop()}
 		for _, change := range want.changes {

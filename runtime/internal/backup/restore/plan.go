@@ -156,7 +156,8 @@ func (p *Plan) checkOptions() error {
 	o := p.options
 	for _, name := range slices.Concat(o.KeepNodes, o.LostNodes) {
 		hadVolume := slices.ContainsFunc(p.Parts, func(part Part) bool { return part.home == name })
-		if p.node(name) == nil && !hadVolume {
+		madeBackup := slices.ContainsFunc(p.usable, func(b Backup) bool { return b.Node == name }) // it may have joined later
+		if p.node(name) == nil && !hadVolume && !madeBackup {
 			return fmt.Errorf("the backup has no node %q", name)
 		}
 	}
