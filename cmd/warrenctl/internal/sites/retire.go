@@ -361,6 +361,5 @@ func (r *retirement) removeRetired(ctx context.Context) error {
 		return err
 	}
 	r.fetchRemovals(ctx)
-	r.fetchRemovals(ctx)
 	return errors.Join(r.login.ForgetRetirement(r.site), r.login.Forget(r.site))
 }

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/host/volumes"
+	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/membership"
 )
 
@@ -69,5 +70,21 @@ func TestResetEmptiesMountPoints(t *testing.T) {
 	}
 	if left, err := os.ReadDir(data); err != nil || len(left) != 1 {
 		t.Errorf("left: %v, %v", left, err)
+	}
+}
+
+func TestWipeEmptiesLinkedVolumes(t *testing.T) {
+	for _, data := range []string{"lib/warren", "ssd/warren"} {
+		top := t.TempDir()
+		data, disk := filepath.Join(top, data), filepath.Join(top, "ssd")
+		rows, order := filepath.Join(disk, "db-7"), filepath.Join(data, "order")
+		err := errors.Join(os.MkdirAll(data, 0o700), os.MkdirAll(rows+"/data", 0o700), os.WriteFile(order, nil, 0o600),
+			os.Symlink(disk, filepath.Join(data, volumes.Folder)))
+		if err := errors.Join(err, LeftTasks{DataDir: data, RunDir: t.TempDir()}.Wipe(t.Context(), "order")); err != nil {
+			t.Fatal(err)
+		}
+		if osfile.Exists(rows) || !osfile.Exists(order) || !osfile.Exists(filepath.Join(data, volumes.Folder)) {
+			t.Errorf("%s: want the volume gone, and the order and the link kept", data)
+		}
 	}
 }

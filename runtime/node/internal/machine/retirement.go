@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -62,6 +63,13 @@ func (t LeftTasks) Wipe(ctx context.Context, spared ...string) error {
 	if err := pool.At(t.DataDir).Unmount(); err != nil {
 		return err
 	}
+	isLinked, err := emptyLinkedVolumes(t.DataDir)
+	if err != nil {
+		return err
+	}
+	if isLinked {
+		spared = append(spared, volumes.Folder)
+	}
 	err = errors.Join(
 		removeAllBut(t.RunDir, os.RemoveAll, membership.LockFile, server.SocketName, runMark),
 		removeAllBut(t.DataDir, volumes.RemoveAll, append(spared, membership.LockFile, membership.IdentityFile)...))
@@ -72,6 +80,21 @@ func (t LeftTasks) Wipe(ctx context.Context, spared ...string) error {
 		return err
 	}
 	return errors.Join(syncDiskOf(t.DataDir), osfile.IgnoreMissing(syncDiskOf(filepath.Join(t.DataDir, volumes.Folder))))
+}
+
+// emptyLinkedVolumes empties the folder of the volumes if that is a link out of the data directory, as to another disk.
+func emptyLinkedVolumes(dataDir string) (isLinked bool, _ error) {
+	data, err := filepath.EvalSymlinks(dataDir)
+	if err != nil {
+		return false, err
+	}
+	target, err := filepath.EvalSymlinks(filepath.Join(dataDir, volumes.Folder))
+	if err != nil || strings.HasPrefix(target+"/", data+"/") {
+		return false, osfile.IgnoreMissing(err)
+	}
+	toData, _ := filepath.Rel(target, data) // both are absolute
+	first, _, _ := strings.Cut(toData, "/") // the data directory may be on that disk, too
+	return true, removeAllBut(target, volumes.RemoveAll, first)
 }
 
 func removeAllBut(dir string, remove func(string) error, spared ...string) error {
