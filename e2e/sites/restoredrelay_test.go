@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -75,9 +76,17 @@ func TestRestoredRelay(t *testing.T) {
 	anna.fails("not confirmed", "site", "adopt", "all")
 	anna.awaits("not adopting stolen .* was removed", "site", "adopt", "stolen", "--yes")
 
+	t.Log("a cluster that is dismissed leaves the list")
+	listed := regexp.MustCompile(`north@\w+`).FindString(anna.Ctl("site", "ls"))
+	anna.fails("refuses no cluster", "site", "rm", "north@0")
+	anna.prints("dismissed", "site", "rm", listed)
+	if out := anna.Ctl("site", "ls"); strings.Contains(out, listed) {
+		t.Errorf("%s is still listed:\n%s", listed, out)
+	}
+
 	t.Log("the command and the relay die after the first adoption")
 	must(t, north.Reboot())
-	command := anna.Program(anna.Binary("warrenctl"), "site", "adopt", "north", "--yes")
+	command := anna.Program(anna.Binary("warrenctl"), "site", "adopt", "north", "--yes", "--force")
 	must(t, command.Start())
 	anna.awaits(`^north +Silent .* wave=pilot `, "site", "ls")
 	must(t, command.Process.Signal(syscall.SIGKILL))

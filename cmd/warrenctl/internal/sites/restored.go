@@ -2,6 +2,7 @@ package sites
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
@@ -51,6 +52,24 @@ func (o *office) refusedSites(ctx context.Context, sites []client.RelaySite) ([]
 	}
 	o.warnOfRevived(ctx, lost, sites)
 	return slices.DeleteFunc(all, client.SiteClaimant.StaysOut), err
+}
+
+// dismissClaimant takes one refused cluster off the list. Its name alone may be that of a site in use.
+func (o *office) dismissClaimant(ctx context.Context, name string) error {
+	all, _, err := o.claimants(ctx, nil)
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(all, func(x client.SiteClaimant) bool { return x.Name == name })
+	if i < 0 {
+		return ctl.WithHint(fmt.Errorf("the relay refuses no cluster %s", name), "warrenctl site list")
+	}
+	if err := o.relay.DismissClaim(ctx, all[i].Site, all[i].Claim); err != nil {
+		return err
+	}
+	o.fetchRemovals(ctx)
+	o.Printf("%s dismissed\n", name)
+	return nil
 }
 
 func (o *office) warnOfRevived(ctx context.Context, lost []client.RelayRemoval, sites []client.RelaySite) {

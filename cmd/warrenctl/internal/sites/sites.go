@@ -236,6 +236,9 @@ func (o *office) remove(c *cli.Context) error {
 	if len(names) == 0 {
 		return usageError(c)
 	}
+	if len(names) == 1 && strings.Contains(names[0], "@") {
+		return o.dismissClaimant(c.Context, names[0])
+	}
 	if err := errors.Join(ctl.Collect(names, checkSiteName)...); err != nil {
 		return err
 	}

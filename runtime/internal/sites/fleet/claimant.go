@@ -39,7 +39,7 @@ const (
 	Disputed Standing = "Disputed" // it has to be named, and forced
 	Removed  Standing = "Removed"  // likewise, but nobody is asked to decide
 	Unproven Standing = "Unproven" // it has shown no voucher yet
-	Foreign  Standing = "Foreign"  // its voucher is wrong
+	Foreign  Standing = "Foreign"  // its voucher is wrong, or it was removed and shows none
 )
 
 // Claimant is a cluster that a relay does not accept as the site that it claims to be.
@@ -113,6 +113,9 @@ func (s Secret) verifyClaim(claim relay.Claim, removals []relay.Removal) Claiman
 	}
 	var v Voucher
 	switch err := json.Unmarshal(claim.Voucher, &v); {
+	case err != nil && slices.ContainsFunc(removals, func(r relay.Removal) bool { return r.Name == c.Site && r.Key == claim.Key }):
+		c.Standing, c.Message = Foreign, "it was removed, and has not proven its name"
+		return c
 	case err != nil:
 		c.Standing, c.Message = Unproven, "it has not proven its name yet; its managers may be starting or locked"
 		return c

@@ -46,6 +46,7 @@ func TestStandingOfClaimants(t *testing.T) {
 		"lost":                      {claims: claims{claim("a", 1)}, approved: day(1), want: "[Lost]"},
 		"token of 0.2.5":            {claims: claims{claim("a", 0)}, want: "[Undated]"},
 		"locked":                    {claims: claims{{Site: "shop"}}, want: "[Unproven]"},
+		"locked, and dismissed":     {claims: claims{{Site: "shop", Key: "a"}}, removals: removal(relay.RemovedAuthority, "a", 2), want: "[Foreign]"},
 		"other fleet":               {claims: claims{claimWith("a", voucherOn(NewSecret(), 1, "a"))}, want: "[Foreign]"},
 		"copied voucher":            {claims: claims{claim("a", 1), claimWith("b", voucherOn(s, 1, "a"))}, want: "[Lost Foreign]"},
 		"changed date":              {claims: claims{claimWith("a", redated)}, want: "[Foreign]"},

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"net/url"
 	"time"
 )
 
@@ -70,6 +71,11 @@ func (c *Client) Claims(ctx context.Context) (list ClaimList, err error) {
 // Adopt makes the relay accept a cluster as a site. The caller has verified its voucher.
 func (c *Client) Adopt(ctx context.Context, site string, r AdoptRequest) error {
 	return c.call(ctx, http.MethodPost, sitePath(site)+"/adoption", r, nil)
+}
+
+// DismissClaim records that a cluster which claims to be a site stays out.
+func (c *Client) DismissClaim(ctx context.Context, site, id string) error {
+	return c.call(ctx, http.MethodDelete, sitePath(site)+"/claims/"+url.PathEscape(id), nil, nil)
 }
 
 // RestoreEnrollmentToken makes a token valid again, unless the relay knows that it was revoked. It can be repeated.

@@ -200,6 +200,21 @@ func (r *records) dismiss(name string, open map[string]claim) error {
 	return noSite(name)
 }
 
+// dismissClaim shuts out one cluster, and leaves alone the site that has its name.
+func (s *Server) dismissClaim(c call) error {
+	x, ok := s.openClaims()[c.PathValue("id")]
+	return s.update(func(r *records) error {
+		switch {
+		case !ok || x.Site != c.name():
+			return relay.Errorf(relay.NotFound, "that cluster no longer asks to be site %s", c.name())
+		case x.authority == r.Sites[x.Site].Authority:
+			return relay.Errorf(relay.Invalid, "that cluster has the authority of site %s, and is its successor", x.Site)
+		}
+		r.recordRemoval(relay.RemovedAuthority, x.Site, x.Key)
+		return nil
+	})
+}
+
 func (s *Server) listClaims(c call) error {
 	if c.user.Limited {
 		return c.reply(relay.ClaimList{})

@@ -92,6 +92,7 @@ func TestForgottenSuccessorIsAdopted(t *testing.T) {
 	restore()
 	f.expectAnswer(original, a, "", 0)
 	request := relay.AdoptRequest{Claim: f.awaitClaim().ID}
+	f.expect(f.admin.DismissClaim(t.Context(), "shop", request.Claim), relay.Invalid)
 	f.expect(f.admin.Adopt(t.Context(), "shop", request), relay.Exists)
 	request.Force = true
 	f.expect(f.admin.Adopt(t.Context(), "shop", request), "")
@@ -141,6 +142,23 @@ func TestRemovalEndsTheClaimOfAnUnknownSite(t *testing.T) {
 	f.expect(f.admin.RemoveSite(t.Context(), "closed"), relay.NotFound)
 	if relay.RetriesSoon(attempt()) {
 		t.Error("a removed site is asked to keep dialing often")
+	}
+}
+
+func TestDismissalOfARivalLeavesTheSite(t *testing.T) {
+	f := newFixture(t, 0)
+	ctx, own := t.Context(), relaytest.NewAuthority().Issue("a", v1.RoleManager)
+	colleague := must(f.login(must(f.admin.Invite(ctx, "bob", false))))
+	f.expect(f.attempt(f.token, own), "")
+	f.run(f.vouching(f.link("n1")), "rival")
+	claim := f.awaitClaim()
+	f.expect(colleague.DismissClaim(ctx, "shop", claim.ID), relay.Forbidden)
+	f.expect(f.admin.DismissClaim(ctx, "depot", claim.ID), relay.NotFound)
+	f.expect(f.admin.DismissClaim(ctx, "shop", claim.ID), "")
+	f.restart()
+	f.expect(f.attempt(f.token, own), "")
+	if got := must(f.admin.Claims(ctx)).Removals; len(got) != 1 || got[0].Key != claim.Key {
+		t.Errorf("removals = %+v, want only that of the rival", got)
 	}
 }
 

@@ -51,6 +51,7 @@ func (s *Server) routes() http.Handler {
 		"DELETE /v1/reboots/stop": s.forAdminsWithoutName(s.resumeReboots),
 
 		"GET /v1/claims":                                s.forUsers(s.listClaims),
+		"DELETE /v1/sites/{name}/claims/{id}":           s.forAdmins(s.dismissClaim),
 		"POST /v1/sites/{name}/adoption":                s.forAdmins(s.adopt),
 		"POST /v1/enrollment-tokens/{name}/restoration": s.forAdmins(s.restoreEnrollmentToken),
 		"GET /v1/move":                                  s.forUsers(s.describeMove),
