@@ -26,3 +26,20 @@ func TestDamageIsPostedBesideALastingProblem(t *testing.T) {
 		s.hears("Failure Volume Volume/db DiskFault")
 	})
 }
+
+func TestDataThatARecoveryHasLeftBehindIsPosted(t *testing.T) {
+	spec := plain
+	spec.Topics = []v1.Topic{v1.TopicVolume}
+	inSite(t, spec, func(_ *testing.T, s *site) {
+		v := meta.New[v1.Volume]("db")
+		v.Spec.Standby.Every = meta.Duration(time.Minute)
+		v.Status.Node, v.Status.Made, v.Status.Standby.Obstacle = "x", true, "no other node"
+		v.Status.Standby.Failover = v1.VolumeFailover{Turn: 100, From: "till"}
+		s.put(nodeIn(v1.NodeReady, "x"), nodeIn(v1.NodeDown, "till"), v)
+		s.hears("Failure Volume Volume/db NoStandby")
+		till := nodeIn(v1.NodeReady, "till")
+		till.Status.Kept = []v1.KeptData{{ID: "db-diverged-100"}}
+		s.put(till)
+		s.hears("Failure Volume Volume/db DataLeftBehind")
+	})
+}
