@@ -154,6 +154,37 @@ func TestSiteRecovery(t *testing.T) {
 	}
 }
 
+// TestRecoveryKeepsDataThatHasMoved follows the remedy for a volume that has come to this machine since the backups.
+func TestRecoveryKeepsDataThatHasMoved(t *testing.T) {
+	t.Parallel()
+	target, earlier := t.TempDir(), t.TempDir()
+	s := newDoomedSite(t, backupservers.Server{URL: target})
+	if err := os.CopyFS(earlier, os.DirFS(target)); err != nil {
+		t.Fatal(err)
+	}
+	s.m.Ctl("volume", "move", "db", "--to", "m")
+	s.m.rows(http.MethodPost, s.serves(s.m, "db", "1"))
+	s.lose(s.a)
+	if err := s.m.Reboot(); err != nil {
+		t.Fatal(err)
+	}
+	s.m.Env = s.x.Env
+	s.x, s.from = s.m, []string{"--from", earlier, "--force", "--lost-node", "a"}
+	s.recover(false, "--skip volume/db, and then warrenctl volume adopt")
+	s.recover(true, "volume/db", "--skip", "volume/db")
+	s.m.StartManager()
+	kept := strings.TrimSpace(s.m.awaitOutput("db-", "volume", "kept", "-o", "name"))
+	s.m.awaitOutput("node rm a --yes-lose-volumes", "volume", "adopt", "db", kept)
+	s.m.AwaitNodes(v1.NodeDown, "a")
+	s.m.Ctl("node", "rm", "a", "--yes-lose-volumes")
+	s.m.Ctl("volume", "adopt", "db", kept)
+	s.m.KillWarren()
+	s.from = nil
+	s.recover(true, "", "--stop-unknown") // the recovered state does not know the task that came with the move
+	s.m.StartManager()
+	s.serves(s.m, "db", "2")
+}
+
 func (s doomedSite) rowsOnWorker() string {
 	files, _ := filepath.Glob(s.a.DataDir + "/volumes/db-*/data/rows")
 	data, err := os.ReadFile(strings.Join(files, ""))
