@@ -21,8 +21,10 @@ func servingOf(in why.Input, findings []why.Finding) fleet.Serving {
 			// It has lost its nodes, or is meant for other sites.
 			parts = append(parts, fleet.Unknown)
 		case svc.Status.Desired == 0:
-		case why.Serves(in, svc):
+		case servesOnHeardNode(in, svc):
 			parts = append(parts, fleet.Serves)
+		case why.Serves(in, svc): // says only the backup
+			parts = append(parts, fleet.Unknown)
 		default:
 			parts = append(parts, fleet.DoesNotServe)
 		}
@@ -46,6 +48,22 @@ func servingOf(in why.Input, findings []why.Finding) fleet.Serving {
 		return fleet.Unknown
 	}
 	return fleet.Serves
+}
+
+// servesOnHeardNode leaves out the tasks of nodes that have not been heard since a recovery.
+func servesOnHeardNode(in why.Input, svc *v1.Service) (serves bool) {
+	in.Snapshot.Each(v1.TaskKind.Name, func(o meta.Object) bool {
+		t := o.(*v1.Task)
+		serves = t.Spec.Service == svc.Metadata.Name && why.TaskServes(in, svc, t) && !isUnheard(in, t.Spec.Node)
+		return !serves
+	})
+	return serves
+}
+
+func isUnheard(in why.Input, node string) bool {
+	o, _ := in.Snapshot.Get(meta.Key{Kind: v1.NodeKind.Name, Name: node})
+	n, ok := o.(*v1.Node)
+	return ok && n.Status.Conditions.Find(v1.ConditionReady).Reason == v1.ReasonRecovered
 }
 
 // isServedByOtherNodes reports whether an object is an Ingress that fails because of a node, while some node serves it.

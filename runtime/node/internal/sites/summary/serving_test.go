@@ -30,6 +30,11 @@ func TestServing(t *testing.T) {
 	global, stopped := service("till", 0), service("till", 0)
 	global.Spec.Mode, global.Spec.Replicas = v1.Global, nil
 	stopped.Spec.Mode, stopped.Spec.Replicas = v1.Global, new(0)
+	till, restored, unheard := service("till", 1), meta.CloneOf(task), meta.New[v1.Node]("w1")
+	restored.Metadata.Name, restored.Spec.Service, restored.Spec.Node = "till-1", "till", "w1"
+	heard := meta.CloneOf(unheard)
+	heard.Status.State, unheard.Status.State = v1.NodeReady, v1.NodeSuspect
+	unheard.Status.Conditions = meta.Conditions{{Type: v1.ConditionReady, Status: meta.Unknown, Reason: v1.ReasonRecovered}}
 	for name, test := range map[string]struct {
 		objects []meta.Object
 		want    fleet.Serving
@@ -37,6 +42,9 @@ func TestServing(t *testing.T) {
 		"no service":                 {nil, fleet.DoesNotServe},
 		"one is scaled to 0":         {[]meta.Object{db, task, service("till", 0)}, fleet.Serves},
 		"one has no task":            {[]meta.Object{db, task, service("till", 1)}, fleet.DoesNotServe},
+		"its node is heard":          {[]meta.Object{db, task, till, restored, heard}, fleet.Serves},
+		"its node is not heard yet":  {[]meta.Object{db, task, till, restored, unheard}, fleet.Unknown},
+		"no node is heard yet":       {[]meta.Object{till, restored, unheard}, fleet.DoesNotServe},
 		"a global one has no node":   {[]meta.Object{db, task, global}, fleet.Unknown},
 		"a global one is stopped":    {[]meta.Object{db, task, stopped}, fleet.Serves},
 		"the only one has no node":   {[]meta.Object{global}, fleet.DoesNotServe},
