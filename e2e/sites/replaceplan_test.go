@@ -95,6 +95,13 @@ func TestReplacementKeepsTheLastSales(t *testing.T) {
 	s.bucket.ServeOn(t, anna.Host)
 	approvals := strings.Count(s.relay.Log(), "box approved")
 	anna.fails("(?s)newer backups of volume/db.*may still exist", s.replacement()...)
+	wrong := writeFile(t, "wrong", "not the passphrase")
+	anna.fails("warrenctl: the passphrase is wrong", s.replacement("--passphrase-file", wrong)...)
+	anna.fails("warrenctl: the passphrase is wrong", s.replacement("--passphrase-file", wrong, "--dry-run")...)
+	anna.Ctl("site", "add", "other")
+	anna.fails("warrenctl: this is a backup of site shop", "site", "replace", "other", s.spare.code, "--from", s.bucket.URL)
+	anna.Ctl("site", "rm", "other", "--yes")
+	anna.fails(`warrenctl: the backup has no node "n7"`, s.replacement("--keep-node", "n7")...)
 	anna.prints(`^volume/w1 .* waits for node w1`, s.replacement("--dry-run", "--passphrase-file", s.current)...)
 	if more := strings.Count(s.relay.Log(), "box approved") - approvals; more > 0 {
 		t.Errorf("the relay has got %d approvals", more)

@@ -12,6 +12,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/internal/backup/restore"
 	"warren.io/warren/runtime/internal/sites/fleet"
 	"warren.io/warren/runtime/why"
@@ -28,6 +29,21 @@ type RecoveryPlan struct {
 	survivors    error
 }
 
+// UnreadError means that there is no plan because this machine cannot reach or read the backups. Another one may.
+type UnreadError struct{ Err error }
+
+func (e *UnreadError) Error() string { return e.Err.Error() }
+
+func (e *UnreadError) Unwrap() error { return e.Err }
+
+// unread marks a failure to read a target. A passphrase that opens nothing is wrong on every machine.
+func unread(err error) error {
+	if err == nil || errors.Is(err, encryption.ErrWrongPassphrase) {
+		return err
+	}
+	return &UnreadError{Err: err}
+}
+
 // PlanRecovery chooses the backup of the state on the target at a URL, and reads it. Review completes the plan.
 func PlanRecovery(ctx context.Context, t *Target, url string, o restore.Options, isSuccession bool) (*RecoveryPlan, error) {
 	catalog, err := t.List(ctx, "")
@@ -35,7 +51,7 @@ func PlanRecovery(ctx context.Context, t *Target, url string, o restore.Options,
 		o.Choice, err = t.FollowSuccession(ctx, catalog, o.Choice)
 	}
 	if err != nil {
-		return nil, err
+		return nil, unread(err)
 	}
 	p := &RecoveryPlan{isSuccession: isSuccession}
 	if p.Plan, err = restore.NewPlan(catalog, o); err != nil {
@@ -43,10 +59,10 @@ func PlanRecovery(ctx context.Context, t *Target, url string, o restore.Options,
 	}
 	chosen := p.Parts[0].Backup
 	if p.State, err = ReadState(ctx, t, chosen); err != nil {
-		return nil, &restore.StateError{Backup: chosen, Err: err}
+		return nil, unread(&restore.StateError{Backup: chosen, Err: err})
 	}
 	p.Objects, err = p.State.Decode(v1.Kinds)
-	return p, err
+	return p, unread(err) // a later release may know more fields
 }
 
 // PlanReplacement returns the plan that a blank box will make for an approval, at a relay with a fingerprint. It
@@ -55,7 +71,7 @@ func PlanReplacement(ctx context.Context, a fleet.Approval, fingerprint string) 
 	from := a.Restore
 	t, err := restore.OpenFromAfar(from.From, from.Credentials, from.PassphraseTexts())
 	if err != nil {
-		return nil, err
+		return nil, unread(err)
 	}
 	defer t.Close()
 	p, err := PlanRecovery(ctx, t, from.From, from.Options(), true)

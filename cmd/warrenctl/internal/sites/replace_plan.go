@@ -17,18 +17,26 @@ import (
 // planHere makes the plan of a replacement on this machine, which need not reach the target.
 func (o *office) planHere(ctx context.Context, a client.BoxApproval) (*backup.RecoveryPlan, error) {
 	if !strings.Contains(a.Restore.From, "://") {
-		return nil, errors.New("the backups are in a directory of the box")
+		return nil, &backup.UnreadError{Err: errors.New("the backups are in a directory of the box")}
 	}
 	return backup.PlanReplacement(ctx, a, o.login.Fingerprint)
 }
 
-// checkPlan shows the plan, and stops before the approval if that would give up data. The box has the last word, so
-// whatever else fails here is left to it. For a box that cannot check its plan, this is the only check.
+// isLeftToBox reports whether an error of planHere is about this machine, and not about the backups or the arguments.
+func isLeftToBox(err error) bool {
+	_, ok := errors.AsType[*backup.UnreadError](err)
+	return ok
+}
+
+// checkPlan shows the plan, and stops before the approval if there is none, or it would give up data. Backups that this
+// machine cannot read are left to the box. For a box that cannot check its plan, this is the only check.
 func (o *office) checkPlan(ctx context.Context, box client.RelayBox, a *client.BoxApproval) error {
 	plan, err := o.planHere(ctx, *a)
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
+	case err != nil && !isLeftToBox(err):
+		return err
 	case err != nil && box.ChecksPlans():
 		o.Note("the box will make the plan, since this machine cannot: %v", err)
 		return nil
@@ -61,7 +69,7 @@ func (o *office) dryRunReplacement(c *cli.Context, site client.RelaySite, box cl
 	case err == nil:
 		plan.Print(o.Out, o.Err, o.Now())
 		err = plan.Check()
-	case c.Err() != nil:
+	case c.Err() != nil, !isLeftToBox(err):
 	case !box.ChecksPlans():
 		err = fmt.Errorf("neither this machine nor a box of release %s can make the plan: %w", box.Release, err)
 	case box.State == client.BoxFailed:
