@@ -31,10 +31,13 @@ func (l *commandLine) preview(p *ctl.Program, run func() error) error {
 		return run()
 	case lists:
 		l.dropFlags("yes")
-		if err := run(); !errors.Is(err, ctl.ErrNothingRemoved) {
-			return err
+		err := run()
+		if errors.Is(err, ctl.ErrNothingRemoved) {
+			p.Note("would remove these backups (dry run)")
+			return nil
 		}
-		return nil
+		p.Listed.Effect = ctl.NoChange
+		return err
 	case l.hasFlag(write.ServerDryRun):
 		l.dropFlags("output", "o") // with them, a dry run prints the values of a Secret
 		l.ownFlags = append(l.ownFlags, "--"+write.ServerDryRun)

@@ -39,6 +39,7 @@ func TestAYearOfTheChain(t *testing.T) {
 	y.sellAt(shops...)
 
 	y.rotateKeys(shops, shops[1])
+	y.prune()
 	lastNight := filepath.Join(t.TempDir(), "relay")
 	must(t, exec.CommandContext(t.Context(), "cp", "-a", y.laptop.DataDir, lastNight).Run())
 	y.moveShop(shops[2], "shop4")
@@ -99,9 +100,36 @@ func (y *year) rotateKeys(shops []*harness.Node, absent *harness.Node) {
 	for _, shop := range shops {
 		y.awaitRow(shop, commit+".* Healthy +Yes ")
 	}
+}
+
+func (y *year) prune() {
+	y.T.Log("the targets become append-only, and head office prunes them")
 	y.bucket.ServeOn(y.T, y.laptop.Host)
 	y.laptop.Env = append(y.laptop.Env, y.nextKey.Env()...)
-	y.follow("Prune the backups")
+	command := strings.TrimSpace(y.code("Prune the backups"))
+	const keepOne = " --keep-within 0s --keep-days 0 --keep-weeks 0"
+	run := func(command, want string) string {
+		y.T.Helper()
+		out, errs, err := y.laptop.Run("", "sh", "-ec", `cd "$0"; `+command, y.dir)
+		if err != nil || !regexp.MustCompile(want).MatchString(errs) {
+			y.T.Fatalf("%s: %v, want %q\n%s%s", command, err, want, out, errs)
+		}
+		return errs
+	}
+	preview := strings.Replace(command, "--yes", "--dry-run", 1)
+	run(preview, `(?s)would remove no backup.*this would change 0 sites`)
+	run(preview+keepOne, `(?s)is not appendOnly.*would remove these backups.*this would change 3 sites`)
+
+	y.release(strings.Replace(y.manifests, "  credentials: offsite", "  credentials: offsite\n  appendOnly: true", 1))
+	y.laptop.Ctl("site", "each", "all", "--", "gitops", "sync", "shop", "--proven")
+	y.laptop.Ctl("site", "each", "all", "--", "backup", "run", "offsite")
+	if errs := run(command+keepOne, `backups removed: [1-9]`); strings.Contains(errs, "appendOnly") {
+		y.T.Errorf("prune warns of an append-only target:\n%s", errs)
+	}
+	y.laptop.Ctl("site", "each", "all", "--", "backup", "run", "offsite")
+	if out := y.laptop.Ctl("site", "each", "all", "--", "get", "backupseries", "-o", "yaml"); strings.Contains(out, "BackupsLost") {
+		y.T.Errorf("a shop reports the pruned backups as lost:\n%s", out)
+	}
 }
 
 func (y *year) moveShop(box *harness.Node, next string) {

@@ -1,12 +1,14 @@
 package cluster
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/runtime/backup"
 )
@@ -54,6 +56,7 @@ func (t openTarget) prune(o backup.PruneOptions) error {
 	if tally.Locked > 0 {
 		t.p.Note("objects that Object Lock still protects, and that a later run frees: %d", tally.Locked)
 	}
+	t.warnOfSitesThatPrune(pruned.Backups)
 	switch err := errors.Join(t.print(pruned, pruned.Backups), failure); {
 	case errors.Is(err, backup.ErrHidden):
 		return ctl.WithHint(err, "--unhide --yes, to bring them back, and revoke the site's key unless you know who it was; "+
@@ -62,10 +65,54 @@ func (t openTarget) prune(o backup.PruneOptions) error {
 		return err
 	case o.DryRun && len(pruned.Backups) > 0:
 		return ctl.WithHint(ctl.ErrNothingRemoved, "--yes, to remove these backups")
+	case t.p.IsPreview():
+		t.p.Note("would remove no backup, and keep %d (dry run)", tally.Kept)
 	case o.Hidden == backup.Unhide:
 		t.p.Note("backups brought back: %d", tally.Unhidden)
 	default:
 		t.p.Note("backups removed: %d; kept: %d", len(pruned.Backups), tally.Kept)
 	}
 	return nil
+}
+
+// warnOfSitesThatPrune names the sites that will miss the removed backups. A site whose own key can delete believes
+// no receipt, since a thief could write one.
+func (t openTarget) warnOfSitesThatPrune(removed []backup.Entry) {
+	asked := map[string]bool{}
+	for _, b := range removed {
+		cluster := b.Site.Cluster()
+		if !asked[cluster] && t.prunesItself(cluster) {
+			t.p.Note("warning: the target of site %s is not appendOnly, so the site prunes it itself, and reports what is "+
+				"removed here as lost; to end that report: warrenctl backup run TARGET --accept-loss", cmp.Or(b.SiteName, cluster))
+		}
+		asked[cluster] = true
+	}
+}
+
+// prunesItself asks the newest backup of a cluster's state, and is false if that does not tell. The site may know the
+// target by another URL; then none of its targets must be append-only.
+func (t openTarget) prunesItself(cluster string) bool {
+	states, err := t.all.Select(backup.Choice{Site: cluster, Of: backup.OfState})
+	if err != nil {
+		return false
+	}
+	newest := slices.MaxFunc(states.Backups, func(a, b backup.Entry) int { return a.Time.Compare(b.Time) })
+	state, err := backup.ReadState(t.c.Context, t.Target, newest)
+	if err != nil {
+		return false
+	}
+	objects, err := state.Decode(v1.Kinds)
+	if err != nil {
+		return false
+	}
+	var appendOnly []bool
+	for _, o := range objects {
+		switch target, ok := o.(*v1.BackupTarget); {
+		case ok && target.Spec.URL == t.c.Args().First():
+			return !target.Spec.AppendOnly
+		case ok:
+			appendOnly = append(appendOnly, target.Spec.AppendOnly)
+		}
+	}
+	return len(appendOnly) > 0 && !slices.Contains(appendOnly, true)
 }
