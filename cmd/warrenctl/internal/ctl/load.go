@@ -71,6 +71,7 @@ func LoadToApply(p *Program, c *cli.Context) (*loader.Result, error) {
 // that is not set, for one, may change which objects are meant.
 func LoadToDelete(p *Program, c *cli.Context) (*loader.Result, error) {
 	read, err := LoadWith(c, userDecrypter(p), LoadOptions(p, c))
+	p.explainEmptyCells(err)
 	if err == nil {
 		read.Warnings = slices.DeleteFunc(read.Warnings, func(w manifest.Problem) bool { return w.Path != "" })
 		PrintRemarks(p, read.Listing)
@@ -89,6 +90,7 @@ func load(p *Program, c *cli.Context, connect func() (store.Store, error)) (*loa
 	if err == nil && p.Listed != nil {
 		err = checkAllSet(read)
 	}
+	p.explainEmptyCells(err)
 	if err == nil {
 		if connect != nil { // the plan lists these together, for the nodes that need them
 			asksNode := func(w manifest.Problem) bool { return w.Asks.HostPath != "" || w.Asks.DeviceClass != "" }

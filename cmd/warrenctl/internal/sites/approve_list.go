@@ -50,11 +50,11 @@ func (o *office) approveList(c *cli.Context, base candidate) error {
 	return errors.Join(err, errors.Join(plan.mistakes...))
 }
 
-// prepareRows leaves out the lines without a box, whose values may be missing, too.
+// prepareRows leaves out the lines without a box, whose values may be missing, too, and those that are refused.
 func (o *office) prepareRows(c *cli.Context, rows []row) error {
 	shown := map[string]bool{} // most warnings about the files are the same for each row
 	for i, x := range rows {
-		if x.box == "" {
+		if x.box == "" || x.refusal != nil {
 			continue
 		}
 		once := &ctl.LineWriter{Emit: func(lines []string) error {
@@ -69,6 +69,7 @@ func (o *office) prepareRows(c *cli.Context, rows []row) error {
 		reader := *o
 		reader.Program = &ctl.Program{Context: c.Context, Out: io.Discard, Err: once, Now: o.Now, Getenv: o.Getenv}
 		if err := reader.prepare(c, &rows[i].candidate); err != nil {
+			x.listLine().Explain(err)
 			return fmt.Errorf("%s:%d: site %s: %s", c.String("list"), x.line, x.site, err.Error()) // Problems would drop the place
 		}
 	}
@@ -144,9 +145,14 @@ func (w waitingRoom) match(file string, rows []row) (a approvals, _ error) {
 		case isAbsent:
 			absent = append(absent, x.box)
 			a.explainAbsent(file, x, strays)
+		case x.refusal != nil:
+			a.mistakes = append(a.mistakes, fmt.Errorf("%s: site %s is not approved: %w", file, x.site, x.refusal))
 		case x.role != "" && !w.exists[x.site] && len(a.due[x.site]) == 0:
 			note("box %s waits for the first box of site %s", x.box, x.site)
 		default:
+			if box.State == client.BoxWaiting && box.IsNamedByShortCode(x.box) {
+				note("warning: %s:%d: %s", file, x.line, shortCodeWarning)
+			}
 			if len(a.due[x.site]) == 0 {
 				a.sites = append(a.sites, x.site)
 			}

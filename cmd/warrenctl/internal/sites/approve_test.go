@@ -57,6 +57,18 @@ func TestRewrittenSerialsAreNeverApproved(t *testing.T) {
 	wantAll(t, matchText(t, w, "serial,site\nA1,north\na1,south\n"), `^due: \[\]$`, `shops.csv:3: a1 is in line 2, too`)
 }
 
+func TestErrorsOfSpreadsheetsAreNeverApproved(t *testing.T) {
+	w := waitingRoom{boxes: []client.RelayBox{waitingBox("aaaa", "A1"), waitingBox("bbbb", "B2")}}
+	wantAll(t, matchText(t, w, "serial,site,KEY\nA1,north,#REF!\nB2,south,#1 sesame\n"), `^due: \[B2=south\]$`,
+		`^error: shops.csv: site north is not approved: KEY has a spreadsheet's error in line 2 `)
+}
+
+func TestShortCodesInAList(t *testing.T) {
+	w := waitingRoom{boxes: []client.RelayBox{waitingBox("aaaa", "A1"), waitingBox("bbbb", "B2")}}
+	wantAll(t, matchText(t, w, "serial,site\nA1,north\nbbbb-0000-0000,south\n"),
+		`=south\]\nwarning: shops.csv:3: three groups .*\nerror: <nil>`)
+}
+
 func TestLinesAreUsedUp(t *testing.T) {
 	var history client.RelayInstallations
 	for serial, site := range map[string]string{"A1": "robbed", "B2": "open", "C3": "closed"} {

@@ -21,6 +21,8 @@ import (
 const (
 	enrollmentHelp = "warrenctl help enrollment"
 	boxHelp        = "BOX is the code, the serial number or a MAC address that site list shows. See " + enrollmentHelp
+
+	shortCodeWarning = "three groups of a code are too few against a dishonest relay; if the box shows five, use all"
 )
 
 func cancelCommand(p *ctl.Program) *cli.Command {
@@ -81,7 +83,7 @@ func (o *office) findBox(ctx context.Context, name string) (client.RelayBox, err
 		err = ctl.WithHint(err, "warrenctl site list; check the power and the network of the box")
 	}
 	if box.State == client.BoxWaiting && box.IsNamedByShortCode(name) { // whatever release the relay lists for it
-		o.Note("warning: three groups of a code are too few against a dishonest relay; if the box shows five, use all")
+		o.Note("warning: %s", shortCodeWarning)
 	}
 	return box, err
 }

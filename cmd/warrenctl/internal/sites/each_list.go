@@ -156,7 +156,7 @@ func (r *listRun) round(sites []string, isPreview bool) {
 	each.mask = func(site, line string) string { return r.values[site].mask.Replace(line) }
 	each.visitAll(r.p, r.c, func(p *ctl.Program, flags ctl.ClientFlags) int {
 		site := strings.TrimPrefix(flags.Context, relaylogin.Prefix)
-		run := &ctl.ListedRun{Values: r.values[site].variables, IsPreview: isPreview}
+		run := &ctl.ListedRun{Values: r.values[site].variables, Line: r.values[site].line, IsPreview: isPreview}
 		p.In, p.Listed = &replay{source: r.stdin}, run
 		code := r.visit(p, flags, r.values[site])
 		r.record(site, run, code)

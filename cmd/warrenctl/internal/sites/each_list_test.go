@@ -1,6 +1,7 @@
 package sites
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +22,7 @@ type shops struct {
 	// failsAt and previewFailsAt begin the names of the sites at which the verb fails.
 	failsAt, previewFailsAt string
 	effect                  ctl.Effect
+	town                    string // of s07
 	answer                  string // on a terminal, unless it is empty
 
 	mu    sync.Mutex
@@ -49,7 +51,7 @@ func (s *shops) run(t *testing.T, args string) string {
 	text, sites := "site,KEY,USER,TOWN\n", []client.SiteStatus{}
 	for i := range 20 {
 		name := fmt.Sprintf("s%02d", i)
-		text += fmt.Sprintf("%s,sesame-%[1]s,user-%[1]s,%s\n", name, ctl.When(i != 7, "Oslo"))
+		text += fmt.Sprintf("%s,sesame-%[1]s,user-%[1]s,%s\n", name, cmp.Or(ctl.When(i != 7, "Oslo"), s.town))
 		sites = append(sites, client.SiteStatus{Name: name, State: client.SiteIsConnected})
 	}
 	var out ctltest.Text
@@ -79,7 +81,8 @@ func TestEachWithList(t *testing.T) {
 		"fail fast":           {&shops{failsAt: "s"}, "--yes --fail-fast all v", 1, `^failed: s00$`},
 		"more failures":       {&shops{failsAt: "s0"}, "--yes --max-failures 11 all v", 20, `done at 10 of 20 sites\nfailed: s00,.*,s09\z`},
 		"refused in advance":  {&shops{previewFailsAt: "s1"}, "--yes all v", 0, `nothing was changed\nerror: done at 0 of`},
-		"an empty cell":       {&shops{}, "--yes all v ${TOWN}", 19, `s07 \| warrenctl: TOWN is empty(?s:.*)19 of 20 sites\nfailed: s07\z`},
+		"an empty cell":       {&shops{}, "--yes all v ${TOWN}", 19, `s07 \| warrenctl: TOWN is empty in line 9 (?s:.*)19 of 20 sites\nfailed: s07\z`},
+		"a formula's error":   {&shops{town: "#N/A"}, "--yes all v ${TOWN:-}", 19, `s07 \| warrenctl: TOWN has a .* line 9 (?s:.*)failed: s07\z`},
 		"an empty variable":   {&shops{}, "--yes --env A=TOWN all v", 19, `^failed: s07\z`},
 		"an unknown column":   {&shops{}, "--yes all v ${CITY}", 0, `\Aerror: the list has no column for \$\{CITY\}`},
 		"a value in the flag": {&shops{}, "--yes --env A=sesame all v", 0, `\Aerror: --env: write NAME=COLUMN`},

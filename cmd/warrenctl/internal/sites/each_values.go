@@ -2,7 +2,7 @@ package sites
 
 import (
 	"cmp"
-	"fmt"
+	"errors"
 	"maps"
 	"regexp"
 	"slices"
@@ -27,6 +27,8 @@ type siteValues struct {
 	variables map[string]string // without the empty cells
 	env       map[string]string // the column of each environment variable
 	mask      *strings.Replacer
+	line      ctl.ListLine
+	refusal   error
 }
 
 // valuesOfSites fails for a column that the flags --env or the verb need and the list lacks.
@@ -50,7 +52,7 @@ func valuesOfSites(list fleetList, envFlags, verb []string) (map[string]siteValu
 	all := map[string]siteValues{}
 	for _, x := range list.rows {
 		if x.role == "" {
-			v := siteValues{variables: map[string]string{"SITE": x.site}, env: env}
+			v := siteValues{variables: map[string]string{"SITE": x.site}, env: env, line: x.listLine(), refusal: x.refusal}
 			maps.Copy(v.variables, x.values)
 			v.mask = maskOf(x.values, slices.Collect(maps.Values(env)))
 			all[x.site] = v
@@ -77,11 +79,15 @@ func maskOf(values map[string]string, alsoSecret []string) *strings.Replacer {
 	return strings.NewReplacer(pairs...)
 }
 
-// fill replaces the variables in arguments. It fails if these or the environment need a cell that is empty.
+// fill replaces the variables in arguments. It fails if these or the environment need a cell that is empty, or if
+// the line is refused.
 func (v siteValues) fill(args []string) (_ []string, err error) {
+	if v.refusal != nil {
+		return nil, v.refusal
+	}
 	need := func(column string) string {
 		if v.variables[column] == "" {
-			err = fmt.Errorf("%s is empty in the list", column)
+			err = errors.New(v.line.SayEmpty(column))
 		}
 		return v.variables[column]
 	}

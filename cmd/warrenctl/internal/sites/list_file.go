@@ -23,7 +23,13 @@ import (
 type row struct {
 	candidate
 	line int
+	// empty names the variables whose cells are empty.
+	empty []string
+	// refusal is set if a cell has a spreadsheet's error, which would take the place of a real value.
+	refusal error
 }
+
+func (x row) listLine() ctl.ListLine { return ctl.ListLine{Number: x.line, Empty: x.empty} }
 
 // fleetList is the CSV file of --list.
 type fleetList struct {
@@ -46,7 +52,7 @@ var (
 	// scientific is how a spreadsheet saves a long number, without its last digits.
 	scientific = regexp.MustCompile(`^\d(?:[.,](\d+))?[eE]\+\d+$`)
 	// formulaError is what a spreadsheet makes of a text that begins with =, + or -.
-	formulaError = regexp.MustCompile(`^(#[\p{Lu}/0]+[?!]|#N/A|Err:\d{3})$`)
+	formulaError = regexp.MustCompile(`^(#[\p{Lu}/0]+[?!]|#N/[ABD]|#NV|Err:\d{3})$`)
 )
 
 // readList reads a list, and prints its warnings. Rows begin as base.
@@ -184,6 +190,12 @@ func (l *fleetList) addRow(line int, cells []string, base candidate) error {
 	for i, cell := range named {
 		column, cell := l.columns[i], strings.TrimSpace(cell)
 		next.setCell(column, cell)
+		if cell == "" && variableName.MatchString(column) {
+			next.empty = append(next.empty, column)
+		}
+		if column != "" && column != "serial" && formulaError.MatchString(cell) {
+			next.refusal = fmt.Errorf("%s has a spreadsheet's error in line %d of the list; %s", column, line, formatAsText)
+		}
 		if looksRewritten(column, cell) {
 			l.warn(line, "%s looks like a number or a formula that a spreadsheet has rewritten; %s", column, formatAsText)
 		}
