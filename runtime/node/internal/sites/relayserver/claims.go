@@ -106,6 +106,15 @@ func (all *claims) expireLocked() {
 	maps.DeleteFunc(all.byID, func(_ string, x *claim) bool { return time.Since(x.LastAttempt) > claimLifetime })
 }
 
+// settle drops the claims of a cluster that the relay has accepted, also those from before a rotation.
+func (all *claims) settle(l *link, certs chain) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	maps.DeleteFunc(all.byID, func(_ string, x *claim) bool {
+		return x.Site == l.site && (x.authority == l.authority || x.hello.Store == l.store && certs.descendsFrom(x.authority))
+	})
+}
+
 func (all *claims) setVoucher(id string, voucher json.RawMessage) {
 	all.mu.Lock()
 	defer all.mu.Unlock()

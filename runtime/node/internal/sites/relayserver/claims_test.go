@@ -120,6 +120,20 @@ func TestRotationSinceTheCopyNeedsNoAdoption(t *testing.T) {
 	}
 }
 
+func TestAcceptanceEndsAClaimForGood(t *testing.T) {
+	f := newFixture(t, 0)
+	own, next := f.ca.Issue("a", v1.RoleManager), relaytest.NewAuthority()
+	early := f.token
+	early.Secret = ""
+	f.expect(f.attempt(early, own), relay.Unauthenticated)
+	f.expect(f.attemptFrom("rival", early, relaytest.NewAuthority().Issue("a", v1.RoleManager)), relay.Unauthenticated)
+	f.expect(f.attempt(f.token, own), "")
+	f.expect(f.attempt(f.token, next.Issue("a", v1.RoleManager, f.ca.Endorse(next))), "")
+	if got := must(f.admin.Claims(t.Context())).Claims; len(got) != 1 || got[0].Authority == v1.Fingerprint(f.ca.Cert.Raw) {
+		t.Errorf("claims = %+v, want only that of the rival", got)
+	}
+}
+
 func TestRemovalEndsTheClaimOfAnUnknownSite(t *testing.T) {
 	f := newFixture(t, 0)
 	f.token.Name = "closed"

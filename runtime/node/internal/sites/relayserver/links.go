@@ -82,6 +82,7 @@ func (s *Server) acceptLink(c call) error {
 	if l.authority, err = s.authenticate(hello, c.TLS.PeerCertificates); err != nil {
 		return s.refuseLink(c, hello, err)
 	}
+	s.claims.settle(l, c.TLS.PeerCertificates)
 	if hello.Succession != nil {
 		l.claim = claimOf(c, hello)
 	}
