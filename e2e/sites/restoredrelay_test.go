@@ -127,8 +127,8 @@ func TestRestoredRelayLacksASuccessor(t *testing.T) {
 	anna.awaits(`^shop +Silent`, "site", "ls")
 	s.replace(second)
 	restore()
-	anna.awaits(`^shop@\w+ .* one may have replaced the other$`, "site", "ls")
-	anna.fails("not adopted: shop@", "site", "adopt", "all", "--yes")
+	anna.awaits(`^shop@\w+ .* would accept the old one again$`, "site", "ls")
+	anna.fails(`site adopt shop@\w+ --force(?s:.*)not adopted: shop@`, "site", "adopt", "all", "--yes")
 	anna.fails("--force", "site", "adopt", "shop", "--yes")
 	anna.prints("site/shop is connected", "site", "adopt", "shop", "--force", "--yes")
 	s.first.Start("run") // it has no way to the bucket, so only the relay can tell it

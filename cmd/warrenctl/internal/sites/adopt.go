@@ -48,13 +48,45 @@ func (o *office) claimants(ctx context.Context, sites []client.RelaySite) ([]cli
 	return o.login.Secret.Claimants(client.SiteEvidence{ClaimList: list, Sites: sites, LastIssued: lastIssued}), lost, nil
 }
 
+// printClaimants has a table of its own for successors, since they are connected.
 func (o *office) printClaimants(to io.Writer, all []client.SiteClaimant) {
-	rows := printer.Table{{"REFUSED", "FROM", "TOKEN", "LAST ATTEMPT", "MESSAGE"}}
+	refused := printer.Table{{"REFUSED", "FROM", "TOKEN", "LAST ATTEMPT", "MESSAGE"}}
+	linked := printer.Table{{"UNRECORDED SUCCESSOR", "FROM", "TOKEN", "MESSAGE"}}
 	for _, x := range all {
 		issued := ctl.When(!x.Issued.IsZero(), ctl.Ago(x.Issued, o.Now()))
-		rows = append(rows, []string{x.Name, x.From, issued, ctl.Ago(x.LastAttempt, o.Now()), x.Message})
+		if x.Linked {
+			linked = append(linked, []string{x.Name, x.From, issued, x.Message})
+		} else {
+			refused = append(refused, []string{x.Name, x.From, issued, ctl.Ago(x.LastAttempt, o.Now()), x.Message})
+		}
 	}
-	rows.Print(to)
+	if len(refused) > 1 {
+		refused.Print(to)
+	}
+	if len(linked) > 1 {
+		fmt.Fprint(to, ctl.When(len(refused) > 1, "\n"))
+		linked.Print(to)
+	}
+}
+
+// adviceOn returns what it takes to adopt a cluster that all leaves out.
+func adviceOn(x client.SiteClaimant) string {
+	if !x.IsProven() {
+		return "wait until " + ctl.Sanitize(x.Name) + " has proven its name, and unlock its managers if they are locked"
+	}
+	return "if you recognize it, run: warrenctl site adopt " + ctl.Sanitize(x.Name) + ctl.When(!x.IsUndisputed(), " --force")
+}
+
+func (o *office) warnOfClaimants(all []client.SiteClaimant) {
+	if slices.ContainsFunc(all, func(x client.SiteClaimant) bool { return !x.Linked }) {
+		o.Note("warning: the relay refuses clusters that claim to be sites; if it was restored from a copy, " +
+			"run: warrenctl site adopt all")
+	}
+	for _, x := range all {
+		if x.Linked {
+			o.Note("warning: the relay has no record of the successor at site %s; %s", ctl.Sanitize(x.Site), adviceOn(x))
+		}
+	}
 }
 
 func (o *office) adopt(c *cli.Context) error {
@@ -121,11 +153,12 @@ func (o *office) chooseLost(all []client.SiteClaimant) (chosen []client.SiteClai
 		isSettled := slices.ContainsFunc(chosen, func(other client.SiteClaimant) bool { return other.Site == x.Site })
 		if !isSettled && !x.StaysOut() {
 			undecided = append(undecided, ctl.Sanitize(x.Name))
+			o.Note("  %s", adviceOn(x))
 		}
 	}
 	if len(undecided) > 0 {
 		return chosen, ctl.WithHint(fmt.Errorf("not adopted: %s", strings.Join(undecided, ", ")),
-			"warrenctl site adopt with the name of each one that you recognize; see "+relayHelp)
+			"the advice above for each one; see "+relayHelp)
 	}
 	if len(chosen) == 0 {
 		o.Note("no site waits to be adopted; %s", redials)

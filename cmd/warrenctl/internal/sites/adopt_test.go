@@ -2,6 +2,7 @@ package sites
 
 import (
 	"io"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -56,5 +57,34 @@ func TestAdoptionByNameNeverGuesses(t *testing.T) {
 		if got != want || err != nil {
 			t.Errorf("%s: %s, %v; want %s", args, got, err, want)
 		}
+	}
+}
+
+func TestAdviceOfAllWorks(t *testing.T) {
+	o, all := someClaimants()
+	var notes strings.Builder
+	o.Err = &notes
+	_, _ = o.chooseLost(all)
+	commands := regexp.MustCompile(`site adopt (\S+)( --force)?`).FindAllStringSubmatch(notes.String(), -1)
+	if len(commands) != 4 {
+		t.Errorf("want a command for each of the four that are proven and undecided:\n%s", &notes)
+	}
+	sites := []client.RelaySite{{Name: "done", Adopted: time.Now()}}
+	for _, c := range commands {
+		if chosen, err := o.chooseNamed(all, sites, c[1:2], c[2] != ""); namesOf(chosen) != c[1] {
+			t.Errorf("%s: %s, %v", c[0], namesOf(chosen), err)
+		}
+	}
+}
+
+func TestConnectedSuccessorIsNotCalledRefused(t *testing.T) {
+	o, _ := someClaimants()
+	var out strings.Builder
+	o.Err = &out
+	all := []client.SiteClaimant{{Name: "shop@1", Site: "shop", Standing: "Disputed", Linked: true}}
+	o.printClaimants(&out, all)
+	o.warnOfClaimants(all)
+	if got := strings.ToLower(out.String()); strings.Contains(got, "refuse") || !strings.Contains(got, "site adopt shop@1 --force") {
+		t.Errorf("want no refusal, and the command:\n%s", &out)
 	}
 }

@@ -170,10 +170,7 @@ func (o *office) list(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	if len(refused) > 0 { // also with a selection, which they might match
-		defer o.Note("warning: the relay refuses clusters that claim to be sites; if it was restored from a copy, " +
-			"run: warrenctl site adopt all")
-	}
+	defer o.warnOfClaimants(refused) // also with a selection, which they might match
 	if c.Args().Present() && c.Args().First() != allSites {
 		refused = nil
 	}

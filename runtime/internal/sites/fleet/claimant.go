@@ -53,6 +53,8 @@ type Claimant struct {
 	Issued      time.Time `json:"tokenIssued,omitzero"`
 	LastAttempt time.Time `json:"lastAttempt"`
 	Claim       string    `json:"-"`
+	// Linked is as in relay.Claim.
+	Linked bool `json:"linked,omitempty"`
 }
 
 // IsProven reports whether the cluster was given a token for the site.
@@ -96,6 +98,8 @@ func (s Secret) Claimants(e Evidence) []Claimant {
 			c.Standing, c.Message = Disputed, "a later token was made for this site, so this box may have been replaced"
 		case hasRival(c.Issued.Equal):
 			c.Standing, c.Message = Disputed, "another cluster claims this site with an equal token"
+		case c.Linked:
+			c.Standing, c.Message = Disputed, "the relay does not know that it has replaced a box, and would accept the old one again"
 		case slices.ContainsFunc(e.Sites, func(site relay.Site) bool { return site.Name == c.Site }):
 			c.Standing, c.Message = Disputed, "the relay has this name for another cluster; one may have replaced the other"
 		case c.Issued.IsZero():
@@ -108,7 +112,7 @@ func (s Secret) Claimants(e Evidence) []Claimant {
 func (s Secret) verifyClaim(claim relay.Claim, removals []relay.Removal) Claimant {
 	const idSize = 12
 	c := Claimant{
-		Name: claim.Site + "@" + claim.ID[:min(len(claim.ID), idSize)], Site: claim.Site, Claim: claim.ID,
+		Name: claim.Site + "@" + claim.ID[:min(len(claim.ID), idSize)], Site: claim.Site, Claim: claim.ID, Linked: claim.Linked,
 		From: claim.From, LastAttempt: claim.LastAttempt, Standing: Lost, Message: "the relay has no record of this site",
 	}
 	var v Voucher

@@ -74,6 +74,17 @@ func TestStandingOfClaimants(t *testing.T) {
 	}
 }
 
+func TestForgottenSuccessorSaysWhatIsMissing(t *testing.T) {
+	s := NewSecret()
+	claim := claimWith("a", voucherOn(s, 1, "a"))
+	claim.Linked = true
+	e := Evidence{ClaimList: relay.ClaimList{Claims: []relay.Claim{claim}}, Sites: []relay.Site{{Name: "shop"}}}
+	e.LastIssued = func(string) time.Time { return day(1) }
+	if got := s.Claimants(e)[0]; !got.Linked || got.Standing != Disputed || !strings.Contains(got.Message, "accept the old one") {
+		t.Errorf("claimant = %+v", got)
+	}
+}
+
 func TestNewTokensAreDated(t *testing.T) {
 	before := time.Now().Truncate(time.Millisecond)
 	if got := (Approval{Login: NewSecret().Enroll("shop", nil).Encode()}).Issued(); got.Before(before) || got.After(time.Now()) {

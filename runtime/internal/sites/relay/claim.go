@@ -24,6 +24,8 @@ type Claim struct {
 	Voucher     json.RawMessage `json:"voucher,omitempty"`
 	From        string          `json:"from"`
 	LastAttempt time.Time       `json:"lastAttempt"`
+	// Linked marks a successor that is not refused: the relay only lacks the record that it has replaced a box.
+	Linked bool `json:"linked,omitempty"`
 }
 
 // The bodies of requests and responses about claims.

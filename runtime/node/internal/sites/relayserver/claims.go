@@ -191,6 +191,7 @@ func (s *Server) openClaims() map[string]claim {
 			if l.claim != nil && l.report != nil && sites[name].isUnknownSuccessor(l.claim.hello) {
 				x := *l.claim
 				x.Voucher, x.LastAttempt = relay.VoucherIn(l.report.Summary), l.conn.lastRead()
+				x.Linked = true
 				open[x.ID] = x
 			}
 		}

@@ -91,7 +91,11 @@ func TestForgottenSuccessorIsAdopted(t *testing.T) {
 	}
 	restore()
 	f.expectAnswer(original, a, "", 0)
-	request := relay.AdoptRequest{Claim: f.awaitClaim().ID}
+	claim := f.awaitClaim()
+	if !claim.Linked {
+		t.Errorf("claim = %+v, want it to be linked", claim)
+	}
+	request := relay.AdoptRequest{Claim: claim.ID}
 	f.expect(f.admin.DismissClaim(t.Context(), "shop", request.Claim), relay.Invalid)
 	f.expect(f.admin.Adopt(t.Context(), "shop", request), relay.Exists)
 	request.Force = true
