@@ -109,6 +109,11 @@ func TestBadKernelStopsAtTheFirstShop(t *testing.T) {
 	bob.prints(`"sites": \[\s*"north"`, "site", "reboots", "-o", "json")
 	bob.prints(`^ *- north`, "site", "reboots", "--output", "yaml")
 	bob.fails("not an administrator", "site", "reboots", "--resume")
+
+	t.Log("the relay loses the stop, as in a restore")
+	must(t, os.Remove(filepath.Join(o.relay.DataDir, "reboots.json")))
+	o.restartRelayWithTimeout("1h")
+	bob.awaits(`^reboots are stopped since .*: south reports a stop`, "site", "reboots")
 	if south.hasRebooted() {
 		t.Fatal("south has rebooted although north is silent")
 	}
@@ -119,7 +124,8 @@ func TestBadKernelStopsAtTheFirstShop(t *testing.T) {
 	o.Await("south reboots", south.hasRebooted)
 	must(t, south.Reboot())
 	south.StartManager(south.flags...)
-	anna.sees(`^\{"rounds":.*"proven":1`, func() string {
+	anna.at("south").awaits(`outcome\W+Booted`, "get", "relays", "-o", "json")
+	anna.sees(`^\{"lifted":\d+\}$`, func() string {
 		state, _ := os.ReadFile(filepath.Join(o.relay.DataDir, "reboots.json"))
 		return string(state)
 	})

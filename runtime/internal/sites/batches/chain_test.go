@@ -123,6 +123,7 @@ func (c *chain) isKilled() bool {
 	killed := c.happens(100)
 	if killed {
 		c.scheduler, c.downUntil = Scheduler{Timeout: DefaultTimeout}, c.upTo(time.Minute)
+		c.disk.Rounds = nil
 	}
 	return killed
 }
@@ -147,8 +148,11 @@ func (c *chain) runRelay() {
 		return
 	}
 	for _, s := range c.shops {
-		if r := sites[s.name].Request; r.Phase == Asking && !c.happens(5) {
-			s.turns.answer = Answer{r.Number, c.disk.Verdict(s.name, r)}
+		switch r := sites[s.name].Request; {
+		case r.Phase == Asking && !c.happens(5):
+			s.turns.answer = c.disk.Answer(s.name, r)
+		case r.Phase != Asking && c.isLinked(s):
+			s.turns.answer.Stop = c.disk.Answer(s.name, r).Stop
 		}
 	}
 }
@@ -164,7 +168,7 @@ func (c *chain) save(next *State) {
 		break
 	}
 	data, _ := json.Marshal(next)
-	c.disk, c.writes = &State{}, c.writes+1
+	c.disk, c.writes = &State{Rounds: next.Rounds}, c.writes+1
 	if err := json.Unmarshal(data, c.disk); err != nil {
 		c.t.Fatal(err)
 	}
@@ -236,11 +240,11 @@ func TestKernelThatNeverBoots(t *testing.T) {
 		c.publish(bad)
 		c.run(day + windowTime)
 		c.expect(1, true)
-		c.disk = c.disk.Resumed() // too early
+		c.disk = c.disk.Resumed(c.now) // too early
 		c.run(day)
 		c.expect(2, true)
 		c.publish("6.1.0-32")
-		c.disk = c.disk.Resumed()
+		c.disk = c.disk.Resumed(c.now)
 		c.run(day)
 		c.expect(200, false)
 		if c.count(isDead) != 2 {
@@ -325,4 +329,58 @@ func TestSitesOfADeadRelayGoOnInTheSecondWeek(t *testing.T) {
 		c.now = c.now.Truncate(day).Add(day)
 	}
 	c.expect(200, false)
+}
+
+// copyRelay returns what restores the relay to this moment.
+func (c *chain) copyRelay() (restore func()) {
+	data, _ := json.Marshal(c.disk)
+	return func() {
+		c.disk, c.scheduler = &State{}, Scheduler{Timeout: DefaultTimeout}
+		if err := json.Unmarshal(data, c.disk); err != nil {
+			c.t.Fatal(err)
+		}
+	}
+}
+
+func TestStopOutlastsARestoreButNotAResume(t *testing.T) {
+	c := newChain(t, 0, 1)
+	restore := c.copyRelay()
+	c.publish(bad)
+	c.run(windowTime)
+	since := c.disk.Stop.Since
+	restore()
+	c.run(day)
+	c.expect(1, true)
+	if !c.disk.Stop.Since.Equal(since) {
+		t.Errorf("stop = %+v, want that of %s", c.disk.Stop, since)
+	}
+	c.shops[7].cutUntil = c.now.Add(time.Hour) // it misses the resume
+	c.publish(good)
+	c.disk = c.disk.Resumed(c.now)
+	c.run(day)
+	c.expect(200, false)
+}
+
+func TestRestoredRelayBeginsWithOneSite(t *testing.T) {
+	c := newChain(t, 0, 1)
+	c.publish(good)
+	for c.count(hasRebooted) < 40 {
+		c.run(tick)
+	}
+	c.copyRelay()()
+	c.batches = nil
+	c.run(time.Hour)
+	if len(c.batches) == 0 || c.batches[0] != 1 {
+		t.Errorf("batches = %v, want one site at first", c.batches)
+	}
+}
+
+func TestSiteThatDoesNotAskKeepsOnlyTheStop(t *testing.T) {
+	r := meta.New[v1.Relay](v1.RelayName)
+	for _, stop := range []StopID{5, 0} {
+		a := Answer{Number: 1, Verdict: Go, Stop: stop}
+		if !StoreAnswer(r, a) || StoreAnswer(r, a) || SiteOf(r).answer != (Answer{Stop: stop}) {
+			t.Errorf("answer = %+v, want one change to the stop %d", SiteOf(r).answer, stop)
+		}
+	}
 }

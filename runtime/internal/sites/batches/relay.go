@@ -41,9 +41,12 @@ type Sighting struct {
 // State is what a relay keeps on disk.
 type State struct {
 	// Turns are those of the present batch, by site.
-	Turns  map[string]Turn `json:"turns,omitempty"`
-	Rounds []Round         `json:"rounds,omitempty"`
-	Stop   Stop            `json:"stop,omitzero"`
+	Turns map[string]Turn `json:"turns,omitempty"`
+	// Rounds are only in memory, so that a restored copy begins with one site.
+	Rounds []Round `json:"-"`
+	Stop   Stop    `json:"stop,omitzero"`
+	// Lifted covers all stops up to the last resume, which sites that were off then still report.
+	Lifted StopID `json:"lifted,omitempty"`
 }
 
 // Turn lets one node of a site reboot.
@@ -58,9 +61,9 @@ type Turn struct {
 
 // Round counts the nodes that have come back with one target.
 type Round struct {
-	Target Target    `json:"target"`
-	Began  time.Time `json:"began"`
-	Proven int       `json:"proven"`
+	Target Target
+	Began  time.Time
+	Proven int
 }
 
 // Stop holds all reboots until an administrator resumes them. It is zero if there is none.
@@ -68,25 +71,49 @@ type Stop struct {
 	Since time.Time `json:"since,omitzero"`
 	// Sites have not come back, or do not serve.
 	Sites []string `json:"sites,omitempty"`
+	// ReportedBy is the site from which the relay has learned of a stop that it had lost.
+	ReportedBy string `json:"reportedBy,omitempty"`
 }
 
 // IsInForce reports whether reboots are stopped.
 func (s Stop) IsInForce() bool { return !s.Since.IsZero() }
 
-// Verdict returns the answer to a request of a site.
-func (s *State) Verdict(site string, r Request) Verdict {
+func (s Stop) id() StopID {
+	if !s.IsInForce() {
+		return 0
+	}
+	return StopID(s.Since.UnixNano())
+}
+
+// Answer returns the answer to a request of a site.
+func (s *State) Answer(site string, r Request) Answer {
+	a := Answer{Number: r.Number, Verdict: Wait}
 	turn, has := s.Turns[site]
 	switch {
 	case s.Stop.IsInForce():
-		return Stopped
+		a.Verdict, a.Stop = Stopped, s.Stop.id()
+	case r.Stop > s.Lifted: // the site must not forget a stop that the relay could not save
+		a.Verdict, a.Stop = Stopped, r.Stop
 	case has && turn.Number == r.Number:
-		return Go
+		a.Verdict = Go
 	}
-	return Wait
+	return a
 }
 
 // Resumed returns the state without its stop. The next batch is one site.
-func (s *State) Resumed() *State { return &State{Turns: s.Turns} }
+func (s *State) Resumed(now time.Time) *State {
+	return &State{Turns: s.Turns, Lifted: max(StopID(now.UnixNano()), s.Stop.id())}
+}
+
+// lostStop returns the latest stop that a site reports and no resume has lifted. It is zero if there is none.
+func (s *State) lostStop(sites map[string]Sighting) (stop Stop) {
+	for name, site := range sites {
+		if id := site.Request.Stop; id > max(s.Lifted, stop.id()) {
+			stop = Stop{Since: time.Unix(0, int64(id)).UTC(), ReportedBy: name}
+		}
+	}
+	return stop
+}
 
 // Scheduler has what a relay may forget. After a restart, each site has the whole Timeout to dial again.
 type Scheduler struct {
@@ -101,7 +128,10 @@ type Scheduler struct {
 // Step returns the next state, which counts once it is on disk, and after how long to call again if no site changes.
 // That is 0 if there is no need. The sites are all that the relay has.
 func (c *Scheduler) Step(was *State, sites map[string]Sighting, now time.Time) (_ *State, again time.Duration) {
-	s := &State{Rounds: slices.Clone(was.Rounds), Stop: was.Stop}
+	s := &State{Rounds: slices.Clone(was.Rounds), Stop: was.Stop, Lifted: was.Lifted}
+	if !s.Stop.IsInForce() {
+		s.Stop = was.lostStop(sites)
+	}
 	turns, away := map[string]Turn{}, map[string]time.Time{}
 	for _, name := range meta.SortedKeys(was.Turns) {
 		turn := was.Turns[name]
@@ -199,7 +229,11 @@ func (s *State) nextBatch(queue []string, sites map[string]Sighting, now time.Ti
 // Cause says why reboots are stopped.
 func (s Stop) Cause() string {
 	const named = 5
-	if len(s.Sites) == 0 {
+	switch {
+	case len(s.Sites) > 0:
+	case s.ReportedBy != "":
+		return s.ReportedBy + " reports a stop that the relay had lost, as after a restore"
+	default:
 		return "the relay could not read its record of them"
 	}
 	sites := strings.Join(s.Sites[:min(len(s.Sites), named)], ", ")

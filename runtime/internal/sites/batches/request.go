@@ -12,7 +12,12 @@ type Request struct {
 	Target Target `json:"target"`
 	// Last is the last turn in which a node has rebooted. The relay may miss the moment at which a request ends.
 	Last Result `json:"last,omitzero"`
+	// Stop is that of the relay's last Answer. Even a site that has never asked reports it.
+	Stop StopID `json:"stop,omitempty"`
 }
+
+// StopID is when a stop began, in nanoseconds of Unix time by the relay's clock. It is 0 for none.
+type StopID int64
 
 // Target is a kernel for an architecture.
 type Target struct {
@@ -50,6 +55,8 @@ const (
 type Answer struct {
 	Number  int64   `json:"number"`
 	Verdict Verdict `json:"verdict"`
+	// Stop is kept by each site, also if it does not ask, since a relay that is restored from a copy may lack it.
+	Stop StopID `json:"stop,omitempty"`
 }
 
 // Verdict says whether a site may reboot.

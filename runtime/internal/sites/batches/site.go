@@ -68,10 +68,14 @@ func (s *Site) Store(r *v1.Relay) {
 	}
 }
 
-// StoreAnswer writes an answer into a Relay if that asks for it, and reports whether this is a change.
+// StoreAnswer writes an answer into a Relay, and reports whether this is a change. Of an answer that the Relay does not
+// ask for, it takes only the stop.
 func StoreAnswer(r *v1.Relay, a Answer) bool {
 	s := SiteOf(r)
-	isNew := s.record.Phase == Asking && s.record.Number == a.Number && s.answer != a
+	if s.record.Phase != Asking || s.record.Number != a.Number {
+		a.Number, a.Verdict = s.answer.Number, s.answer.Verdict
+	}
+	isNew := s.answer != a
 	if isNew {
 		annotate(r, answerAnnotation, a)
 	}
@@ -86,6 +90,7 @@ func annotate(r *v1.Relay, name string, value any) {
 // Request returns what the relay is told.
 func (s *Site) Request(now time.Time) Request {
 	r := s.record.Request
+	r.Stop = s.answer.Stop
 	if r.Phase == Asking && now.Sub(s.record.Asked) > requestLifetime { // a leader of 0.2.5 would never end it
 		r.Phase = Ended
 	}

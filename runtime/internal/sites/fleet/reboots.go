@@ -10,9 +10,13 @@ import (
 
 // SightingOf returns what a site says about its reboots. Of its managers, one may lag or run 0.2.5.
 func SightingOf(s relay.Site) (latest batches.Sighting) {
+	var stop batches.StopID
 	for _, l := range s.Links {
 		summary := ParseSummary(l.Summary)
 		isCurrent := l.Quorum && !l.Twin && summary.Verdict != ""
+		if isCurrent {
+			stop = max(stop, summary.Reboot.Stop)
+		}
 		if !isCurrent || summary.Reboot.Number <= latest.Request.Number {
 			continue
 		}
@@ -24,6 +28,7 @@ func SightingOf(s relay.Site) (latest batches.Sighting) {
 			latest.Service = batches.NoService
 		}
 	}
+	latest.Request.Stop = stop
 	return latest
 }
 

@@ -59,7 +59,7 @@ func (s *Server) updateReboots(change func(*batches.State) *batches.State) error
 	if err := durable.Write(filepath.Join(s.config.Dir, rebootsFile), data); err != nil {
 		return fmt.Errorf("the relay cannot save the state of reboots: %w", err)
 	}
-	if len(next.Stop.Sites) > len(was.Stop.Sites) {
+	if next.Stop.IsInForce() && !reflect.DeepEqual(next.Stop, was.Stop) {
 		s.config.Log.Info("reboots are stopped", "cause", next.Stop.Cause())
 	}
 	s.mu.Lock()
@@ -101,14 +101,15 @@ func (s *Server) giveTurns(ctx context.Context) {
 }
 
 // answerRequests tells each manager with a quorum, since the relay does not know which of them run 0.2.5.
+// A site that does not ask hears only that a stop has begun or ended.
 func (s *Server) answerRequests(sites map[string]batches.Sighting) {
 	state := s.reboots.state.Load()
 	for name, sighting := range sites {
 		r := sighting.Request
-		if r.Phase != batches.Asking {
+		answer := state.Answer(name, r)
+		if r.Phase != batches.Asking && r.Stop == answer.Stop {
 			continue
 		}
-		answer := batches.Answer{Number: r.Number, Verdict: state.Verdict(name, r)}
 		site, links, _ := s.site(name) // one that is gone has no links
 		for i, l := range links {
 			if info := site.Links[i]; info.Quorum && !info.Twin {
@@ -173,7 +174,7 @@ func (s *Server) resumeReboots(c call) error {
 		if !stop.IsInForce() {
 			return was
 		}
-		return was.Resumed()
+		return was.Resumed(time.Now())
 	})
 	if err != nil {
 		return err

@@ -33,6 +33,7 @@ type rebooter struct {
 	once     sync.Once
 	powerOff func()
 	refusals atomic.Int32
+	stop     atomic.Int64
 }
 
 func (f *fixture) rebooter(name string, reboot func(*rebooter)) *rebooter {
@@ -56,6 +57,7 @@ func (r *rebooter) Store(_ context.Context, a batches.Answer) error {
 	if r.refusals.Add(-1) >= 0 {
 		return errors.New("no leader")
 	}
+	r.stop.Store(int64(a.Stop))
 	r.verdict.Store(a.Verdict)
 	if a.Verdict == batches.Go {
 		r.once.Do(func() { r.reboot(r) })
@@ -143,4 +145,29 @@ func TestDamagedRebootsAreStopped(t *testing.T) {
 	}
 	must(f.admin.ResumeReboots(t.Context()))
 	f.awaitVerdicts([]*rebooter{r}, batches.Go, 1)
+}
+
+func TestSiteThatNeverAskedBringsBackALostStop(t *testing.T) {
+	f := newFixture(t, 0)
+	f.expect(os.WriteFile(f.file(rebootsFile), []byte(`{"stop": {"since": "2020-01-01T00:00:00Z", "sites": ["north"]}}`), 0o600), "")
+	f.restart()
+	since := f.RebootStop().Since
+	idle := f.rebooter("south", func(*rebooter) {})
+	idle.request = batches.Request{}
+	idle.report()
+	f.await("that the site knows of the stop", func() bool { return idle.stop.Load() != 0 })
+	idle.request.Stop = batches.StopID(idle.stop.Load())
+	idle.report()
+
+	f.expect(os.Remove(f.file(rebootsFile)), "")
+	f.restart()
+	f.await("the stop", func() bool { return f.RebootStop().Since.Equal(since) })
+	if cause := f.RebootStop().Cause(); !strings.HasPrefix(cause, "south reports a stop") {
+		t.Errorf("cause = %q", cause)
+	}
+	must(f.admin.ResumeReboots(t.Context()))
+	f.await("that the site hears of the resume", func() bool { return idle.stop.Load() == 0 })
+	f.restart() // the site still reports the stop
+	f.await("its report", func() bool { return fleet.SightingOf(must(f.admin.Site(t.Context(), "south"))).Request.Stop != 0 })
+	f.awaitVerdicts([]*rebooter{f.rebooter("west", func(*rebooter) {})}, batches.Go, 1)
 }
