@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/policy"
 )
@@ -36,6 +37,20 @@ func describeLockWait(holder *v1.Task) string {
 		holder.Metadata.Name, holder.Status.StopRequest.Deadline.Format(time.RFC3339))
 }
 
+// awaitsRetirement reports whether site retire, and not a reboot, was the last to wait for the update locks on a node.
+func (v *Input) awaitsRetirement(node string) bool {
+	if n := get[v1.Node](v, node); n != nil && n.Status.Reboot.State == v1.RebootLocked {
+		return false
+	}
+	revisionOf := func(reason string) int64 {
+		if e := get[v1.Event](v, v1.EventName(meta.Key{Kind: v1.NodeKind.Name, Name: node}, reason)); e != nil {
+			return e.Metadata.Revision
+		}
+		return 0
+	}
+	return revisionOf("RetirementDeferred") > revisionOf("RebootDeferred")
+}
+
 // addUpdateLocks says which tasks make something wait, and how to override that.
 func (s *explainer) addUpdateLocks(tasks ...*v1.Task) {
 	named := map[*v1.Task]bool{} // a guest also stands for its owner
@@ -57,6 +72,9 @@ func (s *explainer) addUpdateLocks(tasks ...*v1.Task) {
 		case s.awaitsRestore(t):
 			s.addDetail("%s holds its update lock, which defers the restore of a snapshot for %s at most",
 				name, *t.Spec.UpdateLock.Timeout)
+		case s.awaitsRetirement(t.Spec.Node):
+			s.addDetail("%s holds its update lock, which defers the retirement of node %s for %s at most",
+				name, t.Spec.Node, *t.Spec.UpdateLock.Timeout)
 		default:
 			s.addDetail("%s holds its update lock, which defers the reboot of node %s for %s at most",
 				name, t.Spec.Node, *t.Spec.UpdateLock.Timeout)
