@@ -80,14 +80,15 @@ func (RetireStep) EnumDescriptor() ([]byte, []int) {
 }
 
 type RetireRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Step          RetireStep             `protobuf:"varint,1,opt,name=step,proto3,enum=warren.v1.RetireStep" json:"step,omitempty"`
-	Boxes         []*RetiringBox         `protobuf:"bytes,2,rep,name=boxes,proto3" json:"boxes,omitempty"`                                   // node and key; the called manager is wiped last
-	WaitedNanos   int64                  `protobuf:"varint,3,opt,name=waited_nanos,json=waitedNanos,proto3" json:"waited_nanos,omitempty"`   // for update locks, each of which has a timeout
-	Author        string                 `protobuf:"bytes,4,opt,name=author,proto3" json:"author,omitempty"`                                 // set by the manager that passes the request on
-	RelayAddress  string                 `protobuf:"bytes,5,opt,name=relay_address,json=relayAddress,proto3" json:"relay_address,omitempty"` // where the site reaches its relay, which may have moved since the image was made
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Step            RetireStep             `protobuf:"varint,1,opt,name=step,proto3,enum=warren.v1.RetireStep" json:"step,omitempty"`
+	Boxes           []*RetiringBox         `protobuf:"bytes,2,rep,name=boxes,proto3" json:"boxes,omitempty"`                                            // node and key; the called manager is wiped last
+	WaitedNanos     int64                  `protobuf:"varint,3,opt,name=waited_nanos,json=waitedNanos,proto3" json:"waited_nanos,omitempty"`            // for update locks, each of which has a timeout
+	Author          string                 `protobuf:"bytes,4,opt,name=author,proto3" json:"author,omitempty"`                                          // set by the manager that passes the request on
+	RelayAddress    string                 `protobuf:"bytes,5,opt,name=relay_address,json=relayAddress,proto3" json:"relay_address,omitempty"`          // where the site reaches its relay, which may have moved since the image was made
+	EnrollmentToken string                 `protobuf:"bytes,6,opt,name=enrollment_token,json=enrollmentToken,proto3" json:"enrollment_token,omitempty"` // replaces that of the image; it comes with PLAN and WIPE
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *RetireRequest) Reset() {
@@ -155,6 +156,13 @@ func (x *RetireRequest) GetRelayAddress() string {
 	return ""
 }
 
+func (x *RetireRequest) GetEnrollmentToken() string {
+	if x != nil {
+		return x.EnrollmentToken
+	}
+	return ""
+}
+
 type RetireResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Boxes         []*RetiringBox         `protobuf:"bytes,1,rep,name=boxes,proto3" json:"boxes,omitempty"` // in the order of the request
@@ -210,9 +218,10 @@ type RetiringBox struct {
 	LockHolders []string `protobuf:"bytes,5,rep,name=lock_holders,json=lockHolders,proto3" json:"lock_holders,omitempty"`
 	Stopped     bool     `protobuf:"varint,6,opt,name=stopped,proto3" json:"stopped,omitempty"` // no task has run since an answer first said so
 	// These come with PLAN.
-	Stranded      string `protobuf:"bytes,7,opt,name=stranded,proto3" json:"stranded,omitempty"`                    // why the relay would not accept the blank box
-	Token         string `protobuf:"bytes,8,opt,name=token,proto3" json:"token,omitempty"`                          // the name of its enrollment token
-	OfficeKey     string `protobuf:"bytes,9,opt,name=office_key,json=officeKey,proto3" json:"office_key,omitempty"` // the key that its next approval has to be signed with
+	Stranded      string `protobuf:"bytes,7,opt,name=stranded,proto3" json:"stranded,omitempty"`                              // why the relay would not accept the blank box
+	Token         string `protobuf:"bytes,8,opt,name=token,proto3" json:"token,omitempty"`                                    // the name of its enrollment token
+	OfficeKey     string `protobuf:"bytes,9,opt,name=office_key,json=officeKey,proto3" json:"office_key,omitempty"`           // the key that its next approval has to be signed with
+	TokenRefusal  string `protobuf:"bytes,10,opt,name=token_refusal,json=tokenRefusal,proto3" json:"token_refusal,omitempty"` // why the blank box cannot take another token; the rest is then about its own
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -310,19 +319,27 @@ func (x *RetiringBox) GetOfficeKey() string {
 	return ""
 }
 
+func (x *RetiringBox) GetTokenRefusal() string {
+	if x != nil {
+		return x.TokenRefusal
+	}
+	return ""
+}
+
 var File_retirement_proto protoreflect.FileDescriptor
 
 const file_retirement_proto_rawDesc = "" +
 	"\n" +
-	"\x10retirement.proto\x12\twarren.v1\"\xc8\x01\n" +
+	"\x10retirement.proto\x12\twarren.v1\"\xf3\x01\n" +
 	"\rRetireRequest\x12)\n" +
 	"\x04step\x18\x01 \x01(\x0e2\x15.warren.v1.RetireStepR\x04step\x12,\n" +
 	"\x05boxes\x18\x02 \x03(\v2\x16.warren.v1.RetiringBoxR\x05boxes\x12!\n" +
 	"\fwaited_nanos\x18\x03 \x01(\x03R\vwaitedNanos\x12\x16\n" +
 	"\x06author\x18\x04 \x01(\tR\x06author\x12#\n" +
-	"\rrelay_address\x18\x05 \x01(\tR\frelayAddress\">\n" +
+	"\rrelay_address\x18\x05 \x01(\tR\frelayAddress\x12)\n" +
+	"\x10enrollment_token\x18\x06 \x01(\tR\x0fenrollmentToken\">\n" +
 	"\x0eRetireResponse\x12,\n" +
-	"\x05boxes\x18\x01 \x03(\v2\x16.warren.v1.RetiringBoxR\x05boxes\"\xf3\x01\n" +
+	"\x05boxes\x18\x01 \x03(\v2\x16.warren.v1.RetiringBoxR\x05boxes\"\x98\x02\n" +
 	"\vRetiringBox\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x18\n" +
@@ -333,7 +350,9 @@ const file_retirement_proto_rawDesc = "" +
 	"\bstranded\x18\a \x01(\tR\bstranded\x12\x14\n" +
 	"\x05token\x18\b \x01(\tR\x05token\x12\x1d\n" +
 	"\n" +
-	"office_key\x18\t \x01(\tR\tofficeKey*|\n" +
+	"office_key\x18\t \x01(\tR\tofficeKey\x12#\n" +
+	"\rtoken_refusal\x18\n" +
+	" \x01(\tR\ftokenRefusal*|\n" +
 	"\n" +
 	"RetireStep\x12\x14\n" +
 	"\x10RETIRE_STEP_PLAN\x10\x00\x12\x14\n" +

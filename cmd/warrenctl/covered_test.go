@@ -66,8 +66,8 @@ var proven = map[string]string{
 	"site adopt --timeout": restoredRelay, "site token --restore": restoredRelay,
 	"site retire": retired, "site retire --node": retired, "site retire --dry-run": retired, "site retire --yes": retired,
 	"site retire --timeout": retired, "site retire --yes-lose-volumes": outOfSight, "site retire --no-backup": outOfSight,
-	"site retire --force": outOfSight,
-	"site forward":        colleagues, "site invite": colleagues, "site invite --admin": colleagues,
+	"site retire --force": outOfSight, "site retire --enrollment-token-file": outOfSight,
+	"site forward": colleagues, "site invite": colleagues, "site invite --admin": colleagues,
 	"site grant": colleagues, "site revoke": colleagues, "site users": colleagues, "site users -o": colleagues,
 	"site users --output": colleagues, "site invite --limited": twoShops, "site grant --project": twoShops,
 

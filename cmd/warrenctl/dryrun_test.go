@@ -41,7 +41,7 @@ var previewed = map[string]string{
 	"set image":         "selector all",
 	"site each":         "parallel fail-fast list env yes max-failures", // in TestEachWithList
 	"site replace":      "from credentials-file passphrase-file unlock-key-file at site keep-node lost-node skip force accept-loss dismiss",
-	"site retire":       "node yes yes-lose-volumes no-backup force",
+	"site retire":       "node yes yes-lose-volumes no-backup enrollment-token-file force",
 }
 
 // notPreviewed are the flags that choose the dry run and its form, or are about what follows the commit.

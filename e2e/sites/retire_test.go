@@ -52,7 +52,7 @@ func (b *box) requireBlank(output string, secrets ...string) {
 	left, err := os.ReadDir(b.DataDir)
 	must(b.T, err)
 	for _, e := range left {
-		if !matches(`^(enrollment\.json|relay-address\.json|lock|reserve)$`, e.Name()) {
+		if !matches(`^(enrollment(-token)?\.json|relay-address\.json|lock|reserve)$`, e.Name()) {
 			b.T.Errorf("%s still has %s", b.Name, e.Name())
 		}
 	}
@@ -208,10 +208,25 @@ func TestRetirementOutOfSight(t *testing.T) {
 	anna.Ctl("site", "approve", two.code, "shop", "--role", "worker", "--node-name", "desk")
 	old.AwaitNodes(v1.NodeReady, "desk")
 
+	t.Log("a box whose token is revoked gets another with its order, and keeps that")
+	revoked := writeFile(t, "token", two.token)
+	anna.Ctl("site", "token", "--revoke", "image")
+	desk := []string{"site", "retire", "shop", "--yes", "--node", "desk", "--yes-lose-volumes"}
+	anna.fails(`(?s)revoked.*out of your reach.*--enrollment-token-file`, desk...)
+	anna.fails("has no enrollment token image", append(desk, "--enrollment-token-file", revoked)...)
+	next := writeFile(t, "token", anna.token("site", "token", "image"))
+	two.requireBlank(anna.Ctl(append(desk, "--enrollment-token-file", next)...))
+	two.cutPower()
+	two.readScreen()
+	anna.Ctl("site", "approve", two.code, "shop", "--role", "worker", "--node-name", "desk")
+	old.AwaitNodes(v1.NodeReady, "desk")
+	two.awaitFinished()
+	anna.awaits("can be retired", append(desk, "--dry-run")...)
+
 	t.Log("a new token with the name of a revoked one does not help its boxes")
 	anna.Ctl("site", "token", "--revoke", "image")
 	anna.Ctl("site", "token", "image")
-	anna.fails(`(?s)node/off does not answer.*node/desk could not wait.*revoked.*node/old could not wait.*no enrollment token`+
+	anna.fails(`(?s)node/off does not answer.*node/desk could not wait.*revoked.*node/old could not wait.*no enrollment token; it cannot take another`+
 		`.*nothing was changed`, append(retire, "--no-backup")...)
 	anna.fails(`(?s)may still have their secrets.*node/off does not answer.*node/old has taken the order`,
 		append(retire, "--no-backup", "--force")...)
@@ -253,6 +268,11 @@ func TestRetirementOfAnEarlierImage(t *testing.T) {
 
 	shop.Ctl("cluster", "upgrade", "--confirm")
 	anna.awaits("can be retired", append(retire, "--dry-run")...)
+	next := writeFile(t, "token", anna.token("site", "token", "next"))
+	_, said, err := anna.Try(append(retire, "--dry-run", "--enrollment-token-file", next)...)
+	if err != nil || !matches("keeps the enrollment token image, since .* 0.2.5", said) {
+		t.Errorf("a token for an image of 0.2.5: %v\n%s", err, said)
+	}
 	shop.Ctl("delete", "upgrade/warren") // or the next box would upgrade itself, too
 	anna.Ctl("site", "approve", two.code, "shop", "--role", "worker", "--node-name", "till")
 	one.AwaitNodes(v1.NodeReady, "till")

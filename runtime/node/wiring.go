@@ -100,7 +100,10 @@ func newNode(ctx context.Context, cfg Config) *node {
 			n.apiStore.SetReason(err.Error())
 		},
 	}
-	n.retiree = &enrollment.Retiree{Box: n.enrollment, Wipe: n.leftTasks.Wipe}
+	n.retiree = &enrollment.Retiree{
+		Box: n.enrollment, Wipe: n.leftTasks.Wipe, Installed: process().Installed,
+		NamesItsSite: n.RelayToken != "" || n.NodeName != "" || n.Join != nil,
+	}
 	n.logs = finder.Finder{Store: n.apiStore, Nodes: &n.hosts, Self: func() string { return n.id.Name }, IsWorker: n.id.IsWorker}
 
 	// These were made first, since they are handed to the parts, but call the parts in turn.

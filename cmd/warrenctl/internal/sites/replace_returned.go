@@ -1,6 +1,9 @@
 package sites
 
 import (
+	"context"
+	"fmt"
+
 	"github.com/urfave/cli/v2"
 
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
@@ -13,6 +16,25 @@ func (o *office) warnOfReturnedBoxes(sites []client.SiteStatus) {
 		for _, line := range s.DescribeReturnedBoxes() {
 			o.Note("warning: site %s: %s", s.Name, line)
 		}
+	}
+}
+
+// describeReturnedBoxes says what the replaced boxes of a site have, for a user who is about to remove it.
+func describeReturnedBoxes(site client.RelaySite) (lines []string) {
+	for _, line := range client.StatusOfSite(site).DescribeReturnedBoxes() {
+		lines = append(lines, fmt.Sprintf("an old box of site %s is not wiped, and keeps its secrets: %s", site.Name, line))
+	}
+	return lines
+}
+
+// warnOfRemoval names the returned boxes of a site for the last time.
+func (o *office) warnOfRemoval(ctx context.Context, name string) {
+	site, err := o.relay.Site(ctx, name)
+	if err != nil { // the removal reports that
+		return
+	}
+	for _, line := range describeReturnedBoxes(site) {
+		o.Note("warning: %s; removing the site ends this notice, too", ctl.Sanitize(line))
 	}
 }
 

@@ -32,6 +32,7 @@ func retireCommand(p *ctl.Program, execute ctl.Execute) *cli.Command {
 			&cli.BoolFlag{Name: "yes", Usage: "do not ask"},
 			&cli.BoolFlag{Name: resource.LoseVolumesFlag, Usage: "give up the data of which no copy would be left"},
 			&cli.BoolFlag{Name: "no-backup", Usage: "make no last backup, and give up all that is in no earlier one"},
+			&cli.StringFlag{Name: tokenFlag, Usage: "have the boxes wait with the enrollment token in this `FILE`, in place of their own"},
 			&cli.BoolFlag{Name: "force", Usage: "go on although a box cannot be wiped, or could not wait at the relay"},
 			ctl.TimeoutFlag("maximum total time (default: none for the backup, and 5m for each other wait)"),
 		},
@@ -45,6 +46,9 @@ type retirement struct {
 	execute ctl.Execute
 	site    string
 	only    string // --node
+	// token is that of tokenFlag. tokenMayHelp is set if a stranded box could take one.
+	token        client.RelayToken
+	tokenMayHelp bool
 
 	store        *client.Store
 	relayAddress string
@@ -68,6 +72,11 @@ func (o *office) retire(c *cli.Context, execute ctl.Execute) (err error) {
 	}
 	if r.only != "" && c.Bool("no-backup") {
 		return ctl.Usagef("--node makes no backup anyway; to give up the data on the node, use --%s", resource.LoseVolumesFlag)
+	}
+	if c.IsSet(tokenFlag) {
+		if r.token, err = o.readEnrollmentToken(c, tokenFlag); err != nil {
+			return err
+		}
 	}
 	if r.record, err = o.login.Retirement(r.site); err != nil {
 		return err
@@ -115,6 +124,9 @@ func (r *retirement) run(ctx context.Context) (err error) {
 		return err
 	}
 	stake := r.assess(objects, "")
+	if r.only == "" {
+		stake.losses = append(stake.losses, describeReturnedBoxes(site)...)
+	}
 	if err := r.agree(ctx, stake); err != nil || r.c.Bool("dry-run") {
 		return err
 	}
@@ -165,6 +177,9 @@ func (r *retirement) plan(ctx context.Context, objects []meta.Object) error {
 	for _, t := range tokens {
 		isValid[t.Name] = true
 	}
+	if r.token.Name != "" && !isValid[r.token.Name] {
+		return ctl.WithHint(fmt.Errorf("--%s: the relay has no enrollment token %s", tokenFlag, r.token.Name), "warrenctl site tokens")
+	}
 	for i, box := range boxes {
 		a := answers[i]
 		earlier := slices.IndexFunc(r.record.Boxes, func(b relaylogin.RetiringBox) bool { return b.UID == box.UID && b.Node == box.Node })
@@ -178,6 +193,7 @@ func (r *retirement) plan(ctx context.Context, objects []meta.Object) error {
 		default:
 			box.Key, box.Stranded = a.GetKey(), r.strands(a, isValid[a.GetToken()])
 			r.live = append(r.live, box)
+			r.noteToken(box, a)
 		}
 	}
 	return nil
@@ -199,19 +215,6 @@ func (r *retirement) chooseNodes(all []*v1.Node) ([]*v1.Node, error) {
 	default:
 		return []*v1.Node{n}, nil
 	}
-}
-
-// strands returns why a blank box could not be approved again, or "". A relay of 0.2.5 does not tell the box.
-func (r *retirement) strands(a *rpc.RetiringBox, hasValidToken bool) string {
-	switch {
-	case a.GetStranded() != "":
-		return a.GetStranded()
-	case !hasValidToken:
-		return fmt.Sprintf("its enrollment token %s was revoked", a.GetToken())
-	case a.GetOfficeKey() != r.login.Secret.OfficeKey():
-		return "its enrollment token is older than your shared secret"
-	}
-	return ""
 }
 
 // agree shows the plan, and returns nil if the flags and the user accept it.
@@ -239,11 +242,9 @@ func (r *retirement) agree(ctx context.Context, stake stake) error {
 		return ctl.WithHint(errors.New("not every box can be wiped; nothing was changed"),
 			"have it switched on or upgrade it; or --force, which leaves its secrets and data on it")
 	case len(stranded) > 0 && !r.c.Bool("force"):
-		return ctl.WithHint(errors.New("a wiped box would be out of your reach; nothing was changed"),
-			"--force, if the box is to be scrapped or gets a new image")
+		return ctl.WithHint(errors.New("a wiped box would be out of your reach; nothing was changed"), "%s", r.strandedHint())
 	case len(stake.losses) > 0 && !r.acceptsLosses():
-		return ctl.WithHint(errors.New("data would be lost; nothing was changed"),
-			"save it first; or --%s, which gives it up", resource.LoseVolumesFlag)
+		return ctl.WithHint(errors.New("data would be lost; nothing was changed"), "%s", stake.hint())
 	case r.c.Bool("dry-run"):
 		r.Printf("%s can be retired (dry run)\n", ctl.When(r.only == "", "site/"+r.site)+ctl.When(r.only != "", "node/"+r.only))
 	case !r.c.Bool("yes") && !r.Confirm(ctx):
@@ -351,6 +352,7 @@ func (r *retirement) removeRetired(ctx context.Context) error {
 		r.Printf("node/%s removed\n", r.only)
 		return r.login.ForgetRetirement(r.site)
 	}
+	r.warnOfRemoval(ctx, r.site) // a box may have returned since the plan
 	err := r.until(ctx, func(ctx context.Context) (string, error) {
 		if err := r.relay.RemoveSite(ctx, r.site); err != nil && client.RelayReasonOf(err) != client.RelayNotFound {
 			return "the relay to remove the site", err

@@ -21,10 +21,17 @@ import (
 // stake is what becomes of the data on the nodes that are to be wiped.
 type stake struct {
 	targets []string // get a last backup
+	foreign []string // get none, since they had the backups of another cluster first
 	notes   []string
 	// lost says, for each thing of which no current copy would be left, why. losses has these texts in order.
 	lost   map[string]string
 	losses []string
+}
+
+// hint says how to go on in spite of the losses.
+func (s stake) hint() string {
+	return ctl.When(len(s.foreign) > 0, "--no-backup, if the box was approved as the wrong site; or ") +
+		"save it first; or --" + resource.LoseVolumesFlag + ", which gives it up"
 }
 
 func hasNode(boxes []relaylogin.RetiringBox, node string) bool {
@@ -40,7 +47,7 @@ func (r *retirement) assess(objects []meta.Object, request string) stake {
 	volumes, series := resource.All[*v1.Volume](objects), resource.All[*v1.BackupSeries](objects)
 	r.chooseTargets(&s, resource.All[*v1.BackupTarget](objects), series)
 	need := func(subject, name string) {
-		if gap := r.gapIn(in, series, s.targets, subject, request); gap != "" {
+		if gap := r.gapIn(in, series, s, subject, request); gap != "" {
 			s.lost[subject] = name + " " + gap
 		}
 	}
@@ -104,6 +111,7 @@ func (r *retirement) chooseTargets(s *stake, all []*v1.BackupTarget, series []*v
 		if slices.ContainsFunc(series, isForeign) {
 			s.notes = append(s.notes, fmt.Sprintf("backuptarget/%s had the backups of another cluster first, and gets no last "+
 				"backup; if it is this site's own: warrenctl --context %s backup run %[1]s --accept-loss", name, r.site))
+			s.foreign = append(s.foreign, name)
 			continue
 		}
 		s.targets = append(s.targets, name)
@@ -113,7 +121,7 @@ func (r *retirement) chooseTargets(s *stake, all []*v1.BackupTarget, series []*v
 
 // gapIn says why no target will have the last state of a subject, or returns "". Only servers count, since a directory
 // may be wiped, or leave with its box.
-func (r *retirement) gapIn(in why.Input, all []*v1.BackupSeries, targets []string, subject, request string) string {
+func (r *retirement) gapIn(in why.Input, all []*v1.BackupSeries, plan stake, subject, request string) string {
 	gap := "is not backed up to a target on S3 or SFTP"
 	switch {
 	case r.only != "":
@@ -121,8 +129,14 @@ func (r *retirement) gapIn(in why.Input, all []*v1.BackupSeries, targets []strin
 	case r.c.Bool("no-backup"):
 		return "gets no last backup"
 	}
+	isOnServer := func(s *v1.BackupSeries) bool { return s.Spec.Subject() == subject && s.Spec.StoredOn == "" }
 	for _, s := range all {
-		if s.Spec.Subject() != subject || s.Spec.StoredOn != "" || !slices.Contains(targets, s.Spec.Target) {
+		if isOnServer(s) && slices.Contains(plan.foreign, s.Spec.Target) {
+			gap = fmt.Sprintf("gets no last backup, since backuptarget/%s had the backups of another cluster first", s.Spec.Target)
+		}
+	}
+	for _, s := range all {
+		if !isOnServer(s) || !slices.Contains(plan.targets, s.Spec.Target) {
 			continue
 		}
 		hasSucceeded := s.Status.Conditions.Find(v1.ConditionBackedUp).Status == meta.True && why.HasBackup(in, s)

@@ -91,5 +91,11 @@ func TestWhatARetirementWouldLose(t *testing.T) {
 		if isForeign := strings.Contains(name, "another shop"); c.only == "" && slices.Contains(got.targets, "offsite") == isForeign {
 			t.Errorf("%s: the last backup goes to %q", name, got.targets)
 		}
+		told := strings.Join(got.losses, "; ") + got.hint()
+		for _, text := range []string{"since backuptarget/offsite had the backups of another cluster first", "--no-backup"} {
+			if strings.Contains(told, text) != strings.Contains(name, "another shop") {
+				t.Errorf("%s: the refusal is wrong about %q: %s", name, text, told)
+			}
+		}
 	}
 }

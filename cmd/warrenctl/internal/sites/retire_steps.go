@@ -29,6 +29,10 @@ const (
 // call takes a step on some nodes, and returns an answer for each.
 func (r *retirement) call(ctx context.Context, step rpc.RetireStep, boxes []relaylogin.RetiringBox) ([]*rpc.RetiringBox, error) {
 	request := &rpc.RetireRequest{Step: step, WaitedNanos: int64(r.waited), RelayAddress: r.relayAddress}
+	needsToken := step == rpc.RetireStep_RETIRE_STEP_PLAN || step == rpc.RetireStep_RETIRE_STEP_WIPE
+	if needsToken && r.token.Name != "" {
+		request.EnrollmentToken = r.token.Encode()
+	}
 	for _, box := range boxes {
 		request.Boxes = append(request.Boxes, &rpc.RetiringBox{Node: box.Node, Key: box.Key})
 	}

@@ -1,7 +1,6 @@
 package sites
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -21,7 +20,7 @@ func tokenCommand(p *ctl.Program) *cli.Command {
 		Name: "token", Usage: "print an enrollment token, with which any number of boxes can wait", ArgsUsage: "NAME",
 		Description: "The token goes into the disk image of a fleet. See " + enrollmentHelp,
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "revoke", Usage: "revoke the token instead; sites and approved boxes are not affected"},
+			&cli.BoolFlag{Name: "revoke", Usage: "revoke the token instead; its sites go on, but site retire then needs another for their boxes"},
 			&cli.StringFlag{Name: "restore", Usage: "make the token in this `FILE` valid again at a restored relay"},
 		},
 		Action: action(p, (*office).token),
@@ -55,6 +54,7 @@ func (o *office) token(c *cli.Context) error {
 		}
 		o.fetchRemovals(c.Context)
 		o.Printf("enrollment token %s revoked\n", name)
+		o.Note("Boxes that were installed with it go on. To retire one, give it a valid token: warrenctl site retire SITE --%s FILE", tokenFlag)
 		return nil
 	}
 	token, err := o.relay.CreateEnrollmentToken(c.Context, name)
@@ -67,22 +67,35 @@ func (o *office) token(c *cli.Context) error {
 	return nil
 }
 
-func (o *office) restoreToken(c *cli.Context, name string) error {
-	if c.Bool("revoke") {
-		return ctl.Usagef("--restore cannot be used with --revoke")
+// readEnrollmentToken returns the token in the file that a flag names, if it is one of this office.
+func (o *office) readEnrollmentToken(c *cli.Context, flag string) (client.RelayToken, error) {
+	text, err := os.ReadFile(c.String(flag))
+	if err != nil && client.IsEnrollmentToken(c.String(flag)) { // the error would quote the token
+		return client.RelayToken{}, ctl.Usagef("--%s takes a file with the token, not the token itself", flag)
 	}
-	text, err := os.ReadFile(c.String("restore"))
 	if err != nil {
-		return fmt.Errorf("--restore: %w", err)
+		return client.RelayToken{}, fmt.Errorf("--%s: %w", flag, err)
 	}
 	token, err := client.ParseEnrollmentToken(string(text))
 	switch {
 	case err != nil:
-		return ctl.Usagef("--restore: %v", err)
-	case token.Name != name:
-		return ctl.Usagef("--restore: the file has the token %s, not %s", token.Name, name)
+		return token, ctl.Usagef("--%s: %v", flag, err)
 	case token.Fingerprint != o.login.Fingerprint || token.Login != o.login.Secret.OfficeKey():
-		return errors.New("--restore: the token is of another relay, or older than your shared secret")
+		return token, fmt.Errorf("--%s: the token is of another relay, or older than your shared secret", flag)
+	}
+	return token, nil
+}
+
+func (o *office) restoreToken(c *cli.Context, name string) error {
+	if c.Bool("revoke") {
+		return ctl.Usagef("--restore cannot be used with --revoke")
+	}
+	token, err := o.readEnrollmentToken(c, "restore")
+	if err != nil {
+		return err
+	}
+	if token.Name != name {
+		return ctl.Usagef("--restore: the file has the token %s, not %s", token.Name, name)
 	}
 	if slices.ContainsFunc(o.fetchRemovals(c.Context), token.IsRevokedBy) {
 		return fmt.Errorf("the enrollment token %s was revoked; make a new one", name)

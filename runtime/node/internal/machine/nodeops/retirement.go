@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -17,14 +18,20 @@ import (
 // holdTimeout is how long a node keeps its locks taken and its tasks stopped for a command that has fallen silent.
 const holdTimeout = 2 * time.Minute
 
+// lockWaitTimeout is how long update locks stay watched for a command that has stopped asking for them.
+const lockWaitTimeout = 15 * time.Second
+
 // BlankBox is what a node becomes when it retires.
 type BlankBox interface {
 	// NextKey returns the code of the blank box, which stays the same for as long as this process runs.
 	NextKey() (string, error)
 	// Forecast describes the enrollment token, and says why the relay would not accept the box, if it would not.
-	Forecast(ctx context.Context, relayAddress string) (token, officeKey string, stranded error)
+	// given is the token that comes with the order, or "".
+	Forecast(ctx context.Context, relayAddress, given string) (token, officeKey string, stranded error)
+	// CheckTakesToken says why Forecast and Condemn ignore a given token, if they do.
+	CheckTakesToken(context.Context) error
 	// Condemn has the next process wipe the node.
-	Condemn(relayAddress string) error
+	Condemn(ctx context.Context, relayAddress, given string) error
 }
 
 // Retirement implements rpc.RetirementServer. Until a node is condemned, all of it is in memory: after a crash the tasks
@@ -42,6 +49,8 @@ type Retirement struct {
 	mu    sync.Mutex
 	phase retirementPhase
 	hold  *time.Timer // nil until the first lock
+	// lockWait is nil unless a command waits for update locks.
+	lockWait *time.Timer
 	// stopFailure is why the tasks could not be stopped.
 	stopFailure error
 }
@@ -132,7 +141,7 @@ func (x *Retirement) passOn(ctx context.Context, r *rpc.RetireRequest, box *rpc.
 	}
 	answer, err := other.Retire(ctx, &rpc.RetireRequest{
 		Step: r.GetStep(), Boxes: []*rpc.RetiringBox{box}, WaitedNanos: r.GetWaitedNanos(), Author: r.GetAuthor(),
-		RelayAddress: r.GetRelayAddress(),
+		RelayAddress: r.GetRelayAddress(), EnrollmentToken: r.GetEnrollmentToken(),
 	})
 	if err != nil {
 		return nil, err
@@ -152,8 +161,12 @@ func (x *Retirement) step(ctx context.Context, r *rpc.RetireRequest, key string)
 	answer := &rpc.RetiringBox{Key: own}
 	if r.GetStep() == rpc.RetireStep_RETIRE_STEP_PLAN {
 		var stranded error
-		if answer.Token, answer.OfficeKey, stranded = x.Box.Forecast(ctx, r.GetRelayAddress()); stranded != nil {
+		answer.Token, answer.OfficeKey, stranded = x.Box.Forecast(ctx, r.GetRelayAddress(), r.GetEnrollmentToken())
+		if stranded != nil {
 			answer.Stranded = stranded.Error()
+		}
+		if err := x.Box.CheckTakesToken(ctx); err != nil {
+			answer.TokenRefusal = err.Error()
 		}
 	} else if key != own {
 		return nil, errors.New("has restarted, so its tasks may have run again")
@@ -185,13 +198,29 @@ func (x *Retirement) check(ctx context.Context) error {
 		return nil
 	}
 	obstacles := x.Obstacles(ctx)
-	if l := x.Router.Local; l.underWay() != "" || l.isRebooting() {
-		obstacles = slices.Insert(obstacles, 0, "a restart or reboot is under way")
+	if leaving := describeDeparture(x.Router.Local); leaving != "" {
+		obstacles = slices.Insert(obstacles, 0, leaving)
 	}
 	if len(obstacles) > 0 {
 		return errors.New("cannot retire now: " + obstacles[0])
 	}
 	return nil
+}
+
+// describeDeparture says which restart or reboot may end the process of a node, or returns "".
+func describeDeparture(l *Local) string {
+	if holders := l.holders.Load(); holders != nil {
+		return "a reboot waits for the update lock of " + strings.Join(*holders, ", ")
+	}
+	switch d := l.leaving.Load(); {
+	case d == nil || l.underWay() == "":
+		return ""
+	case d.hasStalled:
+		return fmt.Sprintf("%s, and may still do so; repeat this after warrenctl node reboot %s has worked, or in %s, "+
+			"when the node gives up that reboot", host.RebootStalled, l.Name(), (leaveTimeout - time.Since(d.since)).Round(time.Second))
+	default:
+		return "a " + d.verb + " is under way"
+	}
 }
 
 // advance takes the update locks, and for the step STOP then stops the tasks.
@@ -201,6 +230,7 @@ func (x *Retirement) advance(ctx context.Context, r *rpc.RetireRequest) (holders
 	}
 	if locks := x.Router.Local.Locks(); locks != nil && x.phase < stopping {
 		if holders = locks.TakeUpdateLocks(time.Duration(r.GetWaitedNanos())); len(holders) > 0 {
+			x.renewLockWait(ctx, r.GetAuthor(), holders)
 			return holders, nil
 		}
 	}
@@ -215,6 +245,27 @@ func (x *Retirement) advance(ctx context.Context, r *rpc.RetireRequest) (holders
 		go x.stop(ctx)
 	}
 	return nil, nil
+}
+
+// renewLockWait tells warrenctl why what the locks defer, and stops watching them once the command is gone.
+func (x *Retirement) renewLockWait(ctx context.Context, author string, holders []string) {
+	l := x.Router.Local
+	if x.lockWait != nil {
+		x.lockWait.Reset(lockWaitTimeout)
+		return
+	}
+	l.Announce(ctx, host.Event{
+		Reason:  "RetirementDeferred",
+		Message: author + " wants to retire this node, which waits for the update lock of " + strings.Join(holders, ", "),
+	})
+	x.lockWait = time.AfterFunc(lockWaitTimeout, func() {
+		x.mu.Lock()
+		defer x.mu.Unlock()
+		x.lockWait = nil
+		if locks := l.Locks(); locks != nil && x.phase == inService && !l.isRebooting() {
+			locks.ReleaseUpdateLocks()
+		}
+	})
 }
 
 func (x *Retirement) renewHold(ctx context.Context) {
@@ -265,7 +316,7 @@ func (x *Retirement) condemn(ctx context.Context, r *rpc.RetireRequest) error {
 	if x.phase != stopped {
 		return errors.New("has not stopped its tasks")
 	}
-	if err := x.Box.Condemn(r.GetRelayAddress()); err != nil {
+	if err := x.Box.Condemn(ctx, r.GetRelayAddress(), r.GetEnrollmentToken()); err != nil {
 		// The order may be on disk all the same. No task may write before a new process has looked.
 		x.resume(ctx, "this node cannot retire: "+err.Error())
 		return err

@@ -21,11 +21,11 @@ type retiring struct {
 	*machine
 	*Retirement
 	UpdateLocks
-	name               string
-	steps              *[]string
-	obstacles, holders []string
-	isLocked           bool
-	diskFailure        error
+	name, token         string
+	steps               *[]string
+	obstacles, holders  []string
+	isLocked, isWatched bool
+	diskFailure         error
 }
 
 func newRetiring(name string, steps *[]string, others ...*retiring) *retiring {
@@ -60,23 +60,28 @@ func (n *retiring) note(step string) error {
 
 func (n *retiring) NextKey() (string, error) { return "key of " + n.name, nil }
 
-func (*retiring) Forecast(context.Context, string) (token, officeKey string, _ error) {
+func (*retiring) Forecast(context.Context, string, string) (token, officeKey string, _ error) {
 	return "", "", nil
 }
 
-func (n *retiring) Condemn(string) error { return errors.Join(n.note("condemn"), n.diskFailure) }
+func (*retiring) CheckTakesToken(context.Context) error { return nil }
+
+func (n *retiring) Condemn(_ context.Context, _, given string) error {
+	n.token = given
+	return errors.Join(n.note("condemn"), n.diskFailure)
+}
 
 func (n *retiring) TakeUpdateLocks(time.Duration) []string {
-	n.isLocked = len(n.holders) == 0
+	n.isLocked, n.isWatched = len(n.holders) == 0, true
 	return n.holders
 }
 
-func (n *retiring) ReleaseUpdateLocks() { n.isLocked = false }
+func (n *retiring) ReleaseUpdateLocks() { n.isLocked, n.isWatched = false, false }
 
 // take takes a step as an admin, and returns the refusals.
 func (n *retiring) take(t *testing.T, step rpc.RetireStep, nodes ...string) (refusals []string) {
 	t.Helper()
-	r := &rpc.RetireRequest{Step: step}
+	r := &rpc.RetireRequest{Step: step, EnrollmentToken: "new"}
 	for _, node := range nodes {
 		r.Boxes = append(r.Boxes, &rpc.RetiringBox{Node: node, Key: "key of " + node})
 	}
@@ -127,6 +132,7 @@ func TestWipeNeedsStoppedTasks(t *testing.T) {
 		if want := []string{"condemn w", "restart w", "condemn m", "restart m"}; !slices.Equal(steps, want) {
 			t.Errorf("steps = %q, want %q", steps, want)
 		}
+		mentions(t, "the worker's token", w.token, "new")
 	})
 }
 
@@ -159,5 +165,37 @@ func TestOrderThatMayBeOnDiskEndsTheProcess(t *testing.T) {
 		time.Sleep(time.Minute)
 		mentions(t, "wipe", m.take(t, wipeStep, "m"), "the disk is full")
 		mentions(t, "steps", steps, "condemn m restart m")
+	})
+}
+
+func TestWaitForALockEndsWithoutItsCommand(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newRetiring("m", new([]string))
+		m.holders = []string{"till"}
+		for range 3 {
+			m.take(t, lockStep, "m")
+			time.Sleep(lockWaitTimeout - time.Second)
+		}
+		if len(m.events) != 1 || !m.isWatched {
+			t.Errorf("during the wait: watched = %v, events = %v", m.isWatched, m.events)
+		}
+		mentions(t, "events", m.events, "wants to retire this node, which waits for the update lock of till")
+		time.Sleep(2 * time.Second)
+		if m.take(t, rpc.RetireStep_RETIRE_STEP_PLAN, "m"); m.isWatched {
+			t.Error("the lock is still reported as one that something waits for")
+		}
+	})
+}
+
+func TestRetirementAfterARebootWithoutEffect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newRetiring("m", new([]string))
+		_, err := m.Reboot(t.Context(), &rpc.NodeRestartRequest{Id: "boot", Author: "ann", IgnoreLocks: true})
+		mentions(t, "reboot", err, "")
+		mentions(t, "at once", m.take(t, lockStep, "m"), "a reboot is under way")
+		time.Sleep(5 * time.Minute)
+		mentions(t, "stalled", m.take(t, lockStep, "m"), "may still do so; repeat this after warrenctl node reboot m has worked, or in 10m0s")
+		time.Sleep(10 * time.Minute)
+		mentions(t, "given up", m.take(t, lockStep, "m"), "")
 	})
 }

@@ -26,7 +26,7 @@ import (
 
 // Box is this machine until its enrollment has ended.
 type Box struct {
-	Token           string // "" for a machine that was set up in another way
+	Token           string // as configured; "" for a machine that was set up in another way
 	DataDir, RunDir string
 	Version         string
 	VolumePool      meta.Bytes
@@ -61,7 +61,7 @@ const (
 // Install returns once the data directory has a node. It may be called again after an error. The box stays connected
 // until ctx ends, or Finish is done.
 func (b *Box) Install(ctx context.Context) error {
-	if b.Token == "" || b.installed.Load() {
+	if b.currentToken() == "" || b.installed.Load() {
 		return nil
 	}
 	if err := b.load(); err != nil || b.link == nil {
@@ -133,7 +133,7 @@ func (b *Box) followOffers(ctx context.Context) error {
 
 // load reads the state, or makes the keys of a blank box.
 func (b *Box) load() (err error) {
-	if b.token, err = fleet.ParseEnrollmentToken(b.Token); err != nil {
+	if b.token, err = fleet.ParseEnrollmentToken(b.currentToken()); err != nil {
 		return err
 	}
 	b.state, err = readState(b.DataDir)

@@ -20,7 +20,7 @@ import (
 
 // Finish does what needs the running node, tells head office the result, and removes File. s admits what is written.
 func (b *Box) Finish(ctx context.Context, node string, s store.Store) error {
-	if b.Token == "" || !Exists(b.DataDir) {
+	if b.currentToken() == "" || !Exists(b.DataDir) {
 		return nil
 	}
 	if b.link != nil {

@@ -14,7 +14,6 @@ import (
 
 	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/internal/sites/fleet"
 	"warren.io/warren/runtime/internal/sites/relay"
 	"warren.io/warren/runtime/internal/upgrade/guard"
@@ -30,6 +29,8 @@ type order struct {
 	// Node identifies the node to be wiped. One that somebody has recovered here since is another.
 	Node         string `json:"node"`
 	RelayAddress string `json:"relayAddress,omitempty"`
+	// Token is set if the blank box is to have another enrollment token than the configured one.
+	Token string `json:"token,omitempty"`
 }
 
 func describeNode(id membership.Identity) string {
@@ -41,9 +42,14 @@ type Retiree struct {
 	Box *Box
 	// Wipe removes the node, except for some entries of the data directory.
 	Wipe func(ctx context.Context, spared ...string) error
+	// Installed is the path of the program of the image.
+	Installed string
+	// NamesItsSite is set if the configuration fits only the present node.
+	NamesItsSite bool
 
-	mu   sync.Mutex
-	next *state
+	mu               sync.Mutex
+	next             *state
+	installedVersion string
 }
 
 // nextState returns the state of the blank box. Its keys are made early, so that head office can recognize it.
@@ -68,16 +74,16 @@ func (r *Retiree) NextKey() (string, error) {
 }
 
 // Forecast implements nodeops.BlankBox.
-func (r *Retiree) Forecast(ctx context.Context, relayAddress string) (name, officeKey string, _ error) {
-	if r.Box.Token == "" {
+func (r *Retiree) Forecast(ctx context.Context, relayAddress, given string) (name, officeKey string, _ error) {
+	text := r.nextToken(ctx, given)
+	if text == "" {
 		return "", "", errors.New("its configuration has no enrollment token")
 	}
-	token, err := fleet.ParseEnrollmentToken(r.Box.Token)
+	token, err := fleet.ParseEnrollmentToken(text)
 	if err != nil {
 		return "", "", err
 	}
-	// A node that has upgraded itself goes back to the program of its image, which may know only the token's address.
-	if !osfile.Exists(string(guard.DirIn(r.Box.DataDir))) {
+	if r.checkImage(ctx) == nil {
 		token.Address = cmp.Or(relayAddress, token.Address)
 	}
 	return token.Name, token.Login, probe(ctx, token)
@@ -118,7 +124,7 @@ func probe(ctx context.Context, token relay.Token) error {
 }
 
 // Condemn implements nodeops.BlankBox.
-func (r *Retiree) Condemn(relayAddress string) error {
+func (r *Retiree) Condemn(ctx context.Context, relayAddress, given string) error {
 	s, _, err := r.nextState()
 	if err != nil {
 		return err
@@ -128,6 +134,12 @@ func (r *Retiree) Condemn(relayAddress string) error {
 		return err
 	}
 	s.Retired = &order{Node: describeNode(id), RelayAddress: relayAddress}
+	if token := r.nextToken(ctx, given); token != r.Box.Token {
+		if _, err := fleet.ParseEnrollmentToken(token); err != nil {
+			return fmt.Errorf("the new enrollment token: %w", err)
+		}
+		s.Retired.Token = token
+	}
 	data, err := json.Marshal(s)
 	if err != nil {
 		return err
@@ -173,7 +185,12 @@ func (r *Retiree) wipe(ctx context.Context, s state) error {
 	if err := r.Wipe(ctx, orderFile, filepath.Base(programs)); err != nil {
 		return err
 	}
-	token, err := fleet.ParseEnrollmentToken(r.Box.Token)
+	if s.Retired.Token != "" {
+		if err := r.Box.rememberToken(s.Retired.Token); err != nil {
+			return err
+		}
+	}
+	token, err := fleet.ParseEnrollmentToken(r.Box.currentToken())
 	if address := s.Retired.RelayAddress; err == nil && address != "" && address != token.Address {
 		if err := RememberAddress(dir, token.Fingerprint, address); err != nil {
 			return err
@@ -187,7 +204,7 @@ func (r *Retiree) wipe(ctx context.Context, s state) error {
 
 // checkStranded keeps a retired box that cannot wait from founding a cluster, which would run its old manifests.
 func (r *Retiree) checkStranded() error {
-	if r.Box.Token != "" || membership.CheckNode(r.Box.DataDir) == nil {
+	if r.Box.currentToken() != "" || membership.CheckNode(r.Box.DataDir) == nil {
 		return nil
 	}
 	if s, err := readState(r.Box.DataDir); err == nil && s.Retired != nil {

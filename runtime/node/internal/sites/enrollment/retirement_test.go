@@ -25,7 +25,7 @@ func condemnedBox(t *testing.T, failures ...error) (r *Retiree, key string) {
 	must(t, membership.Identity{Name: "shop", Cluster: "c"}.Save(b.DataDir))
 	first := &Retiree{Box: b}
 	key, err := first.NextKey()
-	must(t, errors.Join(err, first.Condemn("127.0.0.1:2")))
+	must(t, errors.Join(err, first.Condemn(t.Context(), "127.0.0.1:2", "")))
 	return &Retiree{Box: b, Wipe: func(context.Context, ...string) (err error) { // as in the next process
 		files, _ := filepath.Glob(filepath.Join(b.DataDir, "node*.json"))
 		for _, file := range files {

@@ -61,6 +61,9 @@ func Reset(dataDir, runDir string) error {
 	if err := staging.In(dataDir).Remove(); err != nil {
 		return fmt.Errorf("reset: %w", err)
 	}
+	if err := osfile.IgnoreMissing(os.Remove(filepath.Join(dataDir, tokenFile))); err != nil {
+		return fmt.Errorf("reset: %w", err)
+	}
 	if err := remove(dataDir); err != nil {
 		return fmt.Errorf("reset: %w", err)
 	}
