@@ -133,6 +133,8 @@ func TestReplacementKeepsTheLastSales(t *testing.T) {
 	s.startRelay()
 	anna.awaits(`(?s)^shop +Connected .* Degraded .*`+notice, "site", "ls")
 	anna.prints(`(?s)"returnedBoxes".*"name": "db"`, "site", "ls", "-o", "json")
+	anna.fails(`(?s)keeps its secrets: its `+notice+`.*data would be lost`, "site", "retire", "shop", "--force", "--dry-run")
+	anna.fails(`(?s)keeps its secrets: its `+notice+`.*not confirmed`, "site", "rm", "shop")
 	bob.fails("not an administrator", "site", "replace", "shop", "--dismiss")
 	anna.prints("dismissed", "site", "replace", "shop", "--dismiss")
 	anna.sees("notice of its replaced box has ended", s.posts.String)
