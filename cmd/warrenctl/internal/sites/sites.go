@@ -239,6 +239,9 @@ func (o *office) remove(c *cli.Context) error {
 	if err := errors.Join(ctl.Collect(names, checkSiteName)...); err != nil {
 		return err
 	}
+	for _, name := range names {
+		o.warnOfRemoval(c.Context, name)
+	}
 	if !c.Bool("yes") {
 		o.Note("Connecting %s again will need somebody on site, or warrenctl site adopt --force.", strings.Join(names, ", "))
 		o.Note("The boxes keep their secrets and data, and go on running. To wipe them instead: warrenctl site retire %s", names[0])
