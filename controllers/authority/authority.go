@@ -36,7 +36,7 @@ func (Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: Name, Runs: control.OnLeader,
 		Reads:  []control.Input{{Kind: "Authority"}, {Kind: "Cluster"}, {Kind: "Node"}, {Kind: "User"}},
-		Writes: []string{"Authority.spec.{certificate,key,number,next,nextKey,former,endorsement}", "Cluster.status.{authorities,rotation,waiting,turn}"},
+		Writes: []string{"Authority.spec.{certificate,key,number,next,nextKey,former,formerKeys,endorsement}", "Cluster.status.{authorities,rotation,waiting,turn}"},
 	}
 }
 

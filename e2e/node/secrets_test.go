@@ -166,3 +166,16 @@ func TestNewDataKey(t *testing.T) {
 	}
 	w.checkSealed()
 }
+
+// TestNewAuthorityAfterNewDataKey has a leader that has read the Authority before it had the key to open it.
+func TestNewAuthorityAfterNewDataKey(t *testing.T) {
+	t.Parallel()
+	w := startNode(t)
+	w.Apply(database)
+	w.Apply(service("web", image+"env: {PASSWORD: {secret: db, key: password}}"))
+	for _, rotate := range [][]string{{"cluster", "unlock-key", "--rotate"}, {"cluster", "rotate-key"}} {
+		w.Ctl(rotate...)
+		w.Ctl("cluster", "rotate-ca")
+		w.checkSecretReadable()
+	}
+}

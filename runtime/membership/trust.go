@@ -117,9 +117,12 @@ func (t *Trust) adopt(ctx context.Context, status v1.ClusterStatus) error {
 		t.announce()
 		return nil
 	}
-	own := t.tls.Load()
-	if own == nil {
+	if t.tls.Load() == nil && status.Rotation == "" {
 		return nil
+	}
+	own, err := t.ServerTLS(ctx) // a rotation also waits for a manager that has no port
+	if err != nil {
+		return err
 	}
 	want := v1.Fingerprints(status.Authorities)
 	if has, _ := os.ReadFile(filepath.Join(t.KeysDir(), "ca.crt")); string(has) != status.Authorities || own.Signer() != want[0] {
