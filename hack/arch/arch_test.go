@@ -104,6 +104,8 @@ var violations = []violation{
 	{rule: "exported things are documented", path: "runtime/a/a.go", bad: `const A = 1`, want: "A has no comment", ok: "// These are.\nconst (\n\tA = 1\n)"},
 	{rule: "nothing unfinished", path: "runtime/a/a.go", bad: "// TO" + "DO: more", want: "finish it", ok: "// todos are a kind of fruit"},
 	{rule: "nothing unfinished", path: "runtime/a/a.go", bad: `var e = errors.New("Not` + ` implemented")`, want: "finish it", okPath: "runtime/a/a_test.go"},
+	{rule: "long conditions", path: "runtime/a/a.go", bad: strings.Repeat("var _ = a && b || c && d\n", maxLongConditions+1),
+		want: "a name", ok: strings.Repeat("var _ = a && b || c\n", maxLongConditions+1)},
 	{rule: "gofmt", path: "runtime/a/a.go", bad: "var  x int", want: "gofmt", ok: "var x int"},
 	{rule: "package comment", path: "runtime/a/a.go", bad: "-package a", want: "no package comment", ok: "var x int"},
 	{rule: "package comment", path: "e2e/a_test.go", bad: "-package a", want: "no package comment", ok: "var x int"},

@@ -27,6 +27,7 @@ var Rules = []Rule{
 	{Name: "words", Check: checkWords},
 	{Name: "exported things are documented", Check: shipped(checkDocs)},
 	{Name: "nothing unfinished", Check: shipped(checkUnfinished)},
+	{Name: "long conditions", CheckTree: checkConditions},
 	{Name: "gofmt", Check: checkFormat},
 	{Name: "package comment", CheckTree: checkPackageComment},
 	{Name: "top folder", CheckTree: checkTop},
@@ -35,6 +36,9 @@ var Rules = []Rule{
 
 // The limits of runtime/node leave room for a few more parts.
 const maxNodeMethods, maxNodeImports = 18, 56
+
+// maxLongConditions may only fall.
+const maxLongConditions = 723
 
 // externalImports says which folders may import other modules, by prefix, so that each module has one place. Tests that look at the machine
 // from outside (e2e, hack) are free.
