@@ -105,6 +105,9 @@ func (j *Judge) ExpectPlan(ctx context.Context, s store.Store, plan manifest.Pla
 		}
 		j.add(step.Key)
 		e.wrote(step.From, step.To)
+		if from, ok := step.From.(*v1.Service); ok && manifest.ReplacesTasks(from, step.To.(*v1.Service)) {
+			j.ExpectRestart(from, step.To.(*v1.Service))
+		}
 		if publishesMore(step.From, step.To) {
 			e.publishing = append(e.publishing, step.Key)
 		}

@@ -6,6 +6,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/store/memstore"
 )
 
@@ -45,5 +46,22 @@ func TestRestartAfterTheRollbackOfARestart(t *testing.T) {
 	j.TakeAll([]meta.Object{restarted, task})
 	if reason, isPending := j.Pending(web.Key()); isPending {
 		t.Errorf("the successor runs, but %s", reason)
+	}
+}
+
+// A plan can restart a service, as for another HEALTHCHECK. The rollback before it is then not its failure.
+func TestRollbackBeforeAnAppliedRestartIsNoFailure(t *testing.T) {
+	web, task := runningService()
+	web.Status.Rollout = &v1.Rollout{Phase: v1.RolledBack, Template: v1.TemplateHash(web), Revision: 2, To: 1}
+	applied := meta.CloneOf(web)
+	RestartSpec(applied, noon)
+	plan := manifest.Plan{Steps: []manifest.Step{{Key: web.Key(), Action: manifest.Configured, From: web, To: applied}}}
+	j := NewJudge(nil, func() time.Time { return noon.Add(time.Hour) }, nil)
+	if err := j.ExpectPlan(t.Context(), memstore.New(), plan); err != nil {
+		t.Fatal(err)
+	}
+	j.TakeAll([]meta.Object{applied, task})
+	if v := j.Verdict(); v.IsDone || len(v.Failures) > 0 {
+		t.Errorf("verdict = %+v before the leader has seen the restart", v)
 	}
 }

@@ -3,7 +3,6 @@ package rollout
 import (
 	"context"
 
-	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/manifest"
@@ -14,11 +13,6 @@ func Await(p *ctl.Program, ctx context.Context, s *client.Store, plan manifest.P
 	w, err := WaiterFor(p, ctx, s, plan)
 	if err != nil {
 		return err
-	}
-	for _, step := range plan.Steps {
-		if from, ok := step.From.(*v1.Service); ok && manifest.ReplacesTasks(from, step.To.(*v1.Service)) {
-			w.ExpectRestart(from, step.To.(*v1.Service))
-		}
 	}
 	defer WarnCachedImages(p, ctx, s, w.Keys)
 	return w.Proving(proven).Run(ctx, WatchServices(s), most)
