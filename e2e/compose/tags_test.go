@@ -11,6 +11,7 @@ import (
 	"net/http/httptest"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -21,6 +22,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/harness"
 )
@@ -103,6 +105,12 @@ func (r releases) version(port int) string {
 
 func (r releases) expect(when string, port int, want string) {
 	r.T.Helper()
+	if r.Name != "docker" { // a replaced task gets connections until its node has removed its route
+		isLeaving := func(t v1.Task) bool { return !t.Metadata.Deleted.IsZero() }
+		r.Await("the replaced tasks are gone", func() bool {
+			return !slices.ContainsFunc(harness.Items[v1.Task](r.Node, "tasks"), isLeaving)
+		})
+	}
 	var got string
 	r.Await("port answers", func() bool { got = r.version(port); return got != "" })
 	if got != want {
