@@ -58,6 +58,8 @@ func TestNoFurtherAnnotationStandsInForAField(t *testing.T) {
 		"kubernetes.warren.io/hook",
 		// It is a record, not a setting. Without it a hook counts as unchanged, as it does for the older client.
 		"kubernetes.warren.io/hook-configs",
+		// It matters only to the write that has it. Afterwards the stored value has its variable, which is allowed to stay.
+		"manifests.warren.io/literal",
 	}
 	names := regexp.MustCompile(`"([a-z.]+\.warren\.io/[a-z-]+)"`)
 	check := func(path string, _ fs.DirEntry, err error) error {
