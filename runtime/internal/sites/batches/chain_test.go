@@ -195,7 +195,11 @@ func (c *chain) expect(rebooted int, stopped bool) {
 }
 
 func inChaos(t *testing.T, test func(*chain)) {
-	for seed, zones := range []int{1, 3, 24} {
+	all := []int{1, 3, 24}
+	if testing.Short() {
+		all = all[:1]
+	}
+	for seed, zones := range all {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			c := newChain(t, uint64(seed), zones)
 			c.chaos = true

@@ -80,6 +80,9 @@ func (f *fixture) awaitVerdicts(all []*rebooter, verdict batches.Verdict, want i
 }
 
 func TestBadKernelSilencesOneOf200Sites(t *testing.T) {
+	if testing.Short() {
+		t.Skip("opens 200 links")
+	}
 	f := newFixture(t, 0)
 	f.config.RebootTimeout = time.Second
 	f.restart()
