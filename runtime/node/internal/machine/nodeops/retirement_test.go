@@ -146,10 +146,10 @@ func TestRetirementEndsWithoutItsCommand(t *testing.T) {
 			t.Error("the update locks are still taken")
 		}
 		for range 3 {
+			mentions(t, "renewed", steps, "")
 			m.take(t, stopStep, "m")
 			time.Sleep(holdTimeout - time.Second)
 		}
-		mentions(t, "renewed", steps, "")
 		time.Sleep(2 * time.Second)
 		mentions(t, "late wipe", m.take(t, wipeStep, "m"), "starting its tasks again")
 		mentions(t, "expired", steps, "restart m")
@@ -176,10 +176,12 @@ func TestWaitForALockEndsWithoutItsCommand(t *testing.T) {
 			m.take(t, lockStep, "m")
 			time.Sleep(lockWaitTimeout - time.Second)
 		}
+		m.Retirement.mu.Lock() // as the timer that ends the wait does
 		if len(m.events) != 1 || !m.isWatched {
 			t.Errorf("during the wait: watched = %v, events = %v", m.isWatched, m.events)
 		}
 		mentions(t, "events", m.events, "wants to retire this node, which waits for the update lock of till")
+		m.Retirement.mu.Unlock()
 		time.Sleep(2 * time.Second)
 		if m.take(t, rpc.RetireStep_RETIRE_STEP_PLAN, "m"); m.isWatched {
 			t.Error("the lock is still reported as one that something waits for")
@@ -194,6 +196,7 @@ func TestRetirementAfterARebootWithoutEffect(t *testing.T) {
 		mentions(t, "reboot", err, "")
 		mentions(t, "at once", m.take(t, lockStep, "m"), "a reboot is under way")
 		time.Sleep(5 * time.Minute)
+		synctest.Wait()
 		mentions(t, "stalled", m.take(t, lockStep, "m"), "may still do so; repeat this after warrenctl node reboot m has worked, or in 10m0s")
 		time.Sleep(10 * time.Minute)
 		mentions(t, "given up", m.take(t, lockStep, "m"), "")
