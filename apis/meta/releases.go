@@ -8,11 +8,11 @@ import (
 	"strings"
 )
 
-// Release is the current release. The comments of the fields that it introduces end with "Since 0.2.6.".
+// Release is the current release. The comments of the fields that it introduces end with "Since 0.2.7.".
 //
 // It begins with 0.2 because nodes of that release take any other for 0.1, and beside a manager of 0.1 they withdraw their devices and
 // their keys for secrets. From 0.2.1 on, numbers are compared by order.
-const Release = "0.2.6"
+const Release = "0.2.7"
 
 var versionPattern = Pattern(`^v?([0-9]+\.[0-9]+(?:\.[1-9][0-9]*)?)([-+.]|$)`)
 

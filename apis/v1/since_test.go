@@ -73,7 +73,7 @@ func markedFields(release string) []string {
 // The server keeps a field for older clients, and the scheduler keeps a task from older nodes, only if the field says since when it exists.
 // The lists in testdata never change; each release adds its own.
 func TestFieldsNameTheirRelease(t *testing.T) {
-	for _, release := range []string{"0.1", "0.2", "0.2.1", "0.2.2", "0.2.3", "0.2.4", "0.2.5"} {
+	for _, release := range []string{"0.1", "0.2", "0.2.1", "0.2.2", "0.2.3", "0.2.4", "0.2.5", "0.2.6"} {
 		text, err := os.ReadFile("testdata/fields-" + release + ".txt")
 		if err != nil {
 			t.Fatal(err)

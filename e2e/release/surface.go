@@ -1,7 +1,7 @@
 // Package release compares this source with the releases 0.1 (commit 684ff0f), 0.2 (42136369), 0.2.1 (5793c0ab),
-// 0.2.2 (04623bc4), 0.2.3 (c783bdb4), 0.2.4 (bbc4e345) and 0.2.5 (19446687). What was written for them has to work, and
-// everything they stored has to be readable. testdata has a folder for each; e2e/network and e2e/selfupgrade run their
-// programs beside this one.
+// 0.2.2 (04623bc4), 0.2.3 (c783bdb4), 0.2.4 (bbc4e345), 0.2.5 (19446687) and 0.2.6 (542c28dd). What was written for them
+// has to work, and everything they stored has to be readable. testdata has a folder for each; e2e/network and
+// e2e/selfupgrade run their programs beside this one.
 //
 // To add a release, name its commit in hack/released/source, build it in hack/fixtures/prepare, raise Last, run
 // hack/released/surface and hack/released/files, list its fields in apis/v1/testdata, and record its formats with
@@ -20,7 +20,7 @@ import (
 )
 
 // Last is the newest release. Its nodes work in one cluster with those of this source.
-const Last = "0.2.5"
+const Last = "0.2.6"
 
 // surfaces are what the releases offer, written by hack/released/surface.
 //

@@ -11,7 +11,7 @@ import (
 )
 
 // releases are those to which a manager may go back, followed by the current one.
-var releases = []string{"0.2.1", "0.2.2", "0.2.3", "0.2.4", "0.2.5", "0.2.6"}
+var releases = []string{"0.2.1", "0.2.2", "0.2.3", "0.2.4", "0.2.5", "0.2.6", "0.2.7"}
 
 // checkFallbacks repeats a case beside a manager whose upgrade is not confirmed. The controller must then write
 // nothing that the earlier release cannot read.
