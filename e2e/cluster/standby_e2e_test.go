@@ -39,6 +39,17 @@ func (m *machine) awaitStandby(node string) {
 	})
 }
 
+// removeKeptCopy deletes what the removed standby of the volume db has kept.
+func (m *machine) removeKeptCopy() {
+	m.T.Helper()
+	kept := ""
+	m.Await("the copy is kept", func() bool {
+		kept = regexp.MustCompile(`(?m)^db-\d+`).FindString(m.Ctl("volume", "kept"))
+		return kept != ""
+	})
+	m.Ctl("volume", "rm", "--kept", kept)
+}
+
 // awaitRowCount waits until the task on the machine has a number of rows.
 func (m *machine) awaitRowCount(want string) {
 	m.T.Helper()
@@ -129,6 +140,7 @@ func TestStandbyTakesOver(t *testing.T) {
 	a.awaitRowCount("3")
 
 	m.Apply(rows)
+	m.removeKeptCopy()
 	m.Await("a has deleted its copy", func() bool {
 		return !slices.ContainsFunc(volumes.Roots(a.DataDir), func(root string) bool {
 			copies, err := filepath.Glob(filepath.Join(root, "*db-*"))

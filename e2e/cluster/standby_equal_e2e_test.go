@@ -129,10 +129,7 @@ func TestEqualNodeReturnsToRewrittenData(t *testing.T) {
 		return strings.Contains(m.volumeStatus("db").Standby.Copy.Message, "remove standby from the volume")
 	})
 	m.Apply(rows)
-	m.Await("a has removed its copy", func() bool {
-		s := m.volumeStatus("db")
-		return s.Standby.Node == "" && len(s.Move.Leftovers) == 0
-	})
+	m.removeKeptCopy()
 	m.Apply(strings.Replace(rows, "---", "spec: {standby: {every: 10s, node: a}}\n---", 1))
 	m.awaitTable(a, latest)
 }

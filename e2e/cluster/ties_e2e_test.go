@@ -180,7 +180,7 @@ func TestFilesSavedAtStopStay(t *testing.T) {
 }
 
 // TestEqualNodeStaysTheStandby has a table that takes more than half of each pool. Both nodes write all over it, and
-// the new primary then rewrites all of it.
+// the new primary then rewrites all of it. The old data stays whole until the user gives it up.
 func TestEqualNodeStaysTheStandby(t *testing.T) {
 	t.Parallel()
 	const size, page = 256 << 20, 8 << 10
@@ -218,7 +218,10 @@ func TestEqualNodeStaysTheStandby(t *testing.T) {
 		m.Await(fmt.Sprint(on.Name, " has the page at ", at), func() bool { return hasPage(on, ".coming-*", at, want) })
 		m.awaitStandby(on.Name)
 	}
-	awaitCopy(b, size-page, rewrite(m.awaitTaskOn("a"), 0, size, page))
+	const untouched = size - 64<<10 // by both nodes, until the old one has returned
+	rewrite(m.awaitTaskOn("a"), 0, size, page)
+	common := rewrite(m.awaitTaskOn("a"), untouched, untouched+page, page)
+	awaitCopy(b, untouched, common)
 
 	onA := m.awaitTaskOn("a")
 	c.succeed(a.Kill(testbed.Warren)) // from here on, what is written on a is lost
@@ -232,9 +235,16 @@ func TestEqualNodeStaysTheStandby(t *testing.T) {
 	awaitCopy(a, size-512<<10, last)
 
 	for from := int64(0); from < size; from += size / 4 {
-		awaitCopy(a, from+size/4-page, rewrite(onB, from, from+size/4, page))
+		last = rewrite(onB, from, from+size/4, page)
 	}
-	if !hasPage(a, "kept/db-partial-*", size-page, lost) {
-		t.Errorf("a has not kept the last page that only it had:\n%s", m.Ctl("volume", "kept"))
+	var kept string
+	m.Await("the status names the kept data", func() (found bool) {
+		_, kept, found = strings.Cut(m.volumeStatus("db").Standby.Copy.Message, "warrenctl volume rm --kept ")
+		return found
+	})
+	if dir := "kept/db-diverged-*"; !hasPage(a, dir, size-page, lost) || !hasPage(a, dir, untouched, common) {
+		t.Errorf("a has not kept its table whole:\n%s", m.Ctl("volume", "kept"))
 	}
+	m.Ctl("volume", "rm", "--kept", kept)
+	m.Await("a has the last page", func() bool { return m.volumeStatus("db").Standby.OnTime() && hasPage(a, ".coming-*", size-page, last) })
 }

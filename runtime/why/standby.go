@@ -39,7 +39,7 @@ func (s *explainer) addStandby(x *v1.Volume) {
 			}
 		}
 	}
-	if st.Former != "" {
+	if st.Former != "" && st.Node != "" {
 		s.addDetail("its former standby, node %s, keeps what it has until the next one has a whole copy", st.Former)
 	}
 	if x.Spec.Standby.Every > 0 {

@@ -1,7 +1,6 @@
 package volumes
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -44,8 +43,8 @@ func (s copySpace) needsRestart(last *copySpace) bool {
 }
 
 // makeRoom follows a round that lacked space. It returns nil if another one may succeed, and else an error with the remedy.
-func (s *shortage) makeRoom(ctx context.Context, k *custodian, v host.Volume, lack error) error {
-	if k.yieldToCopy(v) || k.dropCommon(ctx, v) {
+func (s *shortage) makeRoom(k *custodian, v host.Volume, lack error) error {
+	if k.yieldToCopy(v) {
 		return nil
 	}
 	isRepeated := errors.Is(lack, s.cause) && v.Used == s.used // a replica repeats its error while it waits for space
@@ -116,7 +115,7 @@ func (k *custodian) addRemedy(v host.Volume, lack error) error {
 	}
 	if k.labelOf(v.ID()).Whole {
 		return fmt.Errorf("%w for the changes beside its last copy; free up space there, or give up that copy: "+
-			"remove standby from the volume, and add it again a minute later", lack)
+			"remove standby from the volume, run warrenctl volume rm --kept %s, and add it again", lack, v.ID())
 	}
 	return lack
 }

@@ -106,6 +106,15 @@ func (p *tightPair) deleteKept() {
 	p.n1.ok(p.n1.RemoveKept(filepath.Base(p.n1.custodian.keptAtFailover(p.v))), Sync(p.n1.beside(p.n1.copyDir("db-7"))))
 }
 
+// wantFirstCopy gives up the kept data unless the copy can share its blocks.
+func (p *tightPair) wantFirstCopy() {
+	if !p.v.Pooled {
+		p.wantShortage("volume rm --kept db-diverged-15")
+		p.deleteKept()
+	}
+	p.wantCopy()
+}
+
 func (p *tightPair) cutPower() {
 	p.n1.ok(Sync(p.n1.beside(p.n1.copyDir("db-7"))), Sync(p.n1.dir))
 	p.n1.stop()
@@ -119,7 +128,7 @@ func TestCopyFitsWhereTheFirstDid(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		fill, change func(*card)
-		fitsBeside   bool // the kept data
+		fitsBeside   bool // the kept data, by sharing its blocks
 		cutsPower    bool
 	}{
 		"10 percent":       {fill: oneTable, change: overwrite(10), fitsBeside: true},
@@ -138,7 +147,7 @@ func TestCopyFitsWhereTheFirstDid(t *testing.T) {
 				p := newTightPair(t, pooled, c.fill)
 				p.fillDisk()
 				c.change(p.n2)
-				if !c.fitsBeside {
+				if !c.fitsBeside || !pooled {
 					p.wantShortage("volume rm --kept db-diverged-15")
 					p.wantShortage("volume rm --kept db-diverged-15")
 					p.deleteKept()
@@ -182,8 +191,9 @@ func TestWholeCopyIsNotGivenUpForRoom(t *testing.T) {
 	onEachStorage(t, func(t *testing.T, pooled bool) {
 		p := newTightPair(t, pooled, oneTable)
 		n1 := p.n1
-		p.wantCopy()
-		p.deleteKept()
+		if p.wantFirstCopy(); pooled {
+			p.deleteKept()
+		}
 		before := n1.run("cksum", filepath.Join(n1.replica("db-7").Dir, "table"))
 		oneTable(p.n2)
 		p.wantShortage("remove standby from the volume")
@@ -205,7 +215,7 @@ func TestWholeCopyIsNotGivenUpForRoom(t *testing.T) {
 func TestCompressibleRewriteNeedsNoSecondRoom(t *testing.T) {
 	onEachStorage(t, func(t *testing.T, pooled bool) {
 		p := newTightPair(t, pooled, oneTable)
-		p.wantCopy()
+		p.wantFirstCopy()
 		table, err := os.OpenFile(p.n2.file("table"), os.O_WRONLY, 0)
 		p.n2.ok(err)
 		_, err = table.Write(bytes.Repeat([]byte("row "), tightData/4))

@@ -315,18 +315,15 @@ func (c *card) rewrite(name string, from, to, stride int64) (pages map[int64][]b
 }
 
 // The volume takes more than half of the disk. Both nodes write all over its table, and the new primary goes on until
-// no block is as it was.
+// no block is as it was. The old data stays whole until the user gives it up.
 func TestEqualNodeBecomesTheStandbyAgain(t *testing.T) {
 	const table, page = 64 << 20, 8 << 10
 	for name, c := range map[string]struct {
-		disk      string
-		pooled    bool
-		newStride int64 // of the new primary's writes before the old one returns
-		needsUser bool
+		disk   string
+		pooled bool
 	}{
-		"pool":                {"2G", true, 256 << 10, false},
-		"ext4":                {"128M", false, 256 << 10, false},
-		"ext4, all rewritten": {"128M", false, 2 * page, true},
+		"pool": {"2G", true},
+		"ext4": {"128M", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n1, n2 := ordersPair(t, c.disk, c.pooled)
@@ -339,47 +336,35 @@ func TestEqualNodeBecomesTheStandbyAgain(t *testing.T) {
 				n1.run("fallocate", "-l", fmt.Sprint(int64(space.free-forTasks-table/2)), n1.beside(n1.file(""), "filler"))
 			}
 			n1.write("never copied")
-			lost := n1.rewrite("table", 5*page, table, 1<<20)
+			n1.rewrite("table", 5*page, table, 1<<20)
+			lost, err := os.ReadFile(n1.file("table"))
+			n1.ok(err)
 			n2.await(n2.view(firstLayout, 15, host.MovePromote), isDone)
 			l := layout{primary: "n2", standby: "n1", turn: 20, failover: 15}
 			n2.await(n2.view(l, 16, ""), isMade)
-			n2.rewrite("table", 0, table, c.newStride)
+			n2.rewrite("table", 0, table, 256<<10)
 
 			v := n1.view(l, 16, host.MoveFollow)
 			v.Used, v.Pooled = table, c.pooled
-			err := n1.copyFor(v)
-			keptAs := func(id string) {
-				t.Helper()
-				if got := read(t, n1.find(keptDir, id, contentDir)); got != "never copied" {
-					t.Errorf("%s has %q", id, got)
-				}
-				data, err := os.ReadFile(n1.find(keptDir, id, contentDir, "table"))
+			err = n1.copyFor(v)
+			if c.pooled { // the two share their blocks at first
 				n1.ok(err)
-				for at, want := range lost {
-					if !bytes.Equal(data[at:at+page], want) {
-						t.Fatalf("%s lacks the page at %d, which no other node has", id, at)
-					}
-				}
 			}
-			if c.pooled || c.needsUser { // it stays whole for as long as giving up a part gains nothing
-				keptAs("db-diverged-15")
-			}
-			if c.needsUser {
-				if err == nil || !strings.Contains(err.Error(), "volume rm --kept db-diverged-15") {
-					t.Fatalf("error = %v, want the way out", err)
-				}
-				n1.ok(n1.RemoveKept("db-diverged-15"), Sync(n1.dir))
+			for from := int64(0); from < table && err == nil; from += table / 8 {
+				n2.rewrite("table", from, from+table/8, page)
 				err = n1.copyFor(v)
 			}
-			n1.ok(err)
-			for from := int64(0); from < table; from += table / 8 {
-				n2.rewrite("table", from, from+table/8, page)
-				n1.ok(n1.copyFor(v))
+			if err == nil || !strings.Contains(err.Error(), "volume rm --kept db-diverged-15") {
+				t.Fatalf("error = %v, want the way out", err)
 			}
+			kept := n1.find(keptDir, "db-diverged-15", contentDir)
+			data, err := os.ReadFile(filepath.Join(kept, "table"))
+			if n1.ok(err); !bytes.Equal(data, lost) || read(t, kept) != "never copied" {
+				t.Fatal("the kept data is not as the node had it")
+			}
+			n1.ok(n1.RemoveKept("db-diverged-15"), Sync(n1.beside(kept)))
+			n1.ok(n1.copyFor(v))
 			n1.run("diff", "-r", n1.replica("db-7").Dir, n2.path("db-7"))
-			if !c.needsUser {
-				keptAs("db-partial-15")
-			}
 		})
 	}
 }

@@ -1,9 +1,6 @@
 package volumes
 
 import (
-	"errors"
-	"os"
-	"path/filepath"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -32,19 +29,6 @@ func TestRetentionSparesTheLastGoodSnapshot(t *testing.T) {
 			t.Errorf("a restore does not end the damage: %v", err)
 		}
 	})
-}
-
-func TestTakenFileStaysInTheCopy(t *testing.T) {
-	kept, replica, outside := t.TempDir(), t.TempDir(), t.TempDir()
-	file := filepath.Join(kept, "logs/today")
-	err := errors.Join(os.Mkdir(filepath.Dir(file), 0o700), os.WriteFile(file, nil, 0o600),
-		os.Symlink(outside, filepath.Join(replica, "logs")))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := takeFile(kept, replica, "logs/today"); err == nil || !mayExist(file) {
-		t.Errorf("the file has followed a link: %v", err)
-	}
 }
 
 // The primary could not write its record, and the status still has the sign after the failover.

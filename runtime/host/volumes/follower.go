@@ -235,7 +235,7 @@ func (f *follower) fetch(ctx context.Context, v host.Volume) (at time.Time, caug
 		return at, reply.CaughtUp, nil
 	}
 	if isFull(err) && ctx.Err() == nil {
-		err = f.shortage.makeRoom(ctx, f.node.custodian, v, err)
+		err = f.shortage.makeRoom(f.node.custodian, v, err)
 	}
 	if err == nil {
 		f.memory = blocks.Memory{}
@@ -276,9 +276,9 @@ func (f *follower) exchangeCopy(ctx context.Context, v host.Volume) (at time.Tim
 		return f.exchangeCopy(ctx, v)
 	}
 	if !f.reused && f.node.custodian.staysCrowdedOut(v) {
-		err := f.node.custodian.reuseKept(ctx, v, conn)
-		f.hangUp()
-		f.reused, f.memory = ctx.Err() == nil && !isBrokenConnection(err), blocks.Memory{}
+		f.hangUp() // it may take long
+		err := f.node.custodian.shareKept(ctx, v)
+		f.reused, f.memory = ctx.Err() == nil, blocks.Memory{}
 		if err != nil {
 			return at, reply, err
 		}

@@ -76,7 +76,7 @@ func NoteFindings(p *ctl.Program, findings []manifest.Finding) {
 func WithApplyHint(err error) error {
 	switch {
 	case errors.Is(err, manifest.ErrDeleting):
-		return ctl.WithHint(err, "the same command again in a moment")
+		return ctl.WithHint(err, "warrenctl why with that name, which shows what the deletion waits for")
 	case errors.Is(err, manifest.ErrPruneTooMuch), errors.Is(err, manifest.ErrSkipped):
 		return ctl.WithHint(err, "warrenctl diff with the same flags; then add --force if that is what you want")
 	case errors.Is(err, manifest.ErrOtherSet):

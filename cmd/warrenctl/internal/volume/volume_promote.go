@@ -109,7 +109,7 @@ func checkStandby(v *v1.Volume, now time.Time) (err error) {
 	switch _, hasCopy := st.CopyTime(now); {
 	case v.Spec.PerSlot:
 		return fmt.Errorf("volume %s has perSlot; name the volume of a slot, such as %[1]s-1", name)
-	case v.Spec.Standby.Every == 0:
+	case v.Spec.Standby.Every == 0 && st.Node == "": // a standby outlasts its spec while it may have the only copy
 		return ctl.WithHint(fmt.Errorf("volume %s has no standby", name), "warrenctl help standby")
 	case st.Node == "":
 		err = fmt.Errorf("no node is the standby of volume %s yet", name)

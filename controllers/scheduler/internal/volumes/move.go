@@ -81,12 +81,22 @@ func (p *planner) advanceMove(v *v1.Volume, to string, next *step) {
 	default:
 		for node, turn := range m.Leftovers {
 			isCleared := m.ClearedBy == node && m.Cleared >= turn
-			if isCleared || p.nodeNamed(node) == nil {
+			holdsUpDeletion := !v.Metadata.Deleted.IsZero() && !p.canClear(node) // what it has becomes stray data
+			if isCleared || holdsUpDeletion || p.nodeNamed(node) == nil {
 				delete(m.Leftovers, node)
 				next.isDue = true
 			}
 		}
 	}
+}
+
+// canClear reports whether a node can be expected to remove an obsolete copy soon.
+func (p *planner) canClear(node string) bool {
+	if p.isLost(node) {
+		return false
+	}
+	n := p.nodeNamed(node)
+	return !slices.Contains(brokenDisk, v1.DiskFaultOf(n).Reason) && !slices.Contains(brokenDisk, v1.VolumesFaultOf(n).Reason)
 }
 
 // destination returns the wanted node of a volume with a standby. It switches over to that although nobody has

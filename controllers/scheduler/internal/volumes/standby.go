@@ -104,8 +104,9 @@ func (p *planner) assignStandby(v *Volume, is *v1.VolumeStandbyStatus, m *v1.Vol
 	default:
 		p.changeStandby(is, node, m)
 	}
+	// Without a successor the copy stays: a node that seems to work may have just failed, or have lost files unnoticed.
 	isReplaced := is.Node == v.Status.Standby.Node && (is.OnTime() || p.hasLaterCopy(v))
-	if (isReplaced || isUnwanted) && isDataSafe {
+	if (isReplaced || deleted) && isDataSafe {
 		dropCopy(m, is.Former)
 		is.Former = ""
 	}
@@ -138,7 +139,9 @@ func (p *planner) setTerms(v *Volume, is *v1.VolumeStandbyStatus) {
 func (p *planner) changeStandby(is *v1.VolumeStandbyStatus, node string, m *v1.VolumeMove) {
 	obsolete := is.Node
 	_, hasCopy := is.CopyTime(p.tx.Now())
-	if hasCopy && v1.ManagerLacking(p.nodes, v1.FeatureFormerStandby) == nil {
+	hadCopy := is.Copy.Within != 0 || !is.Copy.Time.IsZero() // by a report that may be for earlier terms
+	mayBeOnlyCopy := hadCopy && is.Node != "" && is.Former == ""
+	if (hasCopy || mayBeOnlyCopy) && v1.ManagerLacking(p.nodes, v1.FeatureFormerStandby) == nil {
 		obsolete, is.Former = is.Former, is.Node
 	}
 	dropCopy(m, obsolete)
@@ -157,7 +160,11 @@ func dropCopy(m *v1.VolumeMove, node string) {
 func (p *planner) needsFormer(v *Volume) bool {
 	st := &v.Status.Standby
 	isAtRest := v.Status.Move.To == "" && v.Status.Step.Turn == 0 && v.Metadata.Deleted.IsZero()
-	if !p.isReady(st.Former) || !isAtRest || p.failure(v) == "" {
+	isWanted := v.Spec.Standby.Every != 0 // or else the copy is left to the user
+	if !isWanted || !isAtRest {
+		return false
+	}
+	if !p.isReady(st.Former) || p.failure(v) == "" {
 		return false
 	}
 	_, hasCopy := st.CopyTime(p.tx.Now())

@@ -10,7 +10,7 @@ import (
 
 // The stages of a node whose volume is elsewhere.
 
-// The names of kept data end in these. Partial data has given up files or blocks, and must not pass for a whole volume.
+// The names of kept data end in these. Partial data is what releases up to 0.2.6 have left of data that had to make room.
 const DivergedSuffix, PartialSuffix = "-diverged", "-partial"
 
 // refuseLaterCopy protects a copy that was sealed in a turn which the node has forgotten. The volume may be here by now.
