@@ -252,6 +252,8 @@ type PutBackupStart struct {
 	Key           []byte                 `protobuf:"bytes,5,opt,name=key,proto3" json:"key,omitempty"`             // restore it, in place of keeping a file
 	Keep          int32                  `protobuf:"varint,6,opt,name=keep,proto3" json:"keep,omitempty"`          // how many of the volume's newest files to keep there; 0: all
 	Ancestors     []string               `protobuf:"bytes,7,rep,name=ancestors,proto3" json:"ancestors,omitempty"` // with key: the volumes that the data descends from, as CLUSTER/ID. Since 0.2.1.
+	Set           string                 `protobuf:"bytes,8,opt,name=set,proto3" json:"set,omitempty"`             // the same for the scheduled backups of several volumes that are of one moment. Since 0.2.7.
+	With          []string               `protobuf:"bytes,9,rep,name=with,proto3" json:"with,omitempty"`           // the data of the other volumes in that set; nothing is pruned until all are there. Since 0.2.7.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -331,6 +333,20 @@ func (x *PutBackupStart) GetKeep() int32 {
 func (x *PutBackupStart) GetAncestors() []string {
 	if x != nil {
 		return x.Ancestors
+	}
+	return nil
+}
+
+func (x *PutBackupStart) GetSet() string {
+	if x != nil {
+		return x.Set
+	}
+	return ""
+}
+
+func (x *PutBackupStart) GetWith() []string {
+	if x != nil {
+		return x.With
 	}
 	return nil
 }
@@ -512,7 +528,7 @@ const file_backups_proto_rawDesc = "" +
 	"\bsnapshot\x18\x04 \x01(\tR\bsnapshot\"W\n" +
 	"\x10PutBackupRequest\x12/\n" +
 	"\x05start\x18\x01 \x01(\v2\x19.warren.v1.PutBackupStartR\x05start\x12\x12\n" +
-	"\x04data\x18\x02 \x01(\fR\x04data\"\xae\x01\n" +
+	"\x04data\x18\x02 \x01(\fR\x04data\"\xd4\x01\n" +
 	"\x0ePutBackupStart\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\tR\x04data\x12\x12\n" +
 	"\x04head\x18\x02 \x01(\fR\x04head\x12\x1c\n" +
@@ -520,7 +536,9 @@ const file_backups_proto_rawDesc = "" +
 	"\x04file\x18\x04 \x01(\tR\x04file\x12\x10\n" +
 	"\x03key\x18\x05 \x01(\fR\x03key\x12\x12\n" +
 	"\x04keep\x18\x06 \x01(\x05R\x04keep\x12\x1c\n" +
-	"\tancestors\x18\a \x03(\tR\tancestors\"Q\n" +
+	"\tancestors\x18\a \x03(\tR\tancestors\x12\x10\n" +
+	"\x03set\x18\b \x01(\tR\x03set\x12\x12\n" +
+	"\x04with\x18\t \x03(\tR\x04with\"Q\n" +
 	"\x11PutBackupResponse\x12\x14\n" +
 	"\x05begin\x18\x01 \x01(\bR\x05begin\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\rR\x04next\x12\x12\n" +

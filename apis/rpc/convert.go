@@ -143,12 +143,14 @@ func (s *TerminalSize) Host() host.TerminalSize {
 
 // ToSnapshot converts a snapshot to a message.
 func ToSnapshot(s host.Snapshot) *VolumeSnapshot {
-	return &VolumeSnapshot{Name: utf8(s.Name), MadeNanos: nanos(s.Made), Size: s.Size, Scheduled: s.Scheduled, StillNanos: int64(s.Still)}
+	return &VolumeSnapshot{Name: utf8(s.Name), MadeNanos: nanos(s.Made), Size: s.Size, Scheduled: s.Scheduled, StillNanos: int64(s.Still),
+		Set: s.Set, With: s.With}
 }
 
 // Host is the inverse of ToSnapshot.
 func (s *VolumeSnapshot) Host() host.Snapshot {
-	return host.Snapshot{Name: s.GetName(), Made: timeOf(s.GetMadeNanos()), Size: s.GetSize(), Scheduled: s.GetScheduled(), Still: time.Duration(s.GetStillNanos())}
+	return host.Snapshot{Name: s.GetName(), Made: timeOf(s.GetMadeNanos()), Size: s.GetSize(), Scheduled: s.GetScheduled(), Still: time.Duration(s.GetStillNanos()),
+		Set: s.GetSet(), With: s.GetWith()}
 }
 
 // ToPulls converts pulls to a message.

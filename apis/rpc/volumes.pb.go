@@ -30,6 +30,8 @@ type VolumeSnapshot struct {
 	Size          int64                  `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"`                            // of its files, in bytes
 	Scheduled     bool                   `protobuf:"varint,4,opt,name=scheduled,proto3" json:"scheduled,omitempty"`
 	StillNanos    int64                  `protobuf:"varint,5,opt,name=still_nanos,json=stillNanos,proto3" json:"still_nanos,omitempty"` // how long tasks were paused for it
+	Set           string                 `protobuf:"bytes,6,opt,name=set,proto3" json:"set,omitempty"`                                  // the same for the snapshots of several volumes that are of one moment. Since 0.2.7.
+	With          []string               `protobuf:"bytes,7,rep,name=with,proto3" json:"with,omitempty"`                                // the data of the other volumes for which the same call has made them, like wal-18. Since 0.2.7.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -99,10 +101,25 @@ func (x *VolumeSnapshot) GetStillNanos() int64 {
 	return 0
 }
 
+func (x *VolumeSnapshot) GetSet() string {
+	if x != nil {
+		return x.Set
+	}
+	return ""
+}
+
+func (x *VolumeSnapshot) GetWith() []string {
+	if x != nil {
+		return x.With
+	}
+	return nil
+}
+
 type SnapshotRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Volume        string                 `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"` // may be empty for a new one, which is then named after the time
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`    // may be empty for a new one, which is then named after the time
+	Alone         bool                   `protobuf:"varint,3,opt,name=alone,proto3" json:"alone,omitempty"` // leave out the volumes that a task writes together with this one. Since 0.2.7.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -149,6 +166,13 @@ func (x *SnapshotRequest) GetName() string {
 		return x.Name
 	}
 	return ""
+}
+
+func (x *SnapshotRequest) GetAlone() bool {
+	if x != nil {
+		return x.Alone
+	}
+	return false
 }
 
 type SnapshotResponse struct {
@@ -539,7 +563,7 @@ var File_volumes_proto protoreflect.FileDescriptor
 
 const file_volumes_proto_rawDesc = "" +
 	"\n" +
-	"\rvolumes.proto\x12\twarren.v1\"\x96\x01\n" +
+	"\rvolumes.proto\x12\twarren.v1\"\xbc\x01\n" +
 	"\x0eVolumeSnapshot\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
@@ -547,10 +571,13 @@ const file_volumes_proto_rawDesc = "" +
 	"\x04size\x18\x03 \x01(\x03R\x04size\x12\x1c\n" +
 	"\tscheduled\x18\x04 \x01(\bR\tscheduled\x12\x1f\n" +
 	"\vstill_nanos\x18\x05 \x01(\x03R\n" +
-	"stillNanos\"=\n" +
+	"stillNanos\x12\x10\n" +
+	"\x03set\x18\x06 \x01(\tR\x03set\x12\x12\n" +
+	"\x04with\x18\a \x03(\tR\x04with\"S\n" +
 	"\x0fSnapshotRequest\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\tR\x06volume\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\"]\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
+	"\x05alone\x18\x03 \x01(\bR\x05alone\"]\n" +
 	"\x10SnapshotResponse\x12\x12\n" +
 	"\x04done\x18\x01 \x01(\x03R\x04done\x125\n" +
 	"\bsnapshot\x18\x02 \x01(\v2\x19.warren.v1.VolumeSnapshotR\bsnapshot\".\n" +

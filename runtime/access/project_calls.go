@@ -90,8 +90,8 @@ var withinProjects = map[string]limit{
 	rpc.Layers_Hold_FullMethodName:        checked(useLayers[*rpc.HoldLayersRequest]),
 
 	rpc.Volumes_ListSnapshots_FullMethodName:   checked(useVolume[*rpc.ListSnapshotsRequest]),
-	rpc.Volumes_Snapshot_FullMethodName:        checked(useVolume[*rpc.SnapshotRequest]),
-	rpc.Volumes_RemoveSnapshot_FullMethodName:  checked(useVolume[*rpc.SnapshotRequest]),
+	rpc.Volumes_Snapshot_FullMethodName:        checked((*Confinement).useSnapshots),
+	rpc.Volumes_RemoveSnapshot_FullMethodName:  checked((*Confinement).useSnapshots),
 	rpc.Volumes_RestoreSnapshot_FullMethodName: checked((*Confinement).restoreSnapshot),
 	rpc.VolumeData_HasData_FullMethodName:      checked((*Confinement).useData),
 	rpc.VolumeData_RemoveKept_FullMethodName:   checked((*Confinement).useData),

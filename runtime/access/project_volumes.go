@@ -9,6 +9,7 @@ import (
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/policy/projects"
+	"warren.io/warren/runtime/policy/ties"
 	"warren.io/warren/runtime/volumebackup"
 )
 
@@ -21,8 +22,34 @@ func useVolume[M interface{ GetVolume() string }](c *Confinement, r M) error {
 	return nil
 }
 
+// volumesOf returns the names of the volumes that a call on snapshots concerns.
+func (c *Confinement) volumesOf(r *rpc.SnapshotRequest) []string {
+	get := func(name string) (*v1.Volume, bool) {
+		v, exists := c.scope.Get(volumeKey(name)).(*v1.Volume)
+		return v, exists
+	}
+	names := []string{r.GetVolume()}
+	if v, exists := get(r.GetVolume()); exists && !r.GetAlone() {
+		for _, other := range ties.Belonging(v, get) {
+			names = append(names, other.Metadata.Name)
+		}
+	}
+	return names
+}
+
+func (c *Confinement) useSnapshots(r *rpc.SnapshotRequest) (err error) {
+	for _, name := range c.volumesOf(r) {
+		err = cmp.Or(err, useVolume(c, &rpc.SnapshotRequest{Volume: name}))
+	}
+	return err
+}
+
 func (c *Confinement) restoreSnapshot(r *rpc.SnapshotRequest) error {
-	return cmp.Or(useVolume(c, r), c.scope.CheckUsers(volumeKey(r.GetVolume())))
+	err := c.useSnapshots(r)
+	for _, name := range c.volumesOf(r) {
+		err = cmp.Or(err, c.scope.CheckUsers(volumeKey(name)))
+	}
+	return err
 }
 
 func (c *Confinement) useData(r *rpc.DataRequest) error { return c.ownData(r.GetData()) }

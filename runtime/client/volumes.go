@@ -15,12 +15,16 @@ import (
 
 // Snapshot implements host.Snapshots.
 func (h Host) Snapshot(ctx context.Context, volume, name string, progress func(int64)) (host.Snapshot, error) {
-	return h.snapshotCall(ctx, rpc.NewVolumesClient(h.conn.transport).Snapshot, &rpc.SnapshotRequest{Volume: volume, Name: name}, progress)
+	return h.snapshotCall(ctx, rpc.NewVolumesClient(h.conn.transport).Snapshot, snapshotRequest(ctx, volume, name), progress)
 }
 
 // RestoreSnapshot implements host.Snapshots.
 func (h Host) RestoreSnapshot(ctx context.Context, volume, name string, progress func(int64)) (host.Snapshot, error) {
-	return h.snapshotCall(ctx, rpc.NewVolumesClient(h.conn.transport).RestoreSnapshot, &rpc.SnapshotRequest{Volume: volume, Name: name}, progress)
+	return h.snapshotCall(ctx, rpc.NewVolumesClient(h.conn.transport).RestoreSnapshot, snapshotRequest(ctx, volume, name), progress)
+}
+
+func snapshotRequest(ctx context.Context, volume, name string) *rpc.SnapshotRequest {
+	return &rpc.SnapshotRequest{Volume: volume, Name: name, Alone: host.IsAlone(ctx)}
 }
 
 func (h Host) snapshotCall(ctx context.Context, call func(context.Context, *rpc.SnapshotRequest, ...grpc.CallOption) (grpc.ServerStreamingClient[rpc.SnapshotResponse], error),
@@ -58,7 +62,7 @@ func (h Host) ListSnapshots(ctx context.Context, volume string) ([]host.Snapshot
 
 // RemoveSnapshot implements host.Snapshots.
 func (h Host) RemoveSnapshot(ctx context.Context, volume, name string) error {
-	_, err := rpc.NewVolumesClient(h.conn.transport).RemoveSnapshot(ctx, &rpc.SnapshotRequest{Volume: volume, Name: name})
+	_, err := rpc.NewVolumesClient(h.conn.transport).RemoveSnapshot(ctx, snapshotRequest(ctx, volume, name))
 	return h.conn.explain(ctx, err)
 }
 
@@ -99,7 +103,7 @@ func (h Host) PutBackup(ctx context.Context, p host.PutBackupRequest, from func(
 		return "", h.conn.explain(ctx, err)
 	}
 	_ = stream.Send(&rpc.PutBackupRequest{Start: &rpc.PutBackupStart{Data: p.Data, Head: p.Head, Key: p.Key, Directory: p.Directory,
-		File: p.File, Keep: int32(min(p.Keep, math.MaxInt32)), Ancestors: p.Ancestors}})
+		File: p.File, Keep: int32(min(p.Keep, math.MaxInt32)), Ancestors: p.Ancestors, Set: p.Set, With: p.With}})
 	m, err := stream.Recv() // an error about the first message, too
 	if err == nil && m.GetBegin() {
 		if err := sendBackup(m.GetNext(), from, stream.Send); err != nil {

@@ -49,6 +49,9 @@ type PutBackupRequest struct {
 	Keep            int // for a scheduled backup: how many of them to keep, the newest
 	// Ancestors are the sources that restored data descends from, as in the header of a backup.
 	Ancestors []string
+	// Set is the same for the scheduled backups of several volumes that are of one moment, and With has the IDs of the others.
+	Set  string
+	With []string
 }
 
 // BackupScheduler creates scheduled backups.
@@ -64,6 +67,8 @@ type BackupJob struct {
 	Passphrase Source // as delivered; empty if it was not yet
 	Due        bool
 	Last       time.Time // of the last one that was reported
+	// With are the IDs of the volumes that belong with it. Alike are those of them that have the same schedule.
+	With, Alike []string
 }
 
 // BackupState is the result of an attempt: the File with the data as it was at Time, or a Problem. If all are empty, nothing is known.
@@ -72,6 +77,8 @@ type BackupState struct {
 	File, Problem string
 	// Unavailable means that the attempt has failed before it paused a task or wrote anything.
 	Unavailable bool
+	// Others are the files of the volumes that belong with it, by their IDs.
+	Others map[string]string
 }
 
 // BackupLister is a BackupScheduler that knows which backups are there now.

@@ -161,6 +161,10 @@ type Snapshot struct {
 	Scheduled bool `json:"scheduled,omitempty"`
 	// Still is how long the tasks that write were frozen for it.
 	Still time.Duration `json:"still,omitempty"`
+	// Set is the same for the snapshots of several volumes that are of one moment. With has the IDs of the other volumes
+	// for which one call has made them.
+	Set  string   `json:"set,omitempty"`
+	With []string `json:"with,omitempty"`
 }
 
 // Snapshots manages the snapshots of a node's volumes. Machines identify volumes by their ID, users by their name.
@@ -172,6 +176,30 @@ type Snapshots interface {
 	// RestoreSnapshot replaces the data by that of a snapshot, which stays, and keeps the present data as another snapshot. It stops the tasks.
 	RestoreSnapshot(ctx context.Context, volume, name string, progress func(done int64)) (aside Snapshot, err error)
 	RemoveSnapshot(ctx context.Context, volume, name string) error
+}
+
+// SnapshotSets is Snapshots for volumes that belong together. A name is that of a snapshot of the first volume, and the
+// results are in the order of the volumes.
+type SnapshotSets interface {
+	// SnapshotTogether creates a snapshot of each volume in one pause.
+	SnapshotTogether(ctx context.Context, volumes []string, name string, progress func(done int64)) ([]Snapshot, error)
+	// RestoreTogether restores all or none. It returns ErrNotPossible unless each has a snapshot of that moment.
+	RestoreTogether(ctx context.Context, volumes []string, name string, progress func(done int64)) (asides []Snapshot, err error)
+	// RemoveTogether removes those snapshots of the set that exist.
+	RemoveTogether(ctx context.Context, volumes []string, name string) error
+}
+
+type aloneKey struct{}
+
+// WithAlone returns a context in which the API works on the snapshots of one volume without those that belong with it.
+func WithAlone(ctx context.Context, isAlone bool) context.Context {
+	return context.WithValue(ctx, aloneKey{}, isAlone)
+}
+
+// IsAlone reports what WithAlone has set.
+func IsAlone(ctx context.Context) bool {
+	isAlone, _ := ctx.Value(aloneKey{}).(bool)
+	return isAlone
 }
 
 // SnapshotScheduler creates scheduled snapshots, and removes the oldest ones.
@@ -186,6 +214,8 @@ type SnapshotJob struct {
 	Every time.Duration
 	Keep  int
 	Due   bool
+	// With are the IDs of the volumes that belong with it. Alike are those of them that have the same schedule, and no job.
+	With, Alike []string
 }
 
 // SnapshotJobState is the state of a job.

@@ -55,7 +55,7 @@ func (v volumesServer) snapshot(r *rpc.SnapshotRequest, out grpc.ServerStreaming
 	run func(h host.Snapshots, ctx context.Context, volume, name string, progress func(int64)) (host.Snapshot, error)) error {
 	ctx, done := v.life.with(out.Context())
 	defer done()
-	ctx, h, volume, err := v.host(ctx, r.GetVolume())
+	ctx, h, volume, err := v.host(host.WithAlone(ctx, r.GetAlone()), r.GetVolume())
 	if err != nil {
 		return err
 	}
@@ -85,7 +85,7 @@ func (v volumesServer) ListSnapshots(ctx context.Context, r *rpc.ListSnapshotsRe
 
 // RemoveSnapshot implements the API.
 func (v volumesServer) RemoveSnapshot(ctx context.Context, r *rpc.SnapshotRequest) (*rpc.RemoveSnapshotResponse, error) {
-	ctx, h, volume, err := v.host(ctx, r.GetVolume())
+	ctx, h, volume, err := v.host(host.WithAlone(ctx, r.GetAlone()), r.GetVolume())
 	if err != nil {
 		return nil, err
 	}
@@ -163,7 +163,7 @@ func (v volumeBackupsServer) Put(stream grpc.BidiStreamingServer[rpc.PutBackupRe
 	}
 	s := first.GetStart()
 	wish := host.PutBackupRequest{Data: s.GetData(), Head: s.GetHead(), Key: s.GetKey(), Directory: s.GetDirectory(), File: s.GetFile(), Keep: int(s.GetKeep()),
-		Ancestors: s.GetAncestors()}
+		Ancestors: s.GetAncestors(), Set: s.GetSet(), With: s.GetWith()}
 	ctx, done := v.life.with(stream.Context())
 	defer done()
 	if err := v.checkPut(ctx, wish); err != nil {

@@ -11,6 +11,7 @@ import (
 	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/policy/ties"
 )
 
 // Name of the controller.
@@ -35,13 +36,19 @@ type state struct {
 // Contract implements control.Controller.
 func (*Controller) Contract() control.Contract {
 	return control.Contract{Name: Name, Kind: "Volume", Runs: control.OnEveryNode,
-		Reads: []control.Input{{Kind: "Volume"}, {Kind: "Cluster", Items: trigger.All}}}
+		Reads: []control.Input{{Kind: "Volume"}, {Kind: "Volume", Dependents: backupseries.Belonging},
+			{Kind: "Volume", Items: backupseries.FormerCompanions}, {Kind: "Cluster", Items: trigger.All}}}
 }
 
 // Reconcile implements control.Controller.
 func (c *Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (control.Result, error) {
 	v, exists := control.Get[v1.Volume](tx, name)
 	if !exists || v.Spec.Snapshots.Every == 0 || !v.Status.Made || v.Status.Node != c.Node || !v.Metadata.Deleted.IsZero() {
+		delete(c.states, name)
+		return control.Result{}, nil
+	}
+	together, alike := backupseries.Sharing(tx, v, func(other *v1.Volume) bool { return other.Spec.Snapshots == v.Spec.Snapshots })
+	if alike[0].Metadata.Name != name { // that one makes the snapshots of all
 		delete(c.states, name)
 		return control.Result{}, nil
 	}
@@ -57,7 +64,8 @@ func (c *Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (
 	}
 	wait, due := s.Next(backupseries.Plan{Every: every, CheckEvery: every, Last: s.result.Last}, tx.Now())
 	if wait == 0 {
-		job := host.SnapshotJob{Data: s.job.Data, Every: every, Keep: v.Spec.Snapshots.Keep, Due: due}
+		job := host.SnapshotJob{Data: s.job.Data, Every: every, Keep: v.Spec.Snapshots.Keep, Due: due,
+			With: ties.OtherIDs(together, v), Alike: ties.OtherIDs(alike, v)}
 		s.job = job
 		s.Start(tx, func(ctx context.Context) host.SnapshotJobState {
 			return c.Host.ReconcileSnapshots(ctx, []host.SnapshotJob{job})[0]

@@ -23,6 +23,9 @@ import (
 func (s *Snapshots) keep(id, name, top string) error {
 	size := DiskUsage(filepath.Join(top, contentDir))
 	record := snapshotRecord{Snapshot: host.Snapshot{Name: name, Made: time.Now().UTC().Truncate(time.Second), Size: size}}
+	if turn := s.views.get(id).Step.Turn; turn != 0 { // the steps of one commit have one number, and no task runs between them
+		record.Set = "step-" + strconv.FormatInt(turn, 10)
+	}
 	if err := errors.Join(makeDir(filepath.Dir(s.folder(id))), makeDir(s.folder(id))); err != nil {
 		return err
 	}
@@ -72,10 +75,13 @@ func isUnsound(path string) bool {
 }
 
 // freeName returns a name for a new snapshot: a prefix and the time, and a number if several are made in one second.
-func (s *Snapshots) freeName(id, prefix string) string {
+func (s *Snapshots) freeName(id, prefix string) string { return s.freeNameOf([]string{id}, prefix) }
+
+// freeNameOf is freeName for a name that several volumes can have.
+func (s *Snapshots) freeNameOf(ids []string, prefix string) string {
 	base := prefix + "-" + time.Now().UTC().Format(timeLayout)
 	for n, name := 2, base; ; n, name = n+1, base+"-"+strconv.Itoa(n) {
-		if _, err := os.Lstat(s.snapshotDir(id, name)); err != nil {
+		if !slices.ContainsFunc(ids, func(id string) bool { return osfile.Exists(s.snapshotDir(id, name)) }) {
 			return name
 		}
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -71,46 +73,85 @@ func checkSpace(need int64, to, takes string) error {
 // maxSnapshotPause is just below the freezer's own limit. It is so long because users rely on snapshots that need it.
 var maxSnapshotPause = 53 * time.Second
 
+// snapshotPart is the share of one volume in a snapshot that is being made.
+type snapshotPart struct {
+	id, from, tmp string
+	shares        bool // its files can share their data with the copy
+	options       mirror.Options
+	last          mirror.Stats
+	copied        atomic.Int64 // by the present pass
+}
+
+type snapshotParts []*snapshotPart
+
+// pass makes a pass for each volume.
+func (parts snapshotParts) pass(ctx context.Context, isLast bool) (sum mirror.Stats, err error) {
+	for _, p := range parts {
+		p.options.Last = isLast
+		if p.last, err = mirror.Pass(ctx, p.from, filepath.Join(p.tmp, contentDir), p.options); err != nil {
+			return sum, &partError{p.id, err}
+		}
+		sum.Changed, sum.Read, sum.Shared = sum.Changed+p.last.Changed, sum.Read+p.last.Read, sum.Shared+p.last.Shared
+	}
+	return sum, nil
+}
+
+// partError is an error in copying one volume.
+type partError struct {
+	id string
+	error
+}
+
+// Unwrap returns the cause.
+func (e *partError) Unwrap() error { return e.error }
+
+func (parts snapshotParts) copied() (bytes int64) {
+	for _, p := range parts {
+		bytes += p.copied.Load()
+	}
+	return bytes
+}
+
 // copy copies data that tasks may be writing to: in passes until little is left to do, and the rest while they are
 // frozen. Where files can share their data on disk, the passes only clone what has changed.
-func (s *Snapshots) copy(ctx context.Context, id, from, tmp string, progress func(int64)) (size int64, still time.Duration, err error) {
-	to, shares := filepath.Join(tmp, contentDir), mirror.CanReflink(from, tmp)
-	if !shares {
-		if err := checkRoomForCopy(from, tmp); err != nil {
-			return 0, 0, err
+func (s *Snapshots) copy(ctx context.Context, parts snapshotParts, progress func(int64)) (still time.Duration, err error) {
+	var ids, dirs []string
+	for _, p := range parts {
+		ids, dirs, p.shares = append(ids, p.id), append(dirs, p.from), mirror.CanReflink(p.from, p.tmp)
+		if !p.shares {
+			if err := checkRoomForCopy(p.from, p.tmp); err != nil {
+				return 0, err
+			}
 		}
+		var cancel context.CancelCauseFunc
+		ctx, cancel, p.options.Progress = watchSpace(ctx, p.tmp, func(n int64) {
+			if p.copied.Store(n); progress != nil {
+				progress(parts.copied())
+			}
+		})
+		defer cancel(nil)
+		p.options.Memory = &mirror.Memory{}
 	}
-	o := mirror.Options{Memory: &mirror.Memory{}}
-	ctx, cancel, told := watchSpace(ctx, tmp, progress)
-	o.Progress = told
 	defer func() {
 		if ctx.Err() != nil {
 			err = context.Cause(ctx)
 		}
-		cancel(nil)
 	}()
-	writers, err := s.tasks.Writers(from)
+	writers, err := s.writersOf(dirs)
 	if err != nil {
-		return 0, 0, err
+		return 0, err
 	}
-	freezer := &blocks.Freezer{Limit: maxSnapshotPause, Pauses: s.pausesOf(id)}
+	freezer := &blocks.Freezer{Limit: maxSnapshotPause, Pauses: s.pausesOf(slices.Min(ids))}
 	if len(writers) > 0 {
-		if err := preCopy(ctx, freezer, from, to, o, shares); err != nil {
-			return 0, 0, err
+		if err := parts.preCopy(ctx, freezer); err != nil {
+			return 0, err
 		}
 	}
-	if len(writers) > 0 && shares {
-		if err := mirror.Sync(from); err != nil { // only data on disk can be shared
-			return 0, 0, err
-		}
-	}
-	o.Last = true
 	lastPass := func(ctx context.Context) error {
-		found, err := mirror.Pass(ctx, from, to, o)
-		size = found.Bytes
+		_, err := parts.pass(ctx, true)
 		return err
 	}
-	still, err = s.withWriters(id, from, func(writers []string) (time.Duration, error) {
+	return s.withWriters(ids, dirs, func(writers []string) (time.Duration, error) {
 		freeze := func(ctx context.Context, work func(context.Context) error) (time.Duration, error) {
 			return s.tasks.WhileFrozen(ctx, writers, work)
 		}
@@ -119,15 +160,14 @@ func (s *Snapshots) copy(ctx context.Context, id, from, tmp string, progress fun
 		}
 		return freezer.Freeze(ctx, freeze, lastPass)
 	})
-	return size, still, err
 }
 
 // preCopy makes the passes before the freeze. Each one is the forecast for the next.
-func preCopy(ctx context.Context, freezer *blocks.Freezer, from, to string, o mirror.Options, shares bool) (err error) {
+func (parts snapshotParts) preCopy(ctx context.Context, freezer *blocks.Freezer) (err error) {
 	var last mirror.Stats
 	for next := (blocks.Forecast{Work: 1 << 60}); freezer.NeedsPass(next); {
 		began := time.Now()
-		if last, err = mirror.Pass(ctx, from, to, o); err != nil {
+		if last, err = parts.pass(ctx, false); err != nil {
 			return err
 		}
 		// This pass had to sync, and to share the disk with the tasks, so the last one may be much faster.
@@ -137,5 +177,17 @@ func preCopy(ctx context.Context, freezer *blocks.Freezer, from, to string, o mi
 			next.Work = int64(took)
 		}
 	}
-	return freezer.Check(last.Read, shares && last.Read == 0) // files with chattr +C on Btrfs cannot be cloned
+	allShare := !slices.ContainsFunc(parts, func(p *snapshotPart) bool { return !p.shares })
+	if err := freezer.Check(last.Read, allShare && last.Read == 0); err != nil { // files with chattr +C on Btrfs cannot be cloned
+		return err
+	}
+	for _, p := range parts {
+		if !p.shares {
+			continue
+		}
+		if err := mirror.Sync(p.from); err != nil { // only data on disk can be shared
+			return &partError{p.id, err}
+		}
+	}
+	return nil
 }

@@ -42,7 +42,13 @@ func (s *Snapshots) lastScheduled(id string) snapshotRecord {
 
 // makeScheduled creates a snapshot, and removes the oldest ones when that is complete.
 func (s *Snapshots) makeScheduled(ctx context.Context, j host.SnapshotJob) (state host.SnapshotJobState) {
-	_, err := s.Make(ctx, j.Data, host.Snapshot{Name: "auto-" + time.Now().UTC().Format(timeLayout), Scheduled: true}, nil)
+	ids := append([]string{j.Data}, j.With...)
+	end, err := s.lockAll(ctx, ids)
+	if err == nil {
+		as := host.Snapshot{Name: s.freeNameOf(ids, "auto"), Scheduled: true}
+		_, err = s.makeLocked(ctx, ids, as, append([]string{j.Data}, j.Alike...), nil)
+		end()
+	}
 	if state.Made = err == nil; state.Made {
 		err = s.prune(j)
 	}
@@ -56,21 +62,32 @@ func (s *Snapshots) makeScheduled(ctx context.Context, j host.SnapshotJob) (stat
 	return host.SnapshotJobState{Made: state.Made, Problem: err.Error()}
 }
 
-// prune removes the oldest scheduled snapshots, except the last one from before any damage.
-func (s *Snapshots) prune(j host.SnapshotJob) error {
-	all, err := s.scheduled(j.Data)
-	damaged, lastGood := s.store.damage.of(j.Data).Since, ""
-	for _, one := range all {
-		if one.Made.Before(damaged) {
-			lastGood = one.Name
+// prune removes the oldest scheduled snapshots, each with its set, except the last one from before any damage.
+func (s *Snapshots) prune(j host.SnapshotJob) (err error) {
+	for _, id := range append([]string{j.Data}, j.Alike...) {
+		all, unlisted := s.scheduled(id)
+		err = errors.Join(err, unlisted)
+		spared := map[string]bool{}
+		for _, member := range append([]string{j.Data}, j.With...) {
+			spared[lastBefore(all, s.store.damage.of(member).Since)] = true
 		}
-	}
-	for _, one := range all[:max(0, len(all)-j.Keep)] {
-		if one.Name != lastGood {
-			err = errors.Join(err, s.Remove(j.Data, one.Name))
+		for _, one := range all[:max(0, len(all)-j.Keep)] {
+			if !spared[one.Name] {
+				err = errors.Join(err, s.RemoveTogether(context.Background(), append([]string{id}, one.With...), one.Name))
+			}
 		}
 	}
 	return err
+}
+
+// lastBefore returns the name of the last of some snapshots that was made before a time, or "".
+func lastBefore(all []snapshotRecord, t time.Time) (name string) {
+	for _, one := range all {
+		if one.Made.Before(t) {
+			name = one.Name
+		}
+	}
+	return name
 }
 
 // OnChange does nothing.

@@ -77,7 +77,12 @@ func (k *Store) Snapshots(tasks Tasks) *Snapshots {
 func (s *Snapshots) volume(id string) *volume { return s.store.custodian.volumes.get(id) }
 
 func (s *Snapshots) recoverAll() {
+	unfinished := s.finishSets()
 	for _, id := range s.ids(snapshotsDir) {
+		if err := unfinished[id]; err != nil {
+			s.log.Error(err, "cannot finish an interrupted snapshot or restore of several volumes", "volume", id)
+			continue
+		}
 		unlock := s.waitForLock(id)
 		if err := s.recoverInterrupted(id); err != nil {
 			s.log.Error(err, "cannot clean up after an interrupted snapshot", "volume", id)
@@ -231,42 +236,96 @@ func (s *Snapshots) records(id string) ([]snapshotRecord, error) {
 	return all, err
 }
 
-// Make creates a snapshot. It exists when all of it is on disk.
+// Make creates a snapshot of one volume, as MakeTogether does.
 func (s *Snapshots) Make(ctx context.Context, id string, as host.Snapshot, progress func(int64)) (host.Snapshot, error) {
-	end, err := s.lock(ctx, id)
+	made, err := s.MakeTogether(ctx, []string{id}, as, progress)
 	if err != nil {
 		return as, err
+	}
+	return made[0], nil
+}
+
+// MakeTogether creates a snapshot of each volume, under one name and in one pause. They exist when all are on disk.
+func (s *Snapshots) MakeTogether(ctx context.Context, ids []string, as host.Snapshot, progress func(int64)) ([]host.Snapshot, error) {
+	end, err := s.lockAll(ctx, ids)
+	if err != nil {
+		return nil, err
 	}
 	defer end()
-	from, err := s.data(id)
+	return s.makeLocked(ctx, ids, as, ids, progress)
+}
+
+// makeLocked is MakeTogether. Only the snapshots of the volumes in scheduled can count as scheduled ones.
+func (s *Snapshots) makeLocked(ctx context.Context, ids []string, as host.Snapshot, scheduled []string, progress func(int64)) (
+	made []host.Snapshot, err error) {
+	as.Made = time.Now().UTC().Truncate(time.Second)
+	as.Name = cmp.Or(as.Name, as.Made.Format(timeLayout))
+	parts, err := s.partsFor(ids, as.Name)
 	if err != nil {
-		return as, err
+		return nil, err
 	}
-	now := time.Now().UTC().Truncate(time.Second)
-	as.Name = cmp.Or(as.Name, now.Format(timeLayout))
-	if why := meta.CheckName(as.Name); why != "" {
-		return as, fmt.Errorf("%w: snapshot %q: %s", host.ErrInvalidName, as.Name, why)
-	}
-	if _, err := os.Stat(s.snapshotDir(id, as.Name)); err == nil {
-		return as, fmt.Errorf("%w: %s@%s", host.ErrExists, nameOf(id), as.Name)
-	}
-	tmp := filepath.Join(s.folder(id), newPrefix+as.Name)
-	if err := s.prepare(tmp); err != nil {
-		return as, err
-	}
-	as.Size, as.Still, err = s.copy(ctx, id, from, tmp, progress)
-	s.store.damage.noteReadError(id, err)
-	if as.Made = now; err == nil {
-		record := snapshotRecord{Snapshot: as}
-		if as.Scheduled {
-			record.Number = s.lastScheduled(id).Number + 1
+	defer func() {
+		if err == nil {
+			return
 		}
-		err = s.publish(tmp, filepath.Join(s.folder(id), as.Name), record)
+		if failed, ok := errors.AsType[*partError](err); ok {
+			s.store.damage.noteReadError(failed.id, failed.error)
+		}
+		made, err = nil, fmt.Errorf("snapshot %s@%s: %w", nameOf(ids[0]), as.Name, err)
+		for _, p := range parts { // the disk may need the space
+			err = errors.Join(err, RemoveAll(p.tmp), osfile.IgnoreMissing(removeSnapshot(filepath.Join(filepath.Dir(p.tmp), as.Name))))
+		}
+	}()
+	for _, p := range parts {
+		if err := s.prepare(p.tmp); err != nil {
+			return nil, err
+		}
 	}
-	if err != nil { // the disk may need the space
-		return as, errors.Join(fmt.Errorf("snapshot %s@%s: %w", nameOf(id), as.Name, err), RemoveAll(tmp))
+	if as.Still, err = s.copy(ctx, parts, progress); err != nil {
+		return nil, err
 	}
-	return as, nil
+	for i, one := range membersOf(ids, as) {
+		record := snapshotRecord{Snapshot: one}
+		record.Size, record.Scheduled = parts[i].last.Bytes, as.Scheduled && slices.Contains(scheduled, ids[i])
+		if record.Scheduled {
+			record.Number = s.lastScheduled(ids[i]).Number + 1
+		}
+		if err := s.writeRecord(parts[i].tmp, record); err != nil {
+			return nil, err
+		}
+		made = append(made, record.Snapshot)
+	}
+	for _, p := range parts { // the first rename commits all; see finishSets
+		if err := durable.Rename(p.tmp, filepath.Join(filepath.Dir(p.tmp), as.Name)); err != nil {
+			return nil, err
+		}
+	}
+	return made, nil
+}
+
+// partsFor returns where the snapshots of some volumes are made, if they can have a name.
+func (s *Snapshots) partsFor(ids []string, name string) (parts snapshotParts, err error) {
+	for _, id := range ids {
+		from, err := s.data(id)
+		if err != nil {
+			return nil, err
+		}
+		if why := meta.CheckName(name); why != "" {
+			return nil, fmt.Errorf("%w: snapshot %q: %s", host.ErrInvalidName, name, why)
+		}
+		if _, err := os.Stat(s.snapshotDir(id, name)); err == nil {
+			return nil, s.nameTaken(id, name)
+		}
+		parts = append(parts, &snapshotPart{id: id, from: from, tmp: filepath.Join(s.folder(id), newPrefix+name)})
+	}
+	return parts, nil
+}
+
+func (s *Snapshots) nameTaken(id, name string) error {
+	if n, _ := readRecord(s.snapshotDir(id, name)); len(n.With) > 0 {
+		return fmt.Errorf("%w: %s@%s, which was made together with that of %s", host.ErrExists, nameOf(id), name, namesOf(n.With))
+	}
+	return fmt.Errorf("%w: %s@%s", host.ErrExists, nameOf(id), name)
 }
 
 // prepare creates the directory for a snapshot.
@@ -317,6 +376,10 @@ func (s *Snapshots) RemoveContext(ctx context.Context, id, name string) error {
 	if filepath.Base(filepath.Dir(at)) != id {
 		defer s.notify() // it may be the last one that was reported as kept
 	}
+	return removeSnapshot(at)
+}
+
+func removeSnapshot(at string) error {
 	gone := filepath.Join(filepath.Dir(at), removedPrefix+filepath.Base(at))
 	if err := durable.Rename(at, gone); err != nil {
 		return err

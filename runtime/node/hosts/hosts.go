@@ -233,6 +233,9 @@ func (h *Hosts) OfVolume(ctx context.Context, volume, node string) (context.Cont
 	switch {
 	case err != nil:
 		return ctx, nil, "", err
+	case at == h.Self() && at == v.Status.Node && !host.IsAlone(ctx):
+		all, err := h.withCompanions(ctx, v, there)
+		return ctx, all, id, err
 	case at == h.Self():
 		return ctx, there, id, nil
 	case at != v.Status.Node:

@@ -71,6 +71,8 @@ var annotations = map[string]class{
 	"warren.io/records-of-step":     state,
 	"warren.io/written-by":          state, // also of a Service
 	"warren.io/incoming-records":    state, // of a VolumeOperation
+	"warren.io/restored-with":       state, // likewise
+	"warren.io/written-with":        state,
 	"warren.io/named-after":         state,
 	"warren.io/restored":            state,
 

@@ -142,17 +142,35 @@ func (v *Supervisor) ListSnapshots(_ context.Context, id string) ([]host.Snapsho
 
 // RestoreSnapshot implements host.Snapshots.
 func (v *Supervisor) RestoreSnapshot(ctx context.Context, id, name string, progress func(int64)) (host.Snapshot, error) {
-	aside, err := v.snapshots.Restore(ctx, id, name, progress)
+	asides, err := v.RestoreTogether(ctx, []string{id}, name, progress)
 	if err != nil {
-		return aside, err
+		return host.Snapshot{}, err
 	}
-	message := "has the data of the snapshot " + name
-	if aside.Name != "" {
-		message += "; the previous data is in the snapshot " + aside.Name
+	return asides[0], nil
+}
+
+// SnapshotTogether implements host.SnapshotSets.
+func (v *Supervisor) SnapshotTogether(ctx context.Context, ids []string, name string, progress func(int64)) ([]host.Snapshot, error) {
+	return v.snapshots.MakeTogether(ctx, ids, host.Snapshot{Name: name}, progress)
+}
+
+// RestoreTogether implements host.SnapshotSets.
+func (v *Supervisor) RestoreTogether(ctx context.Context, ids []string, name string, progress func(int64)) ([]host.Snapshot, error) {
+	asides, err := v.snapshots.RestoreTogether(ctx, ids, name, progress)
+	for i, aside := range asides {
+		message := "has the data of the snapshot " + name
+		if aside.Name != "" {
+			message += "; the previous data is in the snapshot " + aside.Name
+		}
+		volume, _ := v1.ParseDataID(ids[i])
+		v.cfg.Emit(host.Event{Volume: volume, Reason: string(v1.OperationRestore), Message: message}) // it replaces that of an earlier restore
 	}
-	volume, _ := v1.ParseDataID(id)
-	v.cfg.Emit(host.Event{Volume: volume, Reason: string(v1.OperationRestore), Message: message}) // it replaces that of an earlier restore
-	return aside, nil
+	return asides, err
+}
+
+// RemoveTogether implements host.SnapshotSets.
+func (v *Supervisor) RemoveTogether(ctx context.Context, ids []string, name string) error {
+	return v.volumes.RetryWithRoom(func() error { return v.snapshots.RemoveTogether(ctx, ids, name) })
 }
 
 // RemoveSnapshot implements host.Snapshots.
@@ -176,6 +194,11 @@ func (v *Supervisor) SnapshotFailures() map[string]int { return v.snapshots.Fail
 // CaptureVolume finds the blocks of a volume that differ from a base, while its tasks keep running.
 func (v *Supervisor) CaptureVolume(ctx context.Context, id string, o blocks.Options) (blocks.Result, error) {
 	return v.snapshots.Capture(ctx, id, o)
+}
+
+// CaptureVolumes is CaptureVolume for several volumes in one pause.
+func (v *Supervisor) CaptureVolumes(ctx context.Context, ids []string, options []blocks.Options) ([]blocks.Result, error) {
+	return v.snapshots.CaptureTogether(ctx, ids, options)
 }
 
 // RoomFor checks or makes room for the restore of a volume, see volumes.Snapshots.RoomFor.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"math"
 	"path/filepath"
@@ -32,6 +33,10 @@ type capture struct {
 	lastID          uint64
 	at              time.Time
 
+	next   nextPass
+	held   *spool         // the blocks of the last pass
+	frozen []*changedFile // whose extracts that has begun
+
 	isRepeated bool   // another capture is likely to follow soon
 	mayWatch   bool   // see idleFiles
 	mayShare   bool   // the file system may have reflinks
@@ -50,15 +55,30 @@ type capture struct {
 	tickedAt time.Time
 }
 
+// nextPass is what a walk has found while the writers run.
+type nextPass struct {
+	*listing
+	files    []*changedFile // to be read now
+	deferred []*changedFile // to be read after the freeze
+}
+
 // Capture returns an index of the tree as a power cut would have left it at one moment.
 // It hands the blocks in which that differs from the base to the sink.
 func (t Tree) Capture(ctx context.Context, o Options) (Result, error) {
+	results, err := Group{Trees: []Tree{t}, Freeze: t.Freeze, Pauses: t.Pauses}.Capture(ctx, []Options{o})
+	if own, ok := errors.AsType[*TreeError](err); ok {
+		err = own.Err
+	}
+	return results[0], err
+}
+
+// begin returns a capture whose clones the caller has to close.
+func (t Tree) begin(o Options) (*capture, error) {
 	var fs unix.Statfs_t
 	if err := unix.Statfs(t.Dir, &fs); err != nil {
-		return Result{}, fmt.Errorf("inspect %s: %w", t.Dir, err)
+		return nil, fmt.Errorf("inspect %s: %w", t.Dir, err)
 	}
 	t.Scratch = cmp.Or(t.Scratch, filepath.Dir(t.Dir))
-	t.Pauses = cmp.Or(t.Pauses, &Pauses{})
 	if t.Reserve == nil {
 		t.Reserve = func(int64) error { return nil }
 	}
@@ -69,27 +89,19 @@ func (t Tree) Capture(ctx context.Context, o Options) (Result, error) {
 		t.Tracker = NewTracker("", func() bool { return false })
 	}
 	c := newCapture(t, o, &fs)
-	defer c.closeClones()
-	if err := c.scrub(); err != nil {
-		return Result{}, err
-	}
 	for _, e := range slices.Concat(o.Base.Entries, o.partial) {
 		c.lastID = max(c.lastID, e.id)
 	}
-	run := c.converge
-	if t.Freeze == nil || o.live {
-		run = c.once
-	}
-	err := run(ctx)
-	c.updateHot(ctx, err)
-	if err != nil {
-		return Result{Stats: c.stats}, err
-	}
-	changed := !slices.EqualFunc(o.Base.Entries, c.index.Entries, (*Entry).sameContent)
+	return c, nil
+}
+
+// result describes a capture that has succeeded.
+func (c *capture) result() Result {
+	changed := !slices.EqualFunc(c.Base.Entries, c.index.Entries, (*Entry).sameContent)
 	if changed {
 		c.stats.Vanished = c.vanished()
 	}
-	return Result{Index: c.index, Changed: changed, At: c.at, Stats: c.stats}, nil
+	return Result{Index: c.index, Changed: changed, At: c.at, Stats: c.stats}
 }
 
 func newCapture(t Tree, o Options, fs *unix.Statfs_t) *capture {
@@ -100,6 +112,7 @@ func newCapture(t Tree, o Options, fs *unix.Statfs_t) *capture {
 	canOverwrite := int64(fs.Bavail)*fs.Bsize >= 1<<20 // a shared block, which takes space and quota
 	return &capture{
 		Tree: t, Options: o, fsType: fs.Type, fsBlock: fs.Bsize, index: o.Base,
+		held:       &spool{dir: t.Scratch, reserve: t.Reserve},
 		pacer:      newPacer((t.Freeze != nil || o.live) && !o.Urgent),
 		isRepeated: isRepeated, mayWatch: isRepeated && t.Freeze != nil && reportsAll,
 		mayShare: listsExtents && fs.Bsize <= Size && canOverwrite, reader: binary.LittleEndian.Uint64(reader[:]),
@@ -126,34 +139,27 @@ func (c *capture) once(ctx context.Context) error {
 	return c.pass(ctx, l, l.changed, readStill)
 }
 
-// converge makes passes while the writers run until little is left to do, and the last one while they are frozen.
-func (c *capture) converge(ctx context.Context) error {
-	freezer := &Freezer{Limit: c.MaxPause, Pauses: c.Pauses}
-	var sent int64 // by the last pass
-	for n := 0; ; n++ {
-		l, err := c.list(ctx, readLive)
-		if err != nil {
-			return err
-		}
-		if l.same { // each entry has been as it is since before this walk, so all were at one moment
-			c.accept(l)
-			return nil
-		}
-		deferred, files, err := c.deferBusy(ctx, l, n > 0)
-		if err != nil {
-			return err
-		}
-		busy := allocated(files)
-		pause := l.took + time.Duration(len(files))*perFile + time.Duration(float64(busy)*c.perByte)
-		if !freezer.NeedsPass(Forecast{Pause: pause, Fits: pause < c.MaxPause*4/5, Work: busy, Sent: sent}) {
-			return c.finish(ctx, l, deferred, freezer)
-		}
-		before := c.stats.Sent
-		if err := c.pass(ctx, l, files, readLive); err != nil {
-			return err
-		}
-		sent = c.stats.Sent - before
+// look walks the tree while its writers run, and sorts out what the next pass has to read.
+func (c *capture) look(ctx context.Context, isAgain bool) (err error) {
+	c.next = nextPass{}
+	if c.next.listing, err = c.list(ctx, readLive); err != nil || c.next.same {
+		return err
 	}
+	c.next.deferred, c.next.files, err = c.deferBusy(ctx, c.next.listing, isAgain)
+	return err
+}
+
+// pauseFor predicts how long the next pass would take as the last one.
+func (c *capture) pauseFor(next nextPass) time.Duration {
+	return next.took + time.Duration(len(next.files))*perFile + time.Duration(float64(allocated(next.files))*c.perByte)
+}
+
+// livePass reads what look has found.
+func (c *capture) livePass(ctx context.Context) error {
+	if c.next.same {
+		return nil
+	}
+	return c.pass(ctx, c.next.listing, c.next.files, readLive)
 }
 
 func allocated(files []*changedFile) (bytes int64) {
@@ -199,41 +205,25 @@ func (c *capture) accept(l *listing) {
 	c.stats.Bytes = l.bytes
 }
 
-// finish freezes the writers for the last pass, if that is likely to end in time.
-func (c *capture) finish(ctx context.Context, latest *listing, busy []*changedFile, freezer *Freezer) error {
-	if err := freezer.Check(allocated(latest.changed), c.reflinks); err != nil {
+// lastPass runs while the writers are frozen. It may be repeated.
+func (c *capture) lastPass(ctx context.Context) (err error) {
+	for _, f := range c.frozen { // of an earlier call
+		f.skip()
+	}
+	c.frozen, err = c.frozenPass(ctx, c.held)
+	return err
+}
+
+// deliver hands what the last pass has found to the sink.
+func (c *capture) deliver(ctx context.Context) error {
+	if err := c.held.drain(ctx, c.send); err != nil {
 		return err
 	}
-	held := &spool{dir: c.Scratch, reserve: c.Reserve}
-	defer held.close()
-	var extracted []*changedFile
-	lastPass := func(ctx context.Context) (err error) {
-		for _, f := range extracted { // of an earlier call
-			f.skip()
-		}
-		extracted, err = c.frozenPass(ctx, held)
+	if err := c.read(ctx, c.frozen, readStill, c.send); err != nil {
 		return err
 	}
-	err := c.Tracker.use(ctx, func() (err error) {
-		if err := c.preparePause(ctx, busy); err != nil {
-			return err
-		}
-		if c.stats.Pause, err = freezer.Freeze(ctx, c.Freeze, lastPass); err != nil {
-			return err
-		}
-		return c.completeExtracts(extracted)
-	})
-	if err != nil {
-		return err
-	}
-	if err := held.drain(ctx, c.send); err != nil {
-		return err
-	}
-	if err := c.read(ctx, extracted, readStill, c.send); err != nil {
-		return err
-	}
-	c.noteHeat(extracted)
-	return c.dropChurning(ctx, extracted)
+	c.noteHeat(c.frozen)
+	return c.dropChurning(ctx, c.frozen)
 }
 
 // frozenPass begins extracts of the changed files, and returns those. It reads the others into a spool.
