@@ -146,6 +146,8 @@ func (r *run) recovery(s subject, reason string) health.Assessment {
 	case *v1.Node:
 		if reason == v1.ReasonShortage || reason == v1.ReasonDiskLow {
 			a.Message = "the shortage is over"
+		} else if reason == health.ReasonRebootLate || reason == health.ReasonDrainStalled {
+			a.Message = "its maintenance is no longer held off"
 		} else if s.topic == v1.TopicDisk && o.Status.Conditions.Find(v1.ConditionDiskFault).Status == meta.False {
 			a.Message = "it can write to its disk again"
 		}

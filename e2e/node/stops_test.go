@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	v1 "warren.io/warren/apis/v1"
 )
@@ -113,7 +114,11 @@ func TestRebootsWaitForJobs(t *testing.T) {
 	})
 	contains(t, "node reboot", w.try("node", "reboot", "n1").err, "migration migrate.1 is running")
 	write(t, w.RebootRequired(), "")
+	if longAgo := time.Now().AddDate(0, -1, 0); os.Chtimes(w.RebootRequired(), longAgo, longAgo) != nil {
+		t.Fatal("cannot date the request for a reboot")
+	}
 	w.Ctl("cluster", "set", "reboot-window=00:00-24:00")
+	awaitObstacle("is degraded: its operating system has been waiting for a reboot since")
 	awaitObstacle("migration migrate.1 has not ended")
 	w.Ctl("delete", "service/shop", "job/migrate")
 	awaitObstacle("task/nightly.1 has not ended")

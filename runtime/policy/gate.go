@@ -18,7 +18,7 @@ const (
 	// Replacement is an update, a rollback, a drain, a move, or work on a volume. It waits for jobs and update locks.
 	Replacement StopCause = iota
 	// Maintenance is a reboot in a window. It waits for jobs, also for those that are about to start or that depend on
-	// the task. The machine takes the update locks itself, all at once.
+	// the task, but for none longer than jobTimeout. The machine takes the update locks itself, all at once.
 	Maintenance
 	// Dismissal is a user's wish for fewer tasks, or for a reboot. It waits only for a task that is a migration.
 	Dismissal
@@ -123,16 +123,17 @@ func (g Gate) MayStop(t *v1.Task, cause StopCause) Verdict {
 		}
 		return Verdict{}
 	}
+	isAwaited := func(job *v1.Task) bool { return cause != Maintenance || !g.hasHeldOffReboot(job, n) }
 	switch {
 	case n.Status.State == v1.NodeDown:
 		return Verdict{}
-	case isAtWork(t, cause):
+	case isAtWork(t, cause) && isAwaited(t):
 		return Verdict{Job: t}
 	case t.Spec.Job != "", t.Status.Phase != v1.TaskRunning && !t.Status.Ready:
 		return Verdict{}
 	}
 	for _, client := range g.Clients(t.Spec.Service) {
-		if g.needs(client, t, cause) {
+		if g.needs(client, t, cause) && isAwaited(client) {
 			return Verdict{Job: client}
 		}
 	}

@@ -37,3 +37,20 @@ func TestBusyNodeGivesTheRebootTurnBack(t *testing.T) {
 	s.nodes[0].system.busy = ""
 	s.after(5*time.Minute, 1, 1)
 }
+
+func TestHungJobHoldsOffNoRebootForEver(t *testing.T) {
+	l, run := calm(t, 1)
+	s := withRebootWindow(t, l.w, "03:00-03:10")
+	must(t, s.notify(v1.TopicNode))
+	l.put(simJob("import", "1000h", "0", func(j *v1.JobSpec) { j.BackoffLimit = number(0) }))
+	run(time.Minute)
+	s.RequireReboot(0, usualBoot)
+	must(t, s.Run(3*day))
+	must(t, s.heard("Failure n001 RebootLate")())
+	s.says(0, "task/import.1 has not ended")
+	must(t, s.Run(3*day))
+	s.after(0, 0)
+	must(t, s.Run(3*day))
+	s.after(0, 1)
+	must(t, s.heard("Failure n001 RebootLate", "Recovery n001 Recovered")())
+}

@@ -40,7 +40,7 @@ func DescribeReboot(n *v1.Node, now time.Time) string {
 	return fmt.Sprintf("required since %s; %s", report.RequiredSince.Format(time.RFC3339), state)
 }
 
-// addReboot is only a detail: a node that waits for a reboot is healthy.
+// addReboot says what a reboot waits for.
 func (s *explainer) addReboot(n *v1.Node) {
 	if v1.IsRebooting(n) && n.Status.State == v1.NodeDown && !policy.IsNodeGivenUp(n) {
 		s.addDetail("%s", health.NotBack)
@@ -63,6 +63,10 @@ func (s *explainer) addReboot(n *v1.Node) {
 		}
 	case turns.IsStopped():
 		text += "; when the site last asked, the relay had stopped all reboots"
+	case health.IsRebootLate(n, s.Now):
+		if obstacle := health.ObstacleToReboot(s.Input, n); obstacle != "" {
+			text += ", but " + obstacle
+		}
 	}
 	s.addDetail("a reboot is %s", text)
 	if turns.IsStopped() {

@@ -74,7 +74,7 @@ func (v *Input) assessNode(n *v1.Node) Assessment {
 	case len(st.Blocked) > 0:
 		return assessed(Degraded, ReasonPortInUse, "%s", st.Blocked[0].Message)
 	}
-	return Assessment{}
+	return v.assessHeldOff(n)
 }
 
 // UnknownTasks returns the warning about tasks that a recovered store does not know, or "". Only the answering node tells of its own.

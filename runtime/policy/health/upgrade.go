@@ -12,7 +12,6 @@ import (
 
 const (
 	// upgradeStallTime is how long an upgrade may wait for the cluster or for a restart before that is a problem.
-	// It is shorter than the default window, since the wait starts over with each.
 	upgradeStallTime = 30 * time.Minute
 	// upgradeDownloadTime allows for a thin link.
 	upgradeDownloadTime = 6 * time.Hour
@@ -75,6 +74,9 @@ func (v *Input) assessUpgradeWait(u *v1.Upgrade) Assessment {
 	case v1.UpgradeWaitRestart:
 		limit += time.Duration(u.Spec.Probation)
 	default:
+		if window := u.Spec.Window; window != nil { // the wait starts over with each
+			limit = min(limit, time.Duration(window.Duration)/2)
+		}
 	}
 	if v.within(wait.Since, limit) {
 		return a.atMost(Progressing)
