@@ -14,8 +14,7 @@ import (
 // egress converts x-warren.egress, which is written like the field of a Service. Unlike other keys it is refused and
 // never left out, since the tasks would then reach everything.
 func (c *serviceConverter) egress() {
-	c.warnOfMisplacedEgress()
-	c.warnOfEgressInOtherExtensions()
+	c.refuseMisplacedOptions()
 	options, _ := c.in.Extensions[warrenKey].(map[string]any)
 	value, given := options["egress"]
 	if !given {
@@ -66,42 +65,25 @@ func (c *serviceConverter) obstacleToEgress() string {
 	return ""
 }
 
-// warnOfMisplacedEgress is needed because Compose accepts keys that begin with x- anywhere.
-func (c *serviceConverter) warnOfMisplacedEgress() {
-	hasEgress := func(in types.Extensions) bool {
-		options, _ := in[warrenKey].(map[string]any)
-		_, given := options["egress"]
-		return given
-	}
+// refuseMisplacedOptions is needed because Compose accepts keys that begin with x- anywhere, and a service would run
+// without the fence or the lock that its author has written.
+func (c *serviceConverter) refuseMisplacedOptions() {
 	for _, name := range meta.SortedKeys(c.in.Networks) {
-		if hasEgress(c.project.Networks[name].Extensions) {
-			c.warn(at("networks", name, warrenKey, "egress"), "has no effect on a network; write it in each service")
+		if c.project.Networks[name].Extensions[warrenKey] != nil {
+			c.refuse(at("networks", name, warrenKey), "has no effect on a network; write it in each service")
 		}
 	}
-	if c.in.Deploy != nil && hasEgress(c.in.Deploy.Extensions) {
-		c.warn(at("services", c.in.Name, "deploy", warrenKey, "egress"), "has no effect in deploy; write it beside image")
+	if c.in.Deploy != nil && c.in.Deploy.Extensions[warrenKey] != nil {
+		c.refuse(at("services", c.in.Name, "deploy", warrenKey), "has no effect in deploy; write it beside image")
 	}
-	const dotted = warrenKey + ".egress"
-	if _, given := c.in.Extensions[dotted]; given {
-		c.warn(at("services", c.in.Name, dotted), "has no effect as one key; write x-warren: {egress: ...}")
-	}
-}
-
-// warnOfEgressInOtherExtensions finds a misspelt x-warren. Any key with x- is valid Compose, so it cannot be refused.
-func (c *serviceConverter) warnOfEgressInOtherExtensions() {
 	for _, key := range meta.SortedKeys(c.in.Extensions) {
 		options, _ := c.in.Extensions[key].(map[string]any)
 		_, hasEgress := options["egress"]
-		if key == "x-egress" || hasEgress && key != warrenKey {
-			c.warn(at("services", c.in.Name, key), "limits nothing; write egress below %s", warrenKey)
+		isMisspelt := key != warrenKey && hasEgress && meta.Suggest(strings.ToLower(key), []string{warrenKey}) != ""
+		if isMisspelt || key == "x-egress" || strings.HasPrefix(key, warrenKey+".") {
+			c.refuse(at("services", c.in.Name, key), "has no effect; write it like %s: {egress: ...}", warrenKey)
 		}
 	}
-}
-
-// isMisspeltEgress reports whether an unknown key of x-warren was meant as a fence. Others, like ingress, stay warnings.
-func isMisspeltEgress(key string) bool {
-	key = strings.ToLower(key)
-	return strings.HasPrefix(key, "e") && meta.Suggest(key, []string{"egress"}) != ""
 }
 
 func (c *serviceConverter) destination(allow []string, item any) (d v1.Destination) {

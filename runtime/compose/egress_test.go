@@ -41,6 +41,20 @@ func egressOf(t *testing.T, o compose.Options, keys string, overrides ...string)
 	return fmt.Sprint("egress:", strings.ReplaceAll(string(data), `"`, ""), " ", p.Warnings)
 }
 
+func TestOptionWithoutEffectIsRefused(t *testing.T) {
+	for _, keys := range []string{
+		"networks: [fenced]", "deploy: {x-warren: {updateLock: {}}}", "x-warren.egress: {}", "x-egress: {}", "x-waren: {egress: {}}",
+		"x-warren: {standby: {every: 1m}}", "x-warren: [egress]",
+	} {
+		if got := egressOf(t, compose.Options{}, keys); strings.HasPrefix(got, "egress:") {
+			t.Errorf("%s gives %s, want an error", keys, got)
+		}
+	}
+	if got := egressOf(t, compose.Options{}, "x-cloud: {egress: {}}"); strings.Contains(got, "x-cloud") {
+		t.Errorf("the extension of another tool gives %s, want it ignored", got)
+	}
+}
+
 func TestEgress(t *testing.T) {
 	const none = "x-warren: {egress: {}}"
 	allow := func(entry string) string { return "x-warren: {egress: {allow: [" + entry + "]}}" }
@@ -51,8 +65,8 @@ func TestEgress(t *testing.T) {
 		"extends: base":                          "egress:{allow:[{to:192.0.2.9}]} ",
 		"deploy: {mode: replicated-job}," + none: "egress:{} ",
 		"networks: [inner, default]," + none:     "egress:{} ",
-		"networks: [fenced]":                     "networks.fenced.x-warren.egress: has no effect on a network",
-		"deploy: {" + none + "}":                 "deploy.x-warren.egress: has no effect",
+		"networks: [fenced]":                     "networks.fenced.x-warren: has no effect on a network",
+		"deploy: {" + none + "}":                 "deploy.x-warren: has no effect",
 		"x-warren.egress: {}":                    "till.x-warren.egress: has no effect",
 
 		allow("{to: 10.1.0.0/16, except: [10.1.0.7], ports: [502, 80-90, 123/udp, icmp]}"): "egress:{allow:[{to:10.1.0.0/16," +
@@ -61,9 +75,9 @@ func TestEgress(t *testing.T) {
 
 		"x-warren: {egress: }":                 "stdin:9: services.till.x-warren.egress: is neither {}",
 		"x-warren: {egress: [192.0.2.1]}":      "egress: is neither {}",
-		"x-warren: {egres: {}}":                "x-warren.egres: is unknown, and without it",
-		"x-warren: {ingress: {}}":              "x-warren.ingress: is left out",
-		"x-waren: {egress: {}}":                "x-waren: limits nothing",
+		"x-warren: {egres: {}}":                "x-warren.egres: is unknown",
+		"x-warren: {ingress: {}}":              "x-warren.ingress: is unknown",
+		"x-waren: {egress: {}}":                "x-waren: has no effect",
 		"x-warren: {egress: {alow: []}}":       "egress.alow: is unknown",
 		"x-warren: {egress: {mode: report}}":   "stdin:9: service/shop-till: spec.egress.mode",
 		allow("192.0.2.1"):                     "has an entry without the key to",

@@ -14,14 +14,14 @@ import (
 // memory has run out, and its author has not asked that other services be stopped to make room.
 func (c *serviceConverter) priority() {
 	value, given := c.in.Extensions[warrenKey]
-	if !given {
+	if !given || value == nil {
 		return
 	}
 	const hint = "the keys are egress, priority, eviction and updateLock, like {priority: 10, eviction: Never}"
 	here := at("services", c.in.Name, warrenKey)
 	options, ok := value.(map[string]any)
 	if !ok {
-		c.warn(here, "is left out: %s", hint)
+		c.refuse(here, "is not a map; %s", hint)
 	}
 	for _, key := range meta.SortedKeys(options) {
 		here := slices.Concat(here, at(key))
@@ -51,11 +51,7 @@ func (c *serviceConverter) priority() {
 			}
 			c.spec.UpdateLock = lock
 		default:
-			if isMisspeltEgress(key) {
-				c.refuse(here, "is unknown, and without it the tasks would reach everything; write egress")
-				continue
-			}
-			c.warn(here, "is left out: %s", hint)
+			c.refuse(here, "is unknown; %s", hint)
 		}
 	}
 }
