@@ -61,6 +61,18 @@ func TestRenameWithoutPrune(t *testing.T) {
 	}
 }
 
+func TestRenameWithoutASet(t *testing.T) {
+	old, next := meta.New[v1.Service]("db"), meta.New[v1.Service]("pg")
+	for _, s := range []*v1.Service{old, next} {
+		s.Spec.Image, s.Spec.Mounts = "db:1", []v1.Mount{{Path: "/data", HostPath: "/srv/db"}}
+		s.SetDefaults()
+	}
+	_, err := manifest.Compare(t.Context(), memstore.New(old), []meta.Object{next}, manifest.Options{Check: true})
+	if !errors.Is(err, manifest.ErrRenamed) {
+		t.Errorf("error = %v, want %v", err, manifest.ErrRenamed)
+	}
+}
+
 func composeService(project, name, image string, mount v1.Mount) *v1.Service {
 	s := meta.New[v1.Service](project + "-" + name)
 	s.Metadata.Labels = map[string]string{manifest.SetLabel: project}

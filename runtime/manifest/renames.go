@@ -51,7 +51,7 @@ func (c *checker) secondWriters(o Options) (all []secondWriter) {
 			case !old.Metadata.Deleted.IsZero(): // the new task waits for its tasks
 			case w.sharedData() != nil && (runAlike(old, next) || areNamesakes(old, next)):
 				// A second project on the same data has other settings or ports. A renamed one has not.
-				w.mount, w.isRename = w.sharedData(), o.Set != "" && runAlike(old, next) && c.hasSameRole(old, next)
+				w.mount, w.isRename = w.sharedData(), o.refusesRenames() && runAlike(old, next) && c.hasSameRole(old, next)
 				all = append(all, w)
 			case !c.hasSingleWriter(w.mount) && w.sharesMount() && runAlike(old, next): // storage that is made for sharing
 				all = append(all, w)
@@ -202,9 +202,12 @@ func settingsOf(s *v1.Service) string {
 	return v1.TemplateHash(&v1.Service{Spec: v1.ServiceSpec{TaskTemplate: t}})
 }
 
+// refusesRenames reports whether the objects are a user's files, as opposed to an undo or a change of single objects.
+func (o Options) refusesRenames() bool { return o.Set != "" || o.Check }
+
 // checkRenames refuses a rename that leaves the old service running. A warning would come too late for its data.
 func (p *Plan) checkRenames(ctx context.Context, in store.Store, o Options, before State) error {
-	if o.Set == "" {
+	if !o.refusesRenames() {
 		return nil
 	}
 	var all []error
@@ -218,8 +221,8 @@ func (p *Plan) checkRenames(ctx context.Context, in store.Store, o Options, befo
 			continue
 		}
 		if !w.inSet {
-			all = append(all, fmt.Errorf("service %s writes %s and is just like service %[3]s, which is not in this set, so %[4]w; "+
-				"if the project or set was renamed, first run: warrenctl delete service/%[3]s, or prune it from its source; "+
+			all = append(all, fmt.Errorf("service %s writes %s and is just like service %[3]s, which is not in these files, so %[4]w; "+
+				"if it or its project was renamed, first run: warrenctl delete service/%[3]s, or prune it from its source; "+
 				"to run both, make them differ, as in an environment variable",
 				w.next.Metadata.Name, w.storage(), w.old.Metadata.Name, ErrRenamed))
 			continue
