@@ -47,7 +47,7 @@ func (r *round) lanObstacle(t, other *v1.Task, address string) *v1.PendingReason
 		return nil
 	case node.Status.State == v1.NodeDown:
 		return because(lanCause, "%s may still answer at %s, although its node is down; "+
-			"if that is switched off, run: warrenctl node drain %s", name, address, node.Metadata.Name)
+			"if that is switched off, run: warrenctl node drain %s --force", name, address, node.Metadata.Name)
 	case isPredecessor && t.Metadata.Annotations[v1.AnnotationFollowsOn] == node.Metadata.Name:
 		return nil // the node waits, and pulls the image meanwhile
 	case isPredecessor:

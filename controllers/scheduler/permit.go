@@ -52,7 +52,7 @@ func (r *round) waitForPredecessor(t *v1.Task, n *nodeInfo) *v1.PendingReason {
 			return because(v1.CausePredecessor, "waits until %s has stopped, since %s", old.Metadata.Name, apart)
 		case r.outlastsNode(svc, old):
 			return because(v1.CausePredecessor, "%s may still run, although node %s is down, and spec.nodeLoss says to wait; "+
-				"if that is switched off, run: warrenctl node drain %[2]s", old.Metadata.Name, old.Spec.Node)
+				"if that is switched off, run: warrenctl node drain %[2]s --force", old.Metadata.Name, old.Spec.Node)
 		}
 	}
 	return nil

@@ -203,7 +203,7 @@ func (p *plant) testLostNode(task v1.Task) {
 	// The node is given up by mistake. It returns while no manager can tell it so.
 	p.must(home.Cut())
 	p.awaitWhy("plc", "warrenctl node drain "+home.Name)
-	p.m.Ctl("node", "drain", home.Name)
+	p.m.Ctl("node", "drain", home.Name, "--force")
 	successor := p.awaitAnswer(name).Metadata.Name
 	p.m.KillWarren()
 	awaitRefusal := func(times int) {

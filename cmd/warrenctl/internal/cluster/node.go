@@ -153,8 +153,8 @@ func drainNode(p *ctl.Program, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	if o, err := s.Get(c.Context, keys[0]); err == nil && o.(*v1.Node).Status.State == v1.NodeDown {
-		p.Note("warning: node/%s is Down: its tasks may still run, and are stopped only when it is back; its volumes stay on it", keys[0].Name)
+	if err := checkCanDrain(c, s, keys[0]); err != nil {
+		return err
 	}
 	noteDataLeftOn(p, c, s, keys)
 	err = changeNodes(p, c, s, keys, "draining", func(spec *v1.NodeSpec) {
@@ -169,6 +169,19 @@ func drainNode(p *ctl.Program, c *cli.Context) error {
 		return err
 	}
 	return newDrainWatcher(p, keys[0].Name).run(c.Context, s, ctl.TimeoutOf(c))
+}
+
+// checkCanDrain refuses a node that is Down, unless the user gives it up. It may only be cut off, and then even the tasks
+// that must not run twice would.
+func checkCanDrain(c *cli.Context, s *client.Store, key meta.Key) error {
+	o, _ := s.Get(c.Context, key) // the change reports an error
+	n, exists := o.(*v1.Node)
+	isDown := exists && n.Status.State == v1.NodeDown
+	if !isDown || c.Bool("force") || policy.IsNodeGivenUp(n) {
+		return nil
+	}
+	return ctl.WithHint(fmt.Errorf("node/%s is Down: its tasks may still run, and it cannot stop them", key.Name),
+		"warrenctl node drain %s --force once the machine is switched off, or warrenctl node cordon %s", key.Name, key.Name)
 }
 
 // drainWatcher shows how the tasks of a node are replaced. The cluster does this with or without it.
@@ -192,6 +205,9 @@ func newDrainWatcher(p *ctl.Program, node string) *drainWatcher {
 
 func (d *drainWatcher) run(ctx context.Context, s *client.Store, most ctl.Timeout) error {
 	switch empty, err := d.watch(ctx, s, most); {
+	case empty && d.object.Status.State == v1.NodeDown:
+		d.p.Printf("node/%s is Down; what still runs there stops when it is back, and its volumes stay on it\n", d.name)
+		return nil
 	case empty:
 		d.p.Printf("node/%s drained\n", d.name)
 		return nil

@@ -14,7 +14,7 @@ import (
 // recheckInterval is how soon a deferred reboot notices a timeout, or that a holder is no longer ready.
 const recheckInterval = time.Second
 
-// adoptionTimeout is how long a reboot waits for a node that starts. One that is stuck may need the reboot.
+// adoptionTimeout is how long a reboot waits for a node that starts. One that is stuck may need a forced one.
 const adoptionTimeout = 30 * time.Second
 
 // UpdateLocks are the locks with which the tasks of this node defer a reboot.

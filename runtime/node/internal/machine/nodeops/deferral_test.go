@@ -99,3 +99,17 @@ func TestRebootOfAStartingNode(t *testing.T) {
 		})
 	}
 }
+
+func TestNodeThatKnowsNoLocksRefusesToReboot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := machineWith(&till{}, t.TempDir())
+		m.risks, m.Locks = nil, func() UpdateLocks { return nil }
+		m.AdoptedLocks = m.Locks
+		_, err := m.Reboot(t.Context(), &rpc.NodeRestartRequest{Id: "boot"})
+		mentions(t, "reboot", err, "--ignore-locks")
+		m.wantReboots(t, 0)
+		_, err = m.Reboot(t.Context(), &rpc.NodeRestartRequest{Id: "boot", IgnoreLocks: true})
+		mentions(t, "reboot", err, "")
+		m.wantReboots(t, 1)
+	})
+}
