@@ -288,8 +288,8 @@ func (t openTarget) extract() error {
 	if err != nil {
 		return err
 	}
-	for _, name := range skipped {
-		t.p.Note("warning: %q cannot be created here; a tar archive would have it", name)
+	if len(skipped) > 0 {
+		return ctl.WithHint(fmt.Errorf("%s lacks what cannot be created here: %q", to, skipped), "--to FILE.tar, which holds everything")
 	}
 	if t.c.String("output") == "" {
 		t.p.Printf("%s of %s extracted to %s\n", b.Of, b.Made(), to)
