@@ -48,11 +48,6 @@ func (x *bundleBuilder) addImages(c *cli.Context, dir string) (err error) {
 	if err := x.useReceipt(c.Bool("allow-missing")); err != nil {
 		return err
 	}
-	for _, i := range x.receiptImages() {
-		if d := x.images.Digest(i.Name); d != "" && d != i.Digest {
-			x.Note("warning: %s differs from the image at the site, where tasks keep the old one until their service changes; use a new tag", i.Name)
-		}
-	}
 	if x.receipt != nil && x.Cluster == "" { // other clusters may lack the omitted layers
 		x.Cluster = x.receipt.Cluster
 	}
