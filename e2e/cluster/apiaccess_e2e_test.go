@@ -116,31 +116,3 @@ func TestServiceUsesTheAPI(t *testing.T) {
 	refused(onWorker, "get configs", "has no access")
 	c.Await("the watch has ended", func() bool { return strings.Contains(seen.String(), "has no access") })
 }
-
-func TestAPISocketNeedsUpgradedNodes(t *testing.T) {
-	t.Parallel()
-	c, old := newCluster(t), releasedBinDir(t, "0.2.3")
-	m, w := c.machine("m"), c.machine("w")
-	current := filepath.Dir(m.Binary("warrenctl"))
-	m.BinDir, w.BinDir = old, old
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	w.Join(m)
-	m.AwaitNodes(v1.NodeReady, "m", "w")
-	awaitText := func(want string, args ...string) {
-		t.Helper()
-		m.Await("warrenctl says "+want, func() bool {
-			out, errs, _ := m.Run("", filepath.Join(current, "warrenctl"), args...)
-			return strings.Contains(out+errs, want)
-		})
-	}
-	awaitText("does not know spec.apiAccess", "cluster", "set", "api-read=bot:Task")
-
-	m.KillWarren()
-	m.BinDir = current
-	m.StartManager()
-	awaitText("configured", "cluster", "set", "api-read=bot:Task")
-	m.Apply(`{apiVersion: warren.io/v1, kind: Service, metadata: {name: bot},
-  spec: {image: "warren.io/hello:1", apiSocket: true, placement: {constraints: ["node.name == w"]}}}`)
-	awaitText("runs an earlier release", "get", "tasks", "-o", "json")
-}

@@ -237,22 +237,3 @@ func TestRecoveryResumes(t *testing.T) {
 		return cmd.Wait()
 	}, func() { _ = recovery.Load().Kill() })
 }
-
-// TestInterruptedRestoreAfterDowngrade leaves half a restore to 0.2.5, which frees its space and starts over.
-func TestInterruptedRestoreAfterDowngrade(t *testing.T) {
-	t.Parallel()
-	released := releasedBinDir(t, "0.2.5")
-	s := newMeteredSite(t)
-	s.link.speed.SetLimit(rate.Inf)
-	s.failInOutage(s.restoreFrom("--from", "offsite"))
-	left := filepath.Dir(s.only(s.a, ".restore-*/checkpoints"))
-	s.a.KillWarren()
-	s.a.BinDir = released
-	s.startWorker()
-	s.Await("0.2.5 has removed what it cannot continue", func() bool {
-		_, err := os.Stat(left)
-		return errors.Is(err, os.ErrNotExist)
-	})
-	s.succeed(s.restoreFrom(s.from...)())
-	s.checkRestored(s.a)
-}

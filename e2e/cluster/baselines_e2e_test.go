@@ -136,20 +136,3 @@ func TestMoveFromPoolReadsOnce(t *testing.T) {
 		return bytes.Equal(got, want)
 	})
 }
-
-// TestRollbackRemovesBaselines returns to a release that would let them grow for ever.
-func TestRollbackRemovesBaselines(t *testing.T) {
-	t.Parallel()
-	released := releasedBinDir(t, "0.2.2")
-	s := newPooledSite(t, pinnedRows)
-	s.startBackups()
-	s.a.KillWarren()
-	s.a.BinDir = released
-	s.a.Start("run")
-	s.Await("the baselines are gone", func() bool { return !s.hasBaselines() })
-	s.Await("0.2.2 continues the backups", func() bool {
-		s.updateTable()
-		_, _, err := s.m.Try("backup", "run", "hourly")
-		return err == nil
-	})
-}

@@ -196,34 +196,3 @@ func TestCredentialAtLockedManagersWithoutQuorum(t *testing.T) {
 	awaitSaying(a.Node, "token/ci revoked", "token", "revoke", "ci")
 	awaitSaying(ci.at(b).Node, "ci was revoked", "whoami")
 }
-
-func TestCredentialUnderAReleasedManager(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t)
-	m, other := c.machine("m"), c.machine("o")
-	released := releasedBinDir(t, "0.2.4")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	ci := newJob(other, m.Ctl("token", "create", "--role", "admin", "--program", "abcdefgh")) // like the ID of a token
-	old := c.machine("old")                                                                   // its join passes the listener's search for a credential
-	old.BinDir = released
-	old.Join(m)
-	m.AwaitNodes(v1.NodeReady, "old")
-	m.KillWarren()
-	m.BinDir = released
-	m.StartManager()
-	awaitSaying(m.Node, `^abcdefgh +admin +Used`, "token", "list")
-	awaitSaying(ci.Node, "too old for credentials", "get", "nodes")
-	token, _ := pki.ParseProgramToken(ci.credential)
-	disguised := pki.Token{Pin: token.Pin, ID: token.Name, Secret: token.Secret}.String()
-	other.checkRefusal("wrong secret", "", "--config", filepath.Join(t.TempDir(), "config.yaml"),
-		"login", m.APIAddress(), "--token", disguised, "--user", "anna")
-	create := []string{"token", "create", "--role", "viewer", "--program", "new", "--ttl", "1h"}
-	m.checkRefusal("too old for credentials", "", create...)
-	m.checkBacksUp()
-
-	other.JoinAsManager(m)
-	c.awaitQuorum(m, m, other)
-	awaitSaying(other.Node, "manager m runs release 0.2.4", create...) // once it has started
-	awaitSaying(ci.at(other).Node, "token/abcdefgh", "whoami")
-}

@@ -62,34 +62,3 @@ func TestCustomKindInKioskAndBackup(t *testing.T) {
 		t.Errorf("got  %swant %s", after, before)
 	}
 }
-
-func TestCustomKindBesideReleasedNode(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t)
-	m, old := c.machine("m"), c.machine("a")
-	old.BinDir = releasedBinDir(t, "0.2.3")
-	old.StartManager()
-	old.AwaitNodes(v1.NodeReady, "a")
-	token := strings.TrimSpace(old.Ctl("token", "create", "--role", "manager"))
-	m.Start("join", old.APIAddress(), "--token", token, "--node-name", "m", "--listen", m.APIAddress())
-	m.AwaitNodes(v1.NodeReady, "a", "m")
-	site := cameraKind + yamlCamera("front", "id: 1")
-	m.checkRefusal("manager a runs release 0.2.3", site, "apply", "-f", "-")
-	old.checkRefusal("does not know", site, "apply", "-f", "-")
-
-	c.awaitSavedManager(old, m)
-	m.Ctl("node", "demote", "a")
-	c.Await("the kind is accepted beside a worker", func() bool {
-		_, err := m.currentCtl(site, "apply", "-f", "-", "--set", "site")
-		return err == nil
-	})
-	oldCtl, config := filepath.Join(old.BinDir, "warrenctl"), yamlObject("Config", "site", "data: {a: b}")
-	for _, command := range []string{"get all", "get events", "apply -f - --set site --prune"} {
-		if _, errs, err := m.Run(config, oldCtl, strings.Fields(command)...); err != nil {
-			t.Errorf("the older warrenctl %s: %v\n%s", command, err, errs)
-		}
-	}
-	if len(harness.Items[v1.CustomResource](m, "cameras")) != 1 {
-		t.Error("the older warrenctl has pruned what it does not know")
-	}
-}

@@ -3,9 +3,6 @@
 package cluster
 
 import (
-	"os"
-	"path/filepath"
-	"strings"
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
@@ -63,14 +60,5 @@ func TestDemotedRightAfterJoin(t *testing.T) {
 			}
 		}
 		return false
-	})
-}
-
-// awaitSavedManager waits until an earlier release can be demoted. It learns where to go only with a heartbeat.
-func (c *cluster) awaitSavedManager(old, other *machine) {
-	c.T.Helper()
-	c.Await(old.Name+" has saved the address of "+other.Name, func() bool {
-		data, _ := os.ReadFile(filepath.Join(old.DataDir, "node.json"))
-		return strings.Contains(string(data), other.APIAddress())
 	})
 }

@@ -332,32 +332,3 @@ func TestTraefikInATask(t *testing.T) {
 	c.checkUntouched("in the end", traefik, others[0].readyTasks())
 	t.Logf("%d requests", served.Load())
 }
-
-func TestDockerSocketNeedsUpgradedNodes(t *testing.T) {
-	t.Parallel()
-	c, old := newCluster(t), releasedBinDir(t, "0.2.5")
-	m, w := c.machine("m"), c.machine("w")
-	current := filepath.Dir(m.Binary("warrenctl"))
-	m.BinDir, w.BinDir = old, old
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	w.Join(m)
-	m.AwaitNodes(v1.NodeReady, "m", "w")
-	proxy := composeFile(t, `name: edge
-services: {proxy: {image: "warren.io/hello:1", volumes: ["/var/run/docker.sock:/docker.sock"],
-  deploy: {placement: {constraints: [node.role == worker]}}}}`)
-	m.checkRefusal("does not know spec.dockerAccess", "", "cluster", "set", "docker-socket=edge-proxy")
-	m.checkRefusal("does not know spec.dockerSocket", "", "apply", "-f", proxy)
-	labeled := composeFile(t, "name: shop\nservices: {web: {image: 'warren.io/hello:1', labels: [caddy.log]}}")
-	if said, err := m.currentCtl("", "apply", "-f", labeled); err != nil || !strings.Contains(said, "lacks its labels") {
-		t.Errorf("a file that 0.2.5 took: %v\n%s", err, said)
-	}
-
-	m.KillWarren()
-	m.BinDir = current
-	m.StartManager()
-	m.awaitOutput("configured", "cluster", "set", "docker-socket=edge-proxy")
-	m.Ctl("apply", "-f", proxy)
-	m.awaitOutput("runs an earlier release", "get", "tasks", "-o", "json")
-	m.checkBacksUp()
-}

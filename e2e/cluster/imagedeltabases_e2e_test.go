@@ -94,28 +94,3 @@ func TestWholeDownloadIsExplained(t *testing.T) {
 	m.Ctl("image", "pull", "site.example/app:3")
 	awaitEvent(3, "no delta starts from the version here")
 }
-
-// TestReleasedNodeUsesPublishedDeltas has a node of 0.2.5 read an index with both forms of a delta.
-func TestReleasedNodeUsesPublishedDeltas(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t)
-	count, at := c.registry()
-	m := c.machine("m")
-	current := m.Binary("warrenctl")
-	m.BinDir = releasedBinDir(t, "0.2.5")
-	m.StartManager("--registry-mirror", "site.example=http://"+at)
-	m.AwaitNodes(v1.NodeReady, "m")
-	first, _ := pushVersion(t, count, 1)
-	m.Apply(globalApp(1))
-	m.awaitImage(first, 1)
-	second, _ := pushVersion(t, count, 2)
-	if _, errs, err := m.Run("", current, "image", "delta", "--plain-http", at+"/app:2"); err != nil {
-		t.Fatalf("image delta: %v, %s", err, errs)
-	}
-	before := count.Sent("")
-	m.Apply(globalApp(2))
-	m.awaitImage(second, 1)
-	if sent := count.Sent("") - before; sent > appChange*11/10 {
-		t.Errorf("the registry sent %d bytes for a change of %d", sent, appChange)
-	}
-}

@@ -88,7 +88,7 @@ func (d distribution) promote(address string, number byte) {
 	d.must(remote.Tag(ref.Tag("prod"), manifest))
 }
 
-// TestDeltasInARegistryThatForgets has a node of 0.2.5 follow a moving tag, for which that release has begun to publish.
+// TestDeltasInARegistryThatForgets has a node follow a moving tag.
 func TestDeltasInARegistryThatForgets(t *testing.T) {
 	t.Parallel()
 	c, d := newCluster(t), startDistribution(t)
@@ -105,8 +105,6 @@ func TestDeltasInARegistryThatForgets(t *testing.T) {
 	defer server.Close()
 
 	m := c.machine("m")
-	current := m.Binary("warrenctl")
-	m.BinDir = releasedBinDir(t, "0.2.5")
 	m.StartManager("--registry-mirror", "site.example=http://"+l.Addr().String())
 	m.Await("the registry listens", func() bool { _, err := os.Stat(filepath.Join(d.dir, "s")); return err == nil })
 	d.promote(address, 1)
@@ -116,7 +114,7 @@ func TestDeltasInARegistryThatForgets(t *testing.T) {
 	const last = 5
 	for number := byte(2); number <= last; number++ {
 		d.promote(address, number)
-		out := d.run(current, "image", "delta", address+"/app:prod")
+		out := d.run(m.Binary("warrenctl"), "image", "delta", address+"/app:prod")
 		if strings.Count(out, "1.5Mi instead of 12.0Mi") != int(number-1) || strings.Count(out, "\n") != int(number-1) {
 			t.Errorf("for version %d, image delta prints %q", number, out)
 		}

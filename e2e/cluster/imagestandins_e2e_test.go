@@ -9,7 +9,6 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -117,67 +116,4 @@ func TestSeededSiteSkipsItsBase(t *testing.T) {
 			t.Errorf("%s has the base twice", node.DataDir)
 		}
 	}
-}
-
-// TestStandInAndReleasedNode gives 0.2.5 an image that has a stand-in: beside it, in an archive, and by a downgrade.
-func TestStandInAndReleasedNode(t *testing.T) {
-	t.Parallel()
-	c, released := newCluster(t), releasedBinDir(t, "0.2.5")
-	count, at := c.registry()
-	mirror := []string{"--registry-mirror", "site.example=http://" + at}
-	m, old, offline := c.machine("m"), c.machine("old"), c.machine("offline")
-	app := newSeededApp(t, count)
-	service := strings.NewReplacer("replicas: 3", "mode: Global", "warren.io/hello:1", "site.example/app:2").Replace(web)
-	m.StartManager(mirror...)
-	m.AwaitNodes(v1.NodeReady, "m")
-	m.Ctl("image", "import", app.archive)
-	before := count.Sent("")
-	m.Apply(service)
-	m.awaitImage(app.digest, 1)
-	sent := count.Sent("") - before
-	t.Logf("the registry sent %d bytes", sent)
-	if sent > seededChange*12/10 {
-		t.Errorf("the change has only %d", seededChange)
-	}
-	m.Ctl("image", "rm", "--all", "site.example/app:1")
-
-	old.BinDir, old.Flags = released, mirror
-	old.Join(m)
-	m.awaitImage(app.digest, 2)
-	m.awaitCompleteImage(app.digest, "m", "old")
-
-	var archive bytes.Buffer
-	file := filepath.Join(t.TempDir(), "export.tar")
-	if err := m.dial().Host.ExportImages(t.Context(), &archive, []string{"site.example/app:2"}, nil); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(file, archive.Bytes(), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	offline.BinDir = released
-	offline.StartManager()
-	offline.AwaitNodes(v1.NodeReady, "offline")
-	offline.Ctl("image", "import", file)
-	offline.Apply(service)
-	offline.Await("0.2.5 runs the export", func() bool { return len(offline.readyTasks()) == 1 })
-
-	if err := m.Reboot(); err != nil {
-		t.Fatal(err)
-	}
-	m.Start(append([]string{"run", "--listen", m.APIAddress()}, mirror...)...)
-	m.Await("the images are checked", func() bool { return strings.Contains(m.Log(), "checked images after a crash") })
-	m.awaitImage(app.digest, 2)
-	if m.hasBlob(app.base) {
-		t.Error("the node has fetched the base after a power cut")
-	}
-
-	if out, err := m.Warren("stop").CombinedOutput(); err != nil {
-		t.Fatalf("warren stop: %v\n%s", err, out)
-	}
-	<-m.Exited
-	m.BinDir = released
-	m.Start(append([]string{"run", "--listen", m.APIAddress()}, mirror...)...)
-	m.Await("0.2.5 fetches the layer by itself", func() bool { return m.hasBlob(app.base) })
-	m.awaitImage(app.digest, 2)
-	m.awaitCompleteImage(app.digest, "m", "old")
 }

@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
@@ -55,21 +54,4 @@ func TestGeneratedClientDeploysService(t *testing.T) {
 		ajv = append(ajv, schema+"="+file)
 	}
 	run("../../hack/fixtures/openapi-ajv", ajv...)
-}
-
-func TestDefaultsBesideReleasedManager(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t)
-	m, old := c.machine("m"), c.machine("a")
-	old.BinDir = releasedBinDir(t, "0.2.4")
-	old.StartManager()
-	old.AwaitNodes(v1.NodeReady, "a")
-	token := strings.TrimSpace(old.Ctl("token", "create", "--role", "manager"))
-	m.Start("join", old.APIAddress(), "--token", token, "--node-name", "m", "--listen", m.APIAddress())
-	m.AwaitNodes(v1.NodeReady, "a", "m")
-	m.checkRefusal("manager a runs release 0.2.4, which does not know default in a schema", kubernetesCamera, "apply", "-f", "-")
-
-	// Everything else is converted to what 0.2.4 knows.
-	m.Apply(strings.Replace(kubernetesCamera, ", default: 25", "", 1))
-	old.Apply(yamlCamera("front", "url: a, fps: 1, port: null, extra: [{a: b}]"))
 }

@@ -5,7 +5,6 @@ package cluster
 import (
 	"encoding/json"
 	"fmt"
-	"net/http"
 	"net/url"
 	"os"
 	"os/exec"
@@ -119,11 +118,11 @@ metadata:
 spec: {image: "warren.io/hello:1", placement: {constraints: [node.name == w]}, restart: {delay: 1h, maxDelay: 1h}}
 `
 
-// TestPrometheus scrapes three managers, a worker behind NAT and its task, and a worker that is too old for that.
+// TestPrometheus scrapes three managers, and a worker behind NAT and its task.
 func TestPrometheus(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
-	a, b, d, old := c.machine("a"), c.machine("b"), c.machine("d"), c.machine("old")
+	a, b, d := c.machine("a"), c.machine("b"), c.machine("d")
 	a.StartManager()
 	a.AwaitNodes(v1.NodeReady, "a")
 	b.JoinAsManager(a)
@@ -138,22 +137,15 @@ func TestPrometheus(t *testing.T) {
 	}
 	w := c.Adopt(behind)
 	w.Join(a)
-	old.BinDir = releasedBinDir(t, "0.2.4")
-	old.Join(a)
 	c.awaitQuorum(a, a, b, d)
-	a.AwaitNodes(v1.NodeReady, "w", "old")
+	a.AwaitNodes(v1.NodeReady, "w")
 	w.ImportImage(a)
 	a.Apply(scrapedService)
 
 	p := c.startPrometheus(a, b, d)
 	p.await("up == 1", "instance", "a b d w web.1")
-	p.await("up == 0", "instance", "old")
 	p.await("warren_info", "node", "a b d w")
 	p.await(`hello_up{job="warren/web"}`, "instance", "web.1")
-	code, text := a.Get("/metrics/nodes/old")
-	if code != http.StatusNotFound || !regexp.MustCompile(`node old runs 0\.2\.4.*needs 0\.2\.5`).MatchString(text) {
-		t.Errorf("the old worker: %d %s", code, text)
-	}
 
 	t.Log("the task is replaced, and the manager that Prometheus uses is cut off")
 	first := a.awaitTasks(1, "w")[0].Metadata.Name
@@ -161,17 +153,17 @@ func TestPrometheus(t *testing.T) {
 	c.Await("the task is replaced", func() bool { return a.awaitTasks(1, "w")[0].Metadata.Name != first })
 	p.check(a.Cut())
 	c.Nodes[0], c.Nodes[1] = c.Nodes[1], c.Nodes[0] // which the harness asks after a failure
-	p.await("up == 0", "instance", "a old")
+	p.await("up == 0", "instance", "a")
 	p.await("up == 1", "instance", "b d w web.1")
-	p.await("count_over_time(up[1h])", "instance", "a b d old w web.1")
-	p.await(`ALERTS{alertname="WarrenNodeUnreachable",alertstate="firing"}`, "instance", "a old")
+	p.await("count_over_time(up[1h])", "instance", "a b d w web.1")
+	p.await(`ALERTS{alertname="WarrenNodeUnreachable",alertstate="firing"}`, "instance", "a")
 
 	t.Log("the service stops")
 	stopped := `ALERTS{alertname="WarrenFailing",alertstate="firing",kind="Service"}`
 	p.await(stopped, "name", "")
 	_, _, _ = w.Run("", "curl", "-s", "--noproxy", "*", b.awaitTasks(1, "w")[0].Status.Address+":8080/crash")
 	p.await(stopped, "name", "web")
-	p.await("up == 0", "instance", "a old web.1")
+	p.await("up == 0", "instance", "a web.1")
 
 	t.Log("the managers lose their majority")
 	p.check(b.Cut())

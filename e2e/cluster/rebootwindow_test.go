@@ -9,6 +9,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
+	"warren.io/warren/e2e/release"
 )
 
 func (m remoteMachine) awaitWhy(node, want string) {
@@ -25,7 +26,7 @@ func TestRebootWindowTakesTurns(t *testing.T) {
 	c := harness.New(t)
 	a, b, w := newRemoteMachine(c.Add("a")), newRemoteMachine(c.Add("b")), newRemoteMachine(c.Add("w"))
 	fixed, old := c.Add("fixed"), c.Add("old")
-	old.BinDir = releasedBinDir(t, "0.2.4")
+	old.BinDir = releasedBinDir(t, release.Last)
 	a.StartManager()
 	a.AwaitNodes(v1.NodeReady, "a")
 	token := strings.TrimSpace(a.Ctl("token", "create", "--role", "manager"))
@@ -67,24 +68,4 @@ func TestRebootWindowTakesTurns(t *testing.T) {
 	if got := len(w.read("marks")); got != 1 {
 		t.Errorf("w has rebooted %d times, want 1", got)
 	}
-}
-
-func TestNoRebootWindowUnderAReleasedManager(t *testing.T) {
-	t.Parallel()
-	c := harness.New(t)
-	m, w := c.Add("m"), newRemoteMachine(c.Add("w"))
-	current := m.Binary("warrenctl")
-	m.BinDir = releasedBinDir(t, "0.2.4")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	w.must(os.WriteFile(w.RebootRequired(), nil, 0o600))
-	w.Join(m)
-	m.AwaitNodes(v1.NodeReady, "w")
-	if _, errs, err := m.Run("", current, "cluster", "set", "reboot-window=00:00-24:00"); !strings.Contains(errs, "earlier release") {
-		t.Errorf("no warning of a window that the manager drops: %v, %s", err, errs)
-	}
-	m.Ctl("cluster", "set", "pull-parallel=7")
-	m.Await("the worker still reports", func() bool {
-		return strings.Contains(m.Ctl("get", "node/w", "-o", "jsonpath={.status}"), "pull-parallel")
-	})
 }

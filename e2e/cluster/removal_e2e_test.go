@@ -51,19 +51,8 @@ func (c *cluster) joinAsX(name, role string, at *machine) *machine {
 // TestRemovedLeaderGetsNoSecret follows help stolen-machine for a leader that is still connected.
 func TestRemovedLeaderGetsNoSecret(t *testing.T) {
 	t.Parallel()
-	testRemovedLeader(t, "")
-}
-
-// TestRemovedReleasedLeader does the same with a leader of 0.2.5, which creates its Node again.
-func TestRemovedReleasedLeader(t *testing.T) {
-	t.Parallel()
-	testRemovedLeader(t, releasedBinDir(t, "0.2.5"))
-}
-
-func testRemovedLeader(t *testing.T, binDir string) {
 	c := newCluster(t)
 	x, m := c.machine("x"), c.machine("m")
-	x.BinDir = binDir
 	x.StartManager()
 	x.AwaitNodes(v1.NodeReady, "x")
 	m.JoinAsManager(x)

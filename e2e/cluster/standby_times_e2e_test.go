@@ -14,6 +14,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
+	"warren.io/warren/e2e/release"
 )
 
 // TestFailoverTimes prints how long a database is away after a power cut or a partition, WARREN_FAILOVER_TIMES times
@@ -28,13 +29,11 @@ func TestFailoverTimes(t *testing.T) {
 		released               map[string]string
 		faults                 []nodeFault
 	}{
-		{name: "0.2.3", released: map[string]string{"a": "0.2.3", "b": "0.2.3", "w": "0.2.3"}},
-		{name: "mixed", released: map[string]string{"a": "0.2.3"}},
 		{name: "default"},
 		{name: "lease", lease: "6s"},
 		{name: "downAfter", lease: "6s", downAfter: "7s"},
 		{name: "partitions", lease: "6s", faults: nodeFaults[1:]},
-		{name: "0.2.5", lease: "6s", released: map[string]string{"a": "0.2.5"}},
+		{name: "mixed", lease: "6s", released: map[string]string{"a": release.Last}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

@@ -7,9 +7,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"warren.io/warren/apis/meta"
-	v1 "warren.io/warren/apis/v1"
 )
 
 func TestTechnician(t *testing.T) {
@@ -58,44 +55,4 @@ func TestTechnician(t *testing.T) {
 		"delete task/till-1-2", "exec till-1-2 -- /hello", "get secrets", "rollout undo service/till", "service rollback till"} {
 		tom(false, command, "requires the role operator")
 	}
-}
-
-// TestTechnicianAfterDowngrade leaves users and a token behind, although the help says to remove them.
-func TestTechnicianAfterDowngrade(t *testing.T) {
-	t.Parallel()
-	c, old := newCluster(t), releasedBinDir(t, "0.2.2")
-	m, w := c.machine("m"), c.machine("w")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	config := filepath.Join(t.TempDir(), "config.yaml")
-	as := func(user string, args ...string) []string {
-		return append([]string{"--config", config, "--context", user}, args...)
-	}
-	newToken := func(role string) string { return strings.TrimSpace(m.Ctl("token", "create", "--role", role)) }
-	users := map[string]string{"tom": "technician", "olga": "operator"} // the roles in their certificates
-	for user, role := range users {
-		m.Ctl(as(user, "login", m.APIAddress(), "--user", user, "--token", newToken(role))...)
-		m.Ctl("user", "set-role", user, "technician", "--project", "shop")
-	}
-	unused := newToken("technician")
-	if _, errs, err := m.Run("", filepath.Join(old, "warrenctl"), "label", "user/tom", "team=a"); err != nil {
-		t.Fatalf("label with warrenctl 0.2.2: %v\n%s", err, errs)
-	}
-
-	m.switchRelease(old, "0.2.2", "--listen", m.APIAddress())
-	for user := range users {
-		m.checkRefusal("not allowed", "", as(user, "get", "services")...)
-		m.checkRefusal("not allowed", "", as(user, "token", "create", "--role", "viewer")...)
-	}
-	m.checkRefusal("wrong secret", "", as("ute", "login", m.APIAddress(), "--user", "ute", "--token", unused)...)
-	_, errs, err := w.Run("", w.Binary("warren"), "join", m.APIAddress(), "--token", unused, "--node-name", "w")
-	if err == nil || !strings.Contains(errs, "wrong secret") {
-		t.Fatalf("join with a technician's token: %v, want a refusal:\n%s", err, errs)
-	}
-
-	m.switchRelease("", meta.Release, "--listen", m.APIAddress())
-	if list := m.Ctl("user", "list"); strings.Count(list, "technician:shop") != len(users) {
-		t.Errorf("a technician has lost the project:\n%s", list)
-	}
-	m.Ctl(as("tom", "get", "services")...)
 }

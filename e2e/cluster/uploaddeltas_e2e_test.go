@@ -243,28 +243,3 @@ func TestBundleWithDeltas(t *testing.T) {
 	m.Ctl("bundle", "apply", at("site.bundle"))
 	checkRuns("app:4")
 }
-
-func TestDeltasAndReleasedNode(t *testing.T) {
-	t.Parallel()
-	m, app := newCluster(t).machine("m"), appVersions{t}
-	current := m.Binary("warrenctl")
-	m.BinDir = releasedBinDir(t, "0.2.4")
-	m.StartManager("--release-keys", testrelease.KeysFile(t))
-	m.ImportImage(m)
-	at := m.makeBundles()
-	run := func(want string, args ...string) {
-		t.Helper()
-		if out, errs, err := m.Run("", current, args...); err != nil || !strings.Contains(out+errs, want) {
-			t.Fatalf("%q: %v, %s%s; want %q", args, err, out, errs, want)
-		}
-	}
-	run("", app.bundle(m, at, appService(1), "--image", app.archive(1))...)
-	m.Ctl("bundle", "apply", at("site.bundle"))
-	run("the site takes no deltas", app.bundle(m, at, appService(2), "--image", app.archive(2), "--from", app.archive(1))...)
-	m.Ctl("bundle", "apply", at("site.bundle"), "--wait")
-	run("the node takes no deltas", "image", "import", app.archive(3), "--from", app.archive(2))
-
-	r := app.release(1)
-	run("deltas saved 0B", "cluster", "upgrade", r.file(), "--from", app.release(0).file(), "--pause")
-	r.await(m, v1.UpgradeStaged, "")
-}

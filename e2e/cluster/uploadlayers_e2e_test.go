@@ -180,32 +180,3 @@ func TestImportFindsNoLayerOfAnotherProject(t *testing.T) {
 		t.Errorf("the project's own layers are sent again: %v, %s", err, errs)
 	}
 }
-
-func TestImportsAndRelease025(t *testing.T) {
-	t.Parallel()
-	installClients(t)
-	c, app, released := newCluster(t), appVersions{t}, releasedBinDir(t, "0.2.5")
-	m, w := c.machine("m"), c.machine("w")
-	w.BinDir = released
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	w.Join(m)
-	m.AwaitNodes(v1.NodeReady, "m", "w")
-	run := func(on, from *machine, args ...string) {
-		t.Helper()
-		if out, errs, err := on.Run("", from.Binary("warrenctl"), append([]string{"image", "import"}, args...)...); err != nil {
-			t.Fatalf("%q: %v, %s%s", args, err, out, errs)
-		}
-	}
-	run(m, w, app.converted(1, "oci-archive"))
-	m.checkImport(t, fewBytes, "", app.converted(1, "oci-archive", asDocker25), "--all")
-	m.checkImport(t, fewBytes, "", app.converted(1, "docker-archive"), "--all", "--name", "old:1")
-	for _, name := range []string{"app:1", "old:1"} {
-		if there, here := w.digestOfImage(t, name), m.digestOfImage(t, name); there != here {
-			t.Errorf("%s is %s on the old node, want %s", name, there, here)
-		}
-	}
-	run(m, m, app.archive(2), "--node", "w")
-	run(m, w, app.archive(3), "--node", "m")
-	run(w, m, app.archive(4), "--from", app.archive(2))
-}

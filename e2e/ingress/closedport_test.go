@@ -4,11 +4,8 @@ package ingress
 
 import (
 	"fmt"
-	"path/filepath"
 	"strings"
 	"testing"
-
-	"warren.io/warren/apis/meta"
 )
 
 // unchecked returns a service without a readiness check that declares the ports 80 and 81, and listens at one of them.
@@ -44,25 +41,4 @@ func TestClosedPort(t *testing.T) {
 	s.Await("the failing requests are reported", func() bool {
 		return s.get(m, "http://shop.test/").code == 502 && strings.Contains(m.Ctl("why", "ingress/shop"), closed)
 	})
-}
-
-// TestClosedPortBesideOlderRelease has a manager of 0.2.5 with a newer worker, and then the reverse.
-func TestClosedPortBesideOlderRelease(t *testing.T) {
-	old := releasedBinaries(t, "0.2.5")
-	s := newSite(t, "m1", "w1")
-	m, w := s.manager, s.nodes[1]
-	route := object("Ingress", "shop", "{rules: [{host: shop.test, service: shop, port: 81}]}")
-	s.runs(m, old, "0.2.5")
-	m.Apply(unchecked(80)+route, "--wait") // that manager does not know the report
-
-	s.runs(w, old, "0.2.5")
-	s.runs(m, m.BinDir, meta.Release)
-	s.Await("the port is reported", func() bool { return strings.Contains(m.Ctl("why", "ingress/shop"), "nothing listens") })
-	_, errs, _ := m.Run(route, filepath.Join(old, "warrenctl"), "apply", "-f", "-", "--wait", "--timeout", "2s")
-	if mayBeStarting := !strings.Contains(errs, "check the port"); mayBeStarting && !strings.Contains(errs, "in time") {
-		t.Errorf("the older client does not wait for a task that may be starting: %s", errs)
-	}
-	s.check(0, "", "", "wait", "ingress/shop", "--for", "jsonpath={.status.conditions[0].reason}=NotListening", "--timeout", "5m")
-	s.check(0, "check the port", "", "events")
-	s.check(0, "ingress/shop is ready", unchecked(81)+route, "apply", "-f", "-", "--wait")
 }

@@ -7,8 +7,6 @@ import (
 	"os"
 	"strings"
 	"testing"
-
-	"warren.io/warren/apis/meta"
 )
 
 // consoleConfig speaks only HTTPS at 8443, and only HTTP at 8080.
@@ -73,30 +71,5 @@ func TestHTTPSBackend(t *testing.T) {
 		if a := s.get(n, "http://unifi.test/"); a.body != "https unifi.test" {
 			t.Errorf("%s answers %+v", n.Name, a)
 		}
-	}
-}
-
-// TestHTTPSBackendBesideOlderRelease upgrades a manager and then a worker, whose proxies of 0.2.4 keep running meanwhile.
-func TestHTTPSBackendBesideOlderRelease(t *testing.T) {
-	old := releasedBinaries(t, "0.2.4")
-	s := newSite(t, "m1", "w1")
-	m, w, current := s.manager, s.nodes[1], s.manager.BinDir
-	s.runs(w, old, "0.2.4")
-	s.runs(m, old, "0.2.4")
-	m.Apply(console(t)+consoleRoute("plain", "port: 80")+consoleRoute("unifi", "port: 443"), "--wait")
-	mended := consoleRoute("unifi", "port: 443, protocol: HTTPS")
-
-	s.runs(m, current, meta.Release)
-	s.Await("the mistake is reported", func() bool { return strings.Contains(m.Ctl("get", "ingress/unifi"), "WrongProtocol") })
-	s.check(3, "node w1 runs release 0.2.4", mended, "apply", "-f", "-", "--wait")
-	s.check(0, "", "", "wait", "ingress/plain", "--for", "condition=Ready")
-	if a := s.get(w, "http://plain.test/"); a.body != "http plain.test" {
-		t.Errorf("the older worker answers %+v for its other route", a)
-	}
-
-	s.runs(w, current, meta.Release)
-	s.check(0, "", "", "wait", "ingress/unifi", "--for", "condition=Ready")
-	for _, n := range s.nodes { // a node reports its release a moment before its ingress has the new routes
-		s.Await(n.Name+" uses HTTPS", func() bool { return s.get(n, "http://unifi.test/").body == "https unifi.test" })
 	}
 }

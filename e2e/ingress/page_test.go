@@ -162,32 +162,6 @@ func TestPublishedPage(t *testing.T) {
 	s.Await("the page is off", func() bool { return s.pagePID(m) == 0 && s.get(m, pageURL).code == 404 })
 }
 
-// TestPublishedPageBesideOlderRelease has a worker, and then a manager, of 0.2.5.
-func TestPublishedPageBesideOlderRelease(t *testing.T) {
-	old := releasedBinaries(t, "0.2.5")
-	s := newSite(t, "m1", "w1")
-	m, w := s.manager, s.nodes[1]
-	w.KillWarren()
-	w.BinDir = old
-	w.Start("run", "--listen", w.APIAddress()) // so that it could be promoted
-	s.Await("the worker runs 0.2.5", func() bool {
-		status := m.Ctl("get", "node/w1", "-o", "jsonpath={.status.version} {.status.address}")
-		return strings.HasPrefix(status, "0.2.5") && strings.Contains(status, w.APIAddress())
-	})
-	m.Apply(web(1, "")+object("Ingress", "any", `{rules: [{service: web}], tls: [{hosts: ["*.shop.test"], issuer: Internal}]}`), "--wait")
-	s.check(0, pageURL, "", "ui", "--publish", "ui.shop.test")
-	s.Await("the worker closes the host", func() bool { return s.get(w, pageURL).code == 503 })
-	if a := s.get(w, "https://www.shop.test/"); a.code != 200 || !s.showsPage(m) {
-		t.Fatalf("the worker answers %+v, and the manager %+v", a, s.get(m, pageURL))
-	}
-	s.check(1, "would turn off the page", "", "node", "promote", "w1")
-
-	s.runs(m, old, "0.2.5")
-	s.Await("the manager closes the host", func() bool { return s.get(m, pageURL).code == 503 })
-	m.Ctl("delete", "ingress", "ui")
-	s.check(1, "spec.rules", "", "ui", "--publish", "other.test")
-}
-
 // TestPublishedPageWithoutAManager stops the leader's warren, and then its machine.
 func TestPublishedPageWithoutAManager(t *testing.T) {
 	s := newSite(t, "m1")

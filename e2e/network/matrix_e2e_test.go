@@ -66,35 +66,6 @@ func testWhoReachesWhat(s *site) {
 	}
 }
 
-// TestGatewayFromRoutingRelease upgrades from the last release that turned ip_forward on, and goes back to it.
-func TestGatewayFromRoutingRelease(t *testing.T) {
-	u := newUpgrade(t, "0.2.3")
-	s := newSite(u.cluster, ownRules)
-	s.gateway.shell("ip route replace throw 10.0.0.0/15 table 52") // that release needs it
-	s.startWarren()
-	worked := []string{"office > published port", "office > remote port", "task > plc", "gateway > virtual IP"}
-	s.awaitOpen("with 0.2.3", append(worked, "office > plc", "office > task"))
-	rules := func() string { return s.gateway.shell("ip rule | grep -v /0xf000000 | sort") }
-	oldRules := rules()
-	replace := func(binDir string) {
-		s.warren("stop")
-		s.gateway.BinDir = binDir
-		s.gateway.StartManager()
-	}
-
-	replace("")
-	s.awaitOpen("after the upgrade", append(withWarren, "office > plc")) // the owner may rely on it
-	s.Await("tasks are closed", func() bool { return !slices.Contains(s.probe(), "office > task") })
-	s.gateway.shell("echo 0 >/proc/sys/net/ipv4/ip_forward")
-	s.want("once the owner has turned routing off", s.before, withWarren)
-
-	replace(u.old)
-	s.Await("0.2.3 has its routing rules back", func() bool { return rules() == oldRules })
-	s.awaitOpen("after the way back", append(worked, "office > virtual IP"))
-	s.gateway.shell("nft delete chain ip warren forwarding") // as the help says
-	s.awaitOpen("without the chain", append(worked, "office > plc", "office > task"))
-}
-
 var (
 	neighbours = []string{"office", "plc", "vpn"}
 

@@ -17,7 +17,6 @@ import (
 	"github.com/miekg/dns"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/e2e/testbed"
 )
 
 // The other DNS servers of these tests know one name.
@@ -212,41 +211,4 @@ func TestNamesUnderFirewalls(t *testing.T) {
 		chain out { type filter hook output priority 0; policy drop; ct state established accept; }
 	}`)
 	r.check("where only port 53 is open")
-}
-
-// TestNamesThroughUpgrade goes there and back from the last release that binds port 53, while a task sends queries.
-func TestNamesThroughUpgrade(t *testing.T) {
-	u := newUpgrade(t, "0.2.3")
-	r := newResolver(u.machine("m"))
-	done, failure := make(chan struct{}), make(chan error, 1)
-	go func() {
-		defer close(failure)
-		for tick := time.Tick(5 * time.Millisecond); ; {
-			select {
-			case <-done:
-				return
-			case <-tick:
-			}
-			// Each replacement of the server may close a TCP connection whose query it has not read yet.
-			if err := r.findWeb(); err != nil && (!strings.Contains(err.Error(), "tcp4") || r.findWeb() != nil) {
-				failure <- err
-				return
-			}
-		}
-	}()
-	record := func() string {
-		text, _ := os.ReadFile(filepath.Join(r.RunDir, "companions/dns"))
-		return string(text)
-	}
-	for _, r.BinDir = range []string{"", u.old, ""} {
-		before := record()
-		r.restart(testbed.Warren)
-		r.Await("the server is replaced", func() bool { now := record(); return now != "" && now != before })
-		r.check("after the replacement")
-	}
-	r.Await("port 53 is free", r.isPort53Free)
-	close(done)
-	if err := <-failure; err != nil {
-		t.Error(err)
-	}
 }

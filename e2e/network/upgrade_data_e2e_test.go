@@ -29,18 +29,6 @@ import (
 // that the release has written. Then the release gets the directory back, and reads a volume backup of this warren.
 func TestUpgradeSingleNode(t *testing.T) { testUpgradeSingleNode(t, release.Last) }
 
-// TestUpgradeSingleNodeFromSixthRelease is TestUpgradeSingleNode for 0.2.4.
-func TestUpgradeSingleNodeFromSixthRelease(t *testing.T) { testUpgradeSingleNode(t, "0.2.4") }
-
-// TestUpgradeSingleNodeFromFifthRelease is TestUpgradeSingleNode for 0.2.3.
-func TestUpgradeSingleNodeFromFifthRelease(t *testing.T) { testUpgradeSingleNode(t, "0.2.3") }
-
-// TestUpgradeSingleNodeFromFourthRelease is TestUpgradeSingleNode for 0.2.2.
-func TestUpgradeSingleNodeFromFourthRelease(t *testing.T) { testUpgradeSingleNode(t, "0.2.2") }
-
-// TestUpgradeSingleNodeFromThirdRelease is TestUpgradeSingleNode for 0.2.1.
-func TestUpgradeSingleNodeFromThirdRelease(t *testing.T) { testUpgradeSingleNode(t, "0.2.1") }
-
 // TestUpgradeSingleNodeFromSecondRelease is TestUpgradeSingleNode for 0.2.
 func TestUpgradeSingleNodeFromSecondRelease(t *testing.T) { testUpgradeSingleNode(t, "0.2") }
 

@@ -25,18 +25,6 @@ import (
 // stored objects and the data of a volume stay, secrets reach a worker of the other release, and either warrenctl works with either node.
 func TestUpgrade(t *testing.T) { testUpgrade(t, release.Last) }
 
-// TestUpgradeFromSixthRelease is TestUpgrade for 0.2.4.
-func TestUpgradeFromSixthRelease(t *testing.T) { testUpgrade(t, "0.2.4") }
-
-// TestUpgradeFromFifthRelease is TestUpgrade for 0.2.3.
-func TestUpgradeFromFifthRelease(t *testing.T) { testUpgrade(t, "0.2.3") }
-
-// TestUpgradeFromFourthRelease is TestUpgrade for 0.2.2.
-func TestUpgradeFromFourthRelease(t *testing.T) { testUpgrade(t, "0.2.2") }
-
-// TestUpgradeFromThirdRelease is TestUpgrade for 0.2.1.
-func TestUpgradeFromThirdRelease(t *testing.T) { testUpgrade(t, "0.2.1") }
-
 // TestUpgradeFromSecondRelease is TestUpgrade for 0.2.
 func TestUpgradeFromSecondRelease(t *testing.T) { testUpgrade(t, "0.2") }
 

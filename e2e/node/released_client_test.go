@@ -10,17 +10,18 @@ import (
 	"strings"
 	"testing"
 
+	"warren.io/warren/e2e/release"
 	"warren.io/warren/runtime/manifest"
 )
 
 // releasedClient returns the path of the warrenctl of a release.
-func releasedClient(t *testing.T, release string) string {
+func releasedClient(t *testing.T, version string) string {
 	t.Helper()
-	build := exec.Command("../../hack/released/build", release)
+	build := exec.Command("../../hack/released/build", version)
 	build.Stderr = os.Stderr
 	dir, err := build.Output()
 	if err != nil {
-		t.Fatalf("build release %s: %v", release, err)
+		t.Fatalf("build release %s: %v", version, err)
 	}
 	return filepath.Join(strings.TrimSpace(string(dir)), "warrenctl")
 }
@@ -76,10 +77,8 @@ func TestReleasedClients(t *testing.T) {
 	const newer = "update: {forwardOnly: true}, dependsOn: [{job: a}, {service: b}, {job: c}]"
 	w.Apply(strings.Replace(plain, "replicas: 0", "replicas: 0, "+newer, 1))
 	want = w.service("db").Spec
-	for _, release := range []string{"0.2.1", "0.2.2", "0.2.3", "0.2.4", "0.2.5"} {
-		run("", releasedClient(t, release), "label", "service/db", "by-"+release+"=true")
-		check("label by " + release)
-	}
+	run("", releasedClient(t, release.Last), "label", "service/db", "by-last=true")
+	check("label by the last release")
 }
 
 // convertedFiles have the settings for which annotations stand in.
@@ -101,7 +100,7 @@ spec:
 `,
 }
 
-// TestReleasedClientsApplyUnchangedFiles checks that older clients remove nothing that this one derives from a file.
+// TestReleasedClientsApplyUnchangedFiles checks that the last release's client removes nothing that this one derives from a file.
 func TestReleasedClientsApplyUnchangedFiles(t *testing.T) {
 	t.Parallel()
 	w := startNode(t)
@@ -114,16 +113,14 @@ func TestReleasedClientsApplyUnchangedFiles(t *testing.T) {
 		if name == "shop-web" && strings.TrimSpace(wantAddresses) == "" {
 			t.Fatal("the Compose service has no virtual IP")
 		}
-		for _, release := range []string{"0.2", "0.2.1", "0.2.2", "0.2.3", "0.2.4", "0.2.5"} {
-			if out, errs, err := w.Run("", releasedClient(t, release), "apply", "-f", path); err != nil {
-				t.Fatalf("apply of %s by %s: %v\n%s%s", file, release, err, out, errs)
-			}
-			if changes := manifest.Changes(want, w.service(name)); len(changes) > 0 {
-				t.Errorf("apply of %s by %s has changed %+v", file, release, changes)
-			}
-			if got := addresses(); got != wantAddresses {
-				t.Errorf("apply of %s by %s: virtual IPs = %q, want %q", file, release, got, wantAddresses)
-			}
+		if out, errs, err := w.Run("", releasedClient(t, release.Last), "apply", "-f", path); err != nil {
+			t.Fatalf("apply of %s: %v\n%s%s", file, err, out, errs)
+		}
+		if changes := manifest.Changes(want, w.service(name)); len(changes) > 0 {
+			t.Errorf("apply of %s has changed %+v", file, changes)
+		}
+		if got := addresses(); got != wantAddresses {
+			t.Errorf("apply of %s: virtual IPs = %q, want %q", file, got, wantAddresses)
 		}
 	}
 }

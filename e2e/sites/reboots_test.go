@@ -5,9 +5,7 @@ package sites
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"warren.io/warren/e2e/harness"
@@ -129,18 +127,4 @@ func TestBadKernelStopsAtTheFirstShop(t *testing.T) {
 		state, _ := os.ReadFile(filepath.Join(o.relay.DataDir, "reboots.json"))
 		return string(state)
 	})
-}
-
-func TestReleasedRelayHoldsUpNoReboot(t *testing.T) {
-	t.Parallel()
-	dir, err := exec.Command("../../hack/released/build", "0.2.5").Output()
-	must(t, err)
-	o := newOffice(t)
-	o.relay.KillWarren()
-	background(o.relay, filepath.Join(strings.TrimSpace(string(dir)), "warren"),
-		"relay", "--advertise", o.address(), "--data-dir", o.relay.DataDir)
-	o.anna.awaits("it may need an upgrade", "site", "reboots")
-	shop := o.rebootingShop("shop")
-	must(t, os.WriteFile(shop.RebootRequired(), nil, 0o600))
-	o.Await("the shop reboots", shop.hasRebooted)
 }

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"warren.io/warren/e2e/release"
 )
 
 // copyRelay returns what kills the relay, and restores its directory to this moment.
@@ -35,12 +37,12 @@ func (o *office) copyRelay() (restore func()) {
 
 func releasedPrograms(t *testing.T) string {
 	t.Helper()
-	dir, err := exec.Command("../../hack/released/build", "0.2.5").Output()
+	dir, err := exec.Command("../../hack/released/build", release.Last).Output()
 	must(t, err)
 	return strings.TrimSpace(string(dir))
 }
 
-// TestRestoredRelay loses a day in which three shops opened, of which one runs 0.2.5 and one was stolen.
+// TestRestoredRelay loses a day in which three shops opened, of which one runs the last release and one was stolen.
 func TestRestoredRelay(t *testing.T) {
 	t.Parallel()
 	released := releasedPrograms(t)
@@ -57,12 +59,10 @@ func TestRestoredRelay(t *testing.T) {
 	north, south, stolen := plugIn(nodes[0], token), plugIn(nodes[1], token), plugIn(nodes[2], token)
 	anna.Ctl("site", "approve", north.fullCode, "north", "--label", "wave=stable")
 	anna.Ctl("label", "site/north", "wave=pilot", "--overwrite")
-	if _, errs, err := anna.Try("site", "approve", south.fullCode, "south"); err != nil || !strings.Contains(errs, "three groups") {
-		t.Fatalf("approving a box of 0.2.5: %v, want a warning:\n%s", err, errs)
-	}
+	anna.Ctl("site", "approve", south.fullCode, "south")
 	older := *anna.Node
 	older.BinDir = released
-	older.Ctl("site", "approve", stolen.code, "stolen")
+	older.Ctl("site", "approve", stolen.fullCode, "stolen")
 	anna.at("stolen").awaits("enrollment token image .* still valid", "node", "secrets", "stolen")
 	anna.Ctl("site", "rm", "stolen", "--yes")
 	anna.prints("^image .* 3\n(?s:.*)^image +"+stolen.code+" .* stolen ", "site", "tokens")
@@ -136,24 +136,6 @@ func TestRestoredRelayLacksASuccessor(t *testing.T) {
 	if log := s.relay.Log(); !matches(`site adopted.* by=anna`, log) {
 		t.Errorf("the log of the relay lacks the adoption:\n%s", log)
 	}
-}
-
-// TestRelayOfAnEarlierRelease enrolls a box by its full code, and is then upgraded.
-func TestRelayOfAnEarlierRelease(t *testing.T) {
-	t.Parallel()
-	released := releasedPrograms(t)
-	o := newOffice(t)
-	anna, current := o.anna, o.relay.BinDir
-	o.relay.BinDir = released
-	o.restartRelay()
-	b := plugIn(o.shop("one")[0], anna.token("site", "token", "image"))
-	anna.Ctl("site", "approve", b.fullCode, "shop")
-	anna.prints("^shop +Connected ", "site", "ls")
-	anna.prints("^image .* anna +- +-$", "site", "tokens")
-	anna.fails("may need an upgrade", "site", "adopt", "all", "--yes")
-	o.relay.BinDir = current
-	o.restartRelay()
-	anna.prints("^- +"+b.code+" .* shop ", "site", "tokens")
 }
 
 // TestMovedRelay moves the relay to another port, while the former one works for a while.

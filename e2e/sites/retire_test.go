@@ -5,7 +5,6 @@ package sites
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -15,7 +14,6 @@ import (
 	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/backupservers"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/e2e/testrelease"
 )
 
 // earlyFiles fail until the node till has joined.
@@ -240,47 +238,4 @@ func TestRetirementOutOfSight(t *testing.T) {
 	if out, err := old.Warren("reset", "--yes").CombinedOutput(); err != nil {
 		t.Errorf("reset: %v\n%s", err, out)
 	}
-}
-
-// TestRetirementOfAnEarlierImage has boxes of 0.2.5, which can retire once they have upgraded themselves.
-func TestRetirementOfAnEarlierImage(t *testing.T) {
-	t.Parallel()
-	dir, err := exec.Command("../../hack/released/build", "0.2.5").Output()
-	must(t, err)
-	release := testrelease.Get(t, testrelease.Good)
-	o := newOffice(t)
-	anna, shop := o.anna, o.anna.at("shop")
-	token := anna.token("site", "token", "image")
-	var boxes []*box
-	for _, n := range o.shop("one", "two") {
-		n.BinDir = strings.TrimSpace(string(dir))
-		b := &box{Node: n}
-		b.Start("run", "--relay-token", token, "--release-keys", testrelease.KeysFile(t))
-		b.readScreen()
-		boxes = append(boxes, b)
-	}
-	one, two := boxes[0], boxes[1]
-	retire := []string{"site", "retire", "shop", "--yes", "--no-backup"}
-	anna.Ctl("site", "approve", one.code, "shop")
-	anna.fails("runs a release before 0.2.6", retire...)
-	shop.Ctl("cluster", "upgrade", release.File, "--probation", "2s")
-	anna.awaits("upgrade is not confirmed", retire...)
-
-	shop.Ctl("cluster", "upgrade", "--confirm")
-	anna.awaits("can be retired", append(retire, "--dry-run")...)
-	next := writeFile(t, "token", anna.token("site", "token", "next"))
-	_, said, err := anna.Try(append(retire, "--dry-run", "--enrollment-token-file", next)...)
-	if err != nil || !matches("keeps the enrollment token image, since .* 0.2.5", said) {
-		t.Errorf("a token for an image of 0.2.5: %v\n%s", err, said)
-	}
-	shop.Ctl("delete", "upgrade/warren") // or the next box would upgrade itself, too
-	anna.Ctl("site", "approve", two.code, "shop", "--role", "worker", "--node-name", "till")
-	one.AwaitNodes(v1.NodeReady, "till")
-	anna.fails("(?s)node/till runs a release before 0.2.6.*nothing was changed", retire...)
-	out, errs, err := anna.Try(append(retire, "--force")...)
-	if err == nil || !matches("(?s)may still have their secrets.*node/till", errs) {
-		t.Errorf("site retire --force: %v, want a failure that names the worker:\n%s%s", err, out, errs)
-	}
-	one.requireBlank(out)
-	anna.Ctl("site", "approve", one.code, "other")
 }

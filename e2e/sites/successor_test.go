@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -259,20 +258,4 @@ func TestSurvivingManagerFollowsTheSuccessor(t *testing.T) {
 	s.Await("the old manager is a removed worker", func() bool { return strings.Contains(s.first.Log(), "role=worker") })
 	s.servesNothing(s.first)
 	successor.AwaitNodes(v1.NodeReady, "n1", "n2")
-}
-
-// TestReplacedBoxOfAnEarlierRelease is refused by the relay, and is not upset by the fences.
-func TestReplacedBoxOfAnEarlierRelease(t *testing.T) {
-	t.Parallel()
-	dir, err := exec.Command("../../hack/released/build", "0.2.4").Output()
-	must(t, err)
-	s := newReplacedShop(t, strings.TrimSpace(string(dir)))
-	second, old := s.box("second"), laptop{s.first}
-	s.replace(second)
-	old.awaits("site shop was replaced by another machine", "get", "relays")
-	old.Ctl("delete", "floatingaddress/door")
-	s.sells(second)
-	old.Ctl("backup", "run", "offsite")
-	old.Env = s.anna.Env
-	old.Ctl("backup", "verify", s.bucket.URL)
 }

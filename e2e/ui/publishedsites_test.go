@@ -15,6 +15,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/idp"
+	"warren.io/warren/e2e/release"
 	"warren.io/warren/e2e/testbed"
 )
 
@@ -64,10 +65,10 @@ func (o headOffice) awaitStreams(want int) {
 	})
 }
 
-// TestPublishedSites has Sam come by single sign-on, and Bob with a link. The site south runs 0.2.5.
+// TestPublishedSites has Sam come by single sign-on, and Bob with a link. The site south runs the last release.
 func TestPublishedSites(t *testing.T) {
 	t.Parallel()
-	released, err := exec.Command("../../hack/released/build", "0.2.5").Output()
+	released, err := exec.Command("../../hack/released/build", release.Last).Output()
 	if err != nil {
 		t.Fatal(err)
 	}
