@@ -3,6 +3,7 @@
 package cluster
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -54,6 +55,16 @@ func (w *workshop) fails(want string, args ...string) (said string) {
 		w.T.Fatalf("%q: %v\n%s%s\nwant %q", args, err, out, errs, want)
 	}
 	return out + errs
+}
+
+// program makes a file of the app executable, and returns its path.
+func (w *workshop) program(name string) string {
+	w.T.Helper()
+	path := filepath.Join(w.Dir, name)
+	if err := os.Chmod(path, 0o755); err != nil {
+		w.T.Fatal(err)
+	}
+	return path
 }
 
 // state has all that a build may change. A task that was replaced before may go at any time.
@@ -114,7 +125,15 @@ func TestBuildWithBuildah(t *testing.T) {
 		}
 	})
 	w.Describe("build: ., " + quickly)
-	w.apply("--build")
+	t.Log("another pipeline builds the same service before this one has saved its image")
+	w.Write("rival/compose.yaml", "name: shop\nservices: {web: {build: {dockerfile_inline: \"FROM scratch\\nCOPY compose.yaml /\"}}}")
+	w.Write("bin/buildah", fmt.Sprintf("#!/bin/sh\nbuildah \"$@\" || exit\n[ $1 != build ] || %s apply -f %s --build --dry-run\n",
+		artifacts.Warrenctl, filepath.Join(w.Dir, "rival/compose.yaml")))
+	w.apply("--build", "--builder", w.program("bin/buildah"))
+	w.Check(w.dev, 3)
+	if tags, _, err := w.dev.Run("", "buildah", "images"); err != nil || strings.Contains(tags, " new-") {
+		t.Errorf("the builds have left tags behind: %v\n%s", err, tags)
+	}
 	w.m.Ctl("rollout", "undo", "service/shop-web", "--wait")
 	w.Check(w.dev, 2)
 
@@ -135,10 +154,7 @@ func TestInterruptedSendingIsNamed(t *testing.T) {
 	w.dev.Ctl("compose", "-f", w.File(), "up", "-d")
 	w.Edit(2)
 	w.Write("bin/buildah", "#!/bin/sh\ncase $* in push*worker:sent*) kill -INT $PPID; exec sleep 60;; esac\nexec buildah \"$@\"\n")
-	interrupting := filepath.Join(w.Dir, "bin/buildah")
-	if err := os.Chmod(interrupting, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	interrupting := w.program("bin/buildah")
 	w.fails("has the new build of shop-web, and not of "+name, "apply", "-f", w.File(), "--build", "--builder", interrupting)
 	w.fails("newer build for service/shop-web, but not for service/shop-worker", "diff", "-f", w.File())
 

@@ -4,6 +4,7 @@ package build
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -50,7 +51,10 @@ type Images struct {
 	dir     string
 	files   []*os.File
 	list    []builtImage
-	built   map[string]bool // the tags of this run
+	loads   bool // the builder needs --load
+	// ownState is in tags that no other command uses, and ids has the image that each of them got.
+	ownState string
+	ids      map[string]string
 }
 
 type builtImage struct {
@@ -64,7 +68,7 @@ var building sync.Mutex
 
 // Run builds images without touching the cluster. The result has to be closed.
 func Run(p *ctl.Program, ctx context.Context, r Request) (_ *Images, err error) {
-	x := &Images{Request: r, p: p, Digests: map[string]string{}, built: map[string]bool{}}
+	x := &Images{Request: r, p: p, Digests: map[string]string{}, ids: map[string]string{}, ownState: "new-" + rand.Text()[:12]}
 	if err := x.plan(); err != nil {
 		return nil, err
 	}
@@ -74,8 +78,10 @@ func Run(p *ctl.Program, ctx context.Context, r Request) (_ *Images, err error) 
 	if x.dir, err = os.MkdirTemp(image.ScratchDir(p), "warren-build-"); err != nil {
 		return nil, err
 	}
+	x.loads = x.builder.needsLoad(ctx)
 	building.Lock()
 	defer building.Unlock()
+	defer x.removeOwnTags(ctx)
 	for i := range x.list {
 		if err := x.pack(ctx, &x.list[i]); err != nil {
 			if ctx.Err() != nil { // the error of an interrupted command is not shown
@@ -86,6 +92,15 @@ func Run(p *ctl.Program, ctx context.Context, r Request) (_ *Images, err error) 
 		}
 	}
 	return x, nil
+}
+
+// removeOwnTags leaves the images with the tags that the next build moves, so that they do not pile up.
+func (x *Images) removeOwnTags(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
+	defer cancel()
+	for _, tag := range meta.SortedKeys(x.ids) {
+		_ = x.builder.run(ctx, nil, "rmi", tag) // a failed build has made none
+	}
 }
 
 // Close removes the files.
@@ -122,7 +137,7 @@ func (x *Images) plan() error {
 func (x *Images) recipe(b compose.Build, platform string) []string {
 	args := append([]string{"--platform=" + platform}, b.Flags...)
 	for _, name := range meta.SortedKeys(b.Bases) {
-		args = append(args, "--build-context="+name+"=docker-image://"+x.tag("built", b.Bases[name], platform))
+		args = append(args, "--build-context="+name+"=docker-image://"+x.tag(x.ownState, b.Bases[name], platform))
 	}
 	if b.Inline != "" {
 		args = append(args, "--file=-")
@@ -136,16 +151,22 @@ func (x *Images) tag(state, service, platform string) string {
 	return fmt.Sprintf("localhost/warren/%s:%s-%s-%x", service, state, strings.ReplaceAll(platform, "/", "-"), cluster[:4])
 }
 
-// build runs the builder for one platform, first for the bases. names are further tags.
-func (x *Images) build(ctx context.Context, b compose.Build, platform string, names []string) error {
-	tag := x.tag("built", b.Service, platform)
-	if x.built[tag] {
+// idOf returns the ID of what this command has built for a service.
+func (x *Images) idOf(service, platform string) string {
+	return x.ids[x.tag(x.ownState, service, platform)]
+}
+
+// build runs the builder for one platform, first for the bases. names are further tags. Any tag but its own may name
+// an earlier build, or that of another command on this machine.
+func (x *Images) build(ctx context.Context, b compose.Build, platform string, names []string) (err error) {
+	own := x.tag(x.ownState, b.Service, platform)
+	if _, isBegun := x.ids[own]; isBegun {
 		return nil
 	}
 	if len(b.Problems) > 0 { // plan has not seen a base that is not wanted itself
 		return &manifest.Problems{List: b.Problems}
 	}
-	x.built[tag] = true
+	x.ids[own] = ""
 	for _, name := range meta.SortedKeys(b.Bases) {
 		if i := slices.IndexFunc(x.All, func(base compose.Build) bool { return base.Service == b.Bases[name] }); i >= 0 {
 			if err := x.build(ctx, x.All[i], platform, nil); err != nil {
@@ -154,8 +175,11 @@ func (x *Images) build(ctx context.Context, b compose.Build, platform string, na
 		}
 	}
 	args := []string{"build"}
-	for _, name := range append(names, tag) {
+	for _, name := range append(names, x.tag("built", b.Service, platform), own) {
 		args = append(args, "--tag="+name)
+	}
+	if x.loads {
+		args = append(args, "--load")
 	}
 	if x.Pull && len(b.Bases) == 0 { // no registry has a base that was just built
 		args = append(args, "--pull")
@@ -166,7 +190,8 @@ func (x *Images) build(ctx context.Context, b compose.Build, platform string, na
 	if err := cmd.Run(); err != nil {
 		return fmt.Errorf("%s build: %w", x.builder.name(), cmp.Or(ctx.Err(), err))
 	}
-	return nil
+	x.ids[own], err = x.builder.idOf(ctx, own)
+	return err
 }
 
 // pack builds an image for all its platforms, and writes its archive.
@@ -182,7 +207,7 @@ func (x *Images) pack(ctx context.Context, i *builtImage) (err error) {
 		}
 		var variant *os.File
 		if err = x.build(ctx, i.Build, platform, names); err == nil {
-			variant, err = x.save(ctx, x.tag("built", i.Service, platform))
+			variant, err = x.save(ctx, x.idOf(i.Service, platform))
 		}
 		if err == nil {
 			err = errors.Join(archive.add(variant, platform), variant.Truncate(0))
@@ -210,12 +235,12 @@ func (x *Images) newFile() (*os.File, error) {
 	return f, err
 }
 
-func (x *Images) save(ctx context.Context, tag string) (*os.File, error) {
+func (x *Images) save(ctx context.Context, idOrTag string) (*os.File, error) {
 	f, err := x.newFile()
 	if err != nil {
 		return nil, err
 	}
-	return f, x.builder.save(ctx, tag, f)
+	return f, x.builder.save(ctx, idOrTag, f)
 }
 
 // Send imports the images. The builder keeps each under a tag, as the base for the deltas of the next time.
@@ -226,7 +251,7 @@ func (x *Images) Send(ctx context.Context, s *client.Store) error {
 			return fmt.Errorf("send %s: %w", i.Image, err)
 		}
 		for _, platform := range i.platforms {
-			if err := x.builder.run(ctx, nil, "tag", x.tag("built", i.Service, platform), x.tag("sent", i.Service, platform)); err != nil {
+			if err := x.builder.run(ctx, nil, "tag", x.idOf(i.Service, platform), x.tag("sent", i.Service, platform)); err != nil {
 				x.p.Note("warning: the next build of %s gets no deltas from this one: %v", i.Image, err)
 			}
 		}

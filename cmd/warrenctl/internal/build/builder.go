@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -67,6 +68,27 @@ func (b builder) talksToWarren(ctx context.Context) bool {
 	return strings.TrimSpace(string(platform)) == "Warren"
 }
 
+// needsLoad reports whether the builder is buildx, whose drivers may keep a result only in their cache. Docker's
+// classic builder and buildah refuse the flag --load.
+func (b builder) needsLoad(ctx context.Context) bool {
+	if b.name() != "docker" {
+		return false
+	}
+	help, _ := b.command(ctx, "build", "--help").Output() // if it fails, so will the build
+	return slices.Contains(strings.Fields(string(help)), "--load")
+}
+
+// idOf returns the ID of the image that has a tag now.
+func (b builder) idOf(ctx context.Context, tag string) (string, error) {
+	var listed strings.Builder
+	err := b.run(ctx, &listed, "images", "--quiet", "--no-trunc", tag)
+	ids := slices.Compact(strings.Fields(listed.String())) // some print a line for each name of the image
+	if err != nil || len(ids) != 1 {
+		return "", errors.Join(fmt.Errorf("%s has not kept the image that it has built", b.name()), err)
+	}
+	return strings.TrimPrefix(ids[0], "sha256:"), nil
+}
+
 // stopTimeout is how long an interrupted builder may take to remove its containers.
 const stopTimeout = 10 * time.Second
 
@@ -79,12 +101,10 @@ func (b builder) command(ctx context.Context, args ...string) *exec.Cmd {
 }
 
 // run runs a command whose messages matter only if it fails. out may be nil.
-func (b builder) run(ctx context.Context, out *os.File, args ...string) error {
+func (b builder) run(ctx context.Context, out io.Writer, args ...string) error {
 	var said strings.Builder
 	cmd := b.command(ctx, args...)
-	if cmd.Stderr = &said; out != nil {
-		cmd.Stdout = out
-	}
+	cmd.Stdout, cmd.Stderr = out, &said
 	if err := cmd.Run(); err != nil {
 		return fmt.Errorf("%s %s: %w", b.name(), args[0], errors.Join(err, lastLine(said.String())))
 	}
@@ -98,10 +118,10 @@ func lastLine(text string) error {
 	return errors.New(text[strings.LastIndexByte(text, '\n')+1:])
 }
 
-// save writes an image to an empty file, as docker save does.
-func (b builder) save(ctx context.Context, tag string, to *os.File) error {
+// save writes the image with an ID or a tag to an empty file, as docker save does.
+func (b builder) save(ctx context.Context, image string, to *os.File) error {
 	if b.name() == "buildah" {
-		return b.run(ctx, nil, "push", "--quiet", tag, "docker-archive:"+to.Name())
+		return b.run(ctx, nil, "push", "--quiet", image, "docker-archive:"+to.Name())
 	}
-	return b.run(ctx, to, "save", tag) // Docker as a snap can open few directories
+	return b.run(ctx, to, "save", image) // Docker as a snap can open few directories
 }
