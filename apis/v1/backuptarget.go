@@ -42,6 +42,9 @@ type BackupTargetSpec struct {
 	Volumes []string `json:"volumes,omitempty"`
 	// ExcludeVolumes are volumes that are not backed up, such as caches.
 	ExcludeVolumes []string `json:"excludeVolumes,omitempty"`
+	// ExcludeHostData are services whose host paths and changes to uploaded files need no backup. No target has those, so it is
+	// Incomplete while any other service has such data. Since 0.2.7.
+	ExcludeHostData []string `json:"excludeHostData,omitempty"`
 }
 
 // BackupRetention keeps each backup that one of its fields asks for. Periods without a backup do not count.
@@ -129,11 +132,12 @@ func (s *BackupTargetSpec) Validate(p *meta.Problems, at string) {
 			p.Add(at+".keep."+field, "%d is out of range; 0 to %d are allowed", n, maxKeptBackups)
 		}
 	}
-	checkVolumeNames(p, at+".volumes", s.Volumes)
-	checkVolumeNames(p, at+".excludeVolumes", s.ExcludeVolumes)
+	checkNamesOfTarget(p, at+".volumes", s.Volumes)
+	checkNamesOfTarget(p, at+".excludeVolumes", s.ExcludeVolumes)
+	checkNamesOfTarget(p, at+".excludeHostData", s.ExcludeHostData)
 }
 
-func checkVolumeNames(p *meta.Problems, at string, names []string) {
+func checkNamesOfTarget(p *meta.Problems, at string, names []string) {
 	for i, name := range names {
 		if why := meta.CheckName(name); why != "" {
 			p.Add(at+index(i), "%s", why)

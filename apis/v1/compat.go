@@ -83,6 +83,8 @@ var featureSince = map[Feature]string{
 	FeatureFences: "0.2.6",
 
 	FeatureProjects: "0.2.6",
+
+	FeatureImageVolumes: "0.2.7",
 }
 
 // versionHas reports whether the release of a version came with a feature.

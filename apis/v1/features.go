@@ -86,6 +86,8 @@ const (
 	FeatureFences Feature = "Fences" // it changes internal while a task runs, and knows egress, closedRanges and status.fence
 
 	FeatureProjects Feature = "Projects" // it keeps limited users and their git sources within their projects
+
+	FeatureImageVolumes Feature = "ImageVolumes" // as the leader, it adds the volumes of images to services that are not from Compose
 )
 
 // Supports reports whether a node is known to have a feature. A node that has not reported yet supports none.

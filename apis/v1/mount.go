@@ -226,10 +226,10 @@ func nested(a, b string) bool {
 	return strings.HasPrefix(a, b) || strings.HasPrefix(b, a)
 }
 
-// UnmountedPaths returns the volumes of their images at which tasks have no mount, sorted. Tasks of Compose services are about to get them.
+// UnmountedPaths returns the volumes of their images at which tasks run without a mount, sorted. One that has not started may yet get them.
 func UnmountedPaths(tasks ...*Task) (paths []string) {
 	for _, t := range tasks {
-		if t.Metadata.Deleted.IsZero() && t.Metadata.Annotations[AnnotationCompose] == "" {
+		if t.Metadata.Deleted.IsZero() && !t.Status.StartedAt.IsZero() {
 			paths = append(paths, t.Status.Unmounted...)
 		}
 	}

@@ -77,8 +77,8 @@ const AnnotationCompose = "compose.warren.io/mode"
 
 // The values of AnnotationCompose.
 const (
-	ComposeStandalone = "standalone" // written for one machine: a task that writes a host path stays on its node
-	ComposeSwarm      = "swarm"      // written for a cluster
+	ComposeStandalone = "standalone" // written for one machine
+	ComposeSwarm      = "swarm"      // has keys of a swarm. That is a guess, so it never lets a task leave its data.
 )
 
 // NodeLoss says what happens to tasks on a node that is down. Tasks of global services always wait for their node.
@@ -127,7 +127,7 @@ type ServiceStatus struct {
 	Inputs *ServiceInputs `json:"inputs,omitempty"`
 	// Nodes are the nodes of the slots, in their order, for a service that stays where it has written a host path. Since 0.2.1.
 	Nodes []string `json:"nodes,omitempty"`
-	// ImageVolumes are the paths that images of a Compose service have declared as volumes. Each slot has a Volume for each of them,
+	// ImageVolumes are the paths that images of the service have declared as volumes. Each slot has a Volume for each of them,
 	// unless the service mounts something there. Since 0.2.1.
 	ImageVolumes []string `json:"imageVolumes,omitempty"`
 	// Dependencies is about the entries of spec.dependsOn. Since 0.2.1.

@@ -165,8 +165,7 @@ func (o *observed) holdsUpDependency(t, next *v1.Task) bool {
 // read them, and their slots have none.
 func (sl *slots) homesOfChangedFiles() []string {
 	spec := &sl.svc.Spec
-	mayMove := sl.svc.Metadata.Annotations[v1.AnnotationCompose] == v1.ComposeSwarm
-	if spec.Mode != v1.Replicated || mayMove || !spec.HasWritableSources() {
+	if spec.Mode != v1.Replicated || !spec.HasWritableSources() {
 		return nil
 	}
 	homes := make([]string, max(*spec.Replicas, len(sl.svc.Status.Nodes)))
@@ -216,7 +215,8 @@ func (o *observed) learnImageVolumes(p *plan) []string {
 				paths = append(paths, m.Path)
 			}
 		}
-		if lacksImageVolumes(t) {
+		// A task from a Kubernetes manifest is held back only if an earlier leader has not marked it. Its successor is marked.
+		if o.lacksImageVolumes(t) && o.svc.Metadata.Annotations[v1.AnnotationKubernetes] == "" {
 			paths = append(paths, t.Status.Unmounted...)
 		}
 		for _, dir := range paths {
@@ -231,8 +231,7 @@ func (o *observed) learnImageVolumes(p *plan) []string {
 }
 
 // knownImageVolumes returns the recorded paths. A new service gets those of an earlier one of its name, which its
-// present image may not declare. It need not be marked as Compose's: warrenctl 0.2 does not do that, and would
-// start it empty.
+// present image may not declare.
 func (o *observed) knownImageVolumes() []string {
 	known := o.svc.Status.ImageVolumes
 	if o.svc.Status.Count > 0 {

@@ -63,7 +63,7 @@ func (rs *replicas) fillSlot(s slot) {
 		rs.retry(s, t)
 	case rs.slots.failsWithDisk(s, t):
 		rs.standInOrReplace(s, t)
-	case lacksImageVolumes(t):
+	case rs.lacksImageVolumes(t):
 		rs.replaceUnstarted(s, t, happened("the image declares a volume at %s", strings.Join(t.Status.Unmounted, " and ")))
 	case rs.isMisnamed(t):
 		rs.replaceUnstarted(s, t, happened("the data of %s was written under another host name", t.Metadata.Name))

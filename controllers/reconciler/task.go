@@ -34,6 +34,9 @@ func (b *taskBuilder) newTask(s slot, count int64) *v1.Task {
 	maps.Copy(t.Metadata.Labels, b.svc.Spec.Labels)
 	t.Metadata.Annotate(v1.AnnotationRestartedAt, b.svc.Metadata.Annotations[v1.AnnotationRestartedAt])
 	t.Metadata.Annotate(v1.AnnotationCompose, b.svc.Metadata.Annotations[v1.AnnotationCompose])
+	if b.svc.Metadata.Annotations[v1.AnnotationKubernetes] != "" { // without the origin, which would declare a project
+		t.Metadata.Annotate(v1.AnnotationKubernetes, "true")
+	}
 	if b.refs.exact {
 		t.Metadata.Annotate(v1.AnnotationExactSources, "true")
 	}

@@ -11,6 +11,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/policy"
 )
 
 // newVolumes returns the volumes that the next task of a slot lacks. ok is false while one is being deleted.
@@ -117,10 +118,9 @@ func isImageVolume(t *v1.Task, m v1.Mount) bool {
 	return m.Volume != "" && m.Volume == imageVolumeName(t.Spec.Service, slotOf(t), m.Path)
 }
 
-// lacksImageVolumes reports whether a task of a Compose service has found volumes in its image. Its node does not
-// start it.
-func lacksImageVolumes(t *v1.Task) bool {
-	return len(t.Status.Unmounted) > 0 && t.Metadata.Annotations[v1.AnnotationCompose] != ""
+// lacksImageVolumes reports whether a task has found volumes in its image, for which its node holds it back.
+func (o *observed) lacksImageVolumes(t *v1.Task) bool {
+	return len(t.Status.Unmounted) > 0 && policy.NeedsImageVolumes(t, func() []*v1.Node { return o.nodes })
 }
 
 // imageMounts returns the mounts that a slot needs in addition to those of a template.

@@ -86,7 +86,7 @@ func TestHostDataOnNewMachine(t *testing.T) {
 	m.Ctl("node", "cordon", "m")
 	m.Apply(fmt.Sprintf(`apiVersion: warren.io/v1
 kind: Service
-metadata: {name: db}
+metadata: {name: db, annotations: {compose.warren.io/mode: swarm}} # as from a Compose file with replicas: 1
 spec:
   image: warren.io/hello:1
   args: [-rows, /data/rows]

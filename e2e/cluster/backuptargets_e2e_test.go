@@ -200,6 +200,12 @@ func TestSiteBacksUpToNodes(t *testing.T) {
 		t.Errorf("a new stick counts as a loss:\n%s", out)
 	}
 	s.awaitOutput(`stick +Restorable +1/1`, "get", "backuptargets")
+
+	s.m.Apply(fmt.Sprintf("{apiVersion: warren.io/v1, kind: Service, metadata: {name: nvr}, "+
+		"spec: {image: 'warren.io/hello:1', mounts: [{path: /media, hostPath: %q}]}}", holder.DataDir))
+	s.awaitOutput(`stick +Incomplete +1/1`, "get", "backuptargets")
+	s.m.Ctl("patch", "backuptarget/stick", "-p", `{"spec": {"excludeHostData": ["nvr"]}}`)
+	s.awaitOutput(`stick +Restorable +1/1`, "get", "backuptargets")
 }
 
 // TestSiteBacksUpToServers goes on without the manager, and restores the volume after its node was lost.

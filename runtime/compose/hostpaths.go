@@ -23,13 +23,3 @@ func (c *serviceConverter) createHostPaths(o *v1.Service) {
 	}
 	o.Metadata.Annotate(v1.AnnotationCreateHostPaths, strings.Join(paths, "\n"))
 }
-
-// warnOfMovingWriter warns of a service that may leave its data behind. As little as replicas: 1 lets it move.
-func (c *serviceConverter) warnOfMovingWriter() {
-	d, paths := c.in.Deploy, c.spec.DataPaths()
-	mayMove := mode(d) == v1.ComposeSwarm && c.spec.Mode != v1.Global && len(d.Placement.Constraints) == 0
-	if mayMove && len(paths) > 0 {
-		c.warn(at("services", c.in.Name, "deploy"), "lets the service move to a node without its data in %s, as in a swarm; "+
-			"unless all nodes share that, add a constraint like node.hostname == NAME", strings.Join(paths, ", "))
-	}
-}

@@ -88,7 +88,6 @@ func (all *converter) service(s *types.ServiceConfig) *v1.Service {
 	o.Metadata.Annotate(v1.AnnotationAnonymousVolumes, strings.Join(c.anonymousVolumes, " "))
 	o.Metadata.Annotate(v1.AnnotationCompose, mode(s.Deploy))
 	c.describeContainers(o)
-	c.warnOfMovingWriter()
 	if policy := c.pullPolicy(); policy != "" {
 		o.Metadata.Annotate(v1.AnnotationPullPolicy, string(policy))
 	}

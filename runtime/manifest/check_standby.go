@@ -54,11 +54,8 @@ func takeoverProblems(svc *v1.Service, v *v1.Volume, uncopied []*v1.Volume, node
 	const cannot = "it cannot follow the volume, since "
 	add := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
 	tied := ties.Of(svc, nil)
-	switch tied.HostPaths {
-	case ties.Holds:
+	if tied.HostPaths == ties.Holds {
 		add(cannot + "it stays with the host paths that it writes; use a volume, or mount them read-only")
-	case ties.LeftBehind:
-		add("what it writes to host paths does not follow the volume")
 	}
 	if tied.Uploads == ties.LeftBehind {
 		add("what it writes to uploaded files does not follow the volume; use a volume, or mount them read-only")

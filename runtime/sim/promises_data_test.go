@@ -80,8 +80,8 @@ func (s *story) checkData(p *instance) {
 		return
 	}
 	keepsFiles := fs.has("host path") || before.on.machine.SavedFiles(p.task.Service, p.task.Slot) != 0
-	// A swarm moves such tasks. node drain warns of what a StartFirst task saves last, and volume move of uploads.
-	isAsked := fs.has("compose for a swarm") || fs.has("start first") && fs.has("saves at its stop") ||
+	// node drain warns of what a StartFirst task saves last, and volume move of uploads.
+	isAsked := fs.has("start first") && fs.has("saves at its stop") ||
 		s.appOf(p.edition).wasMoved && !fs.has("host path")
 	isUnknowable := !fs.has("host path") && s.savedOutOfReach(before)
 	if keepsFiles && before.on != p.on && !isAsked && !isUnknowable && !s.wasTold(p.name, "does not follow the volume") {

@@ -201,6 +201,7 @@ func TestRebalanceFails(t *testing.T) {
 			checked := func(s *v1.Service) {
 				monitor, deadline := meta.Duration(10*time.Second), meta.Duration(time.Minute)
 				s.Spec.Readiness, s.Spec.Update = &v1.Readiness{TCP: &v1.TCPCheck{Port: 80}}, &v1.Update{Monitor: &monitor, ProgressDeadline: &deadline}
+				s.Metadata.Annotate(v1.AnnotationKubernetes, "default/Deployment/web") // it gets no volumes for its image
 			}
 			w := New(Config{Seed: 1, Nodes: 1, Lag: 50 * time.Millisecond, StepTime: time.Second, RebalanceAfter: 30 * time.Second})
 			for _, image := range []string{"hello:1", "hello:2"} {

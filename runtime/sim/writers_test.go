@@ -137,11 +137,11 @@ func TestHostPathStays(t *testing.T) {
 	stays("down", "")
 	settle(t, w, 2*time.Minute)
 	apply("hello:2", v1.ComposeSwarm, 1)
+	w.Cut(0, 90*time.Second)
+	stays("written for a swarm, and down", "")
+	settle(t, w, 2*time.Minute)
 	w.setNodeSpec(0, gentle)
-	run(t, w, time.Minute)
-	if tasksOn(w, "n001") != 0 {
-		t.Fatal("a service for a swarm stays on its drained node")
-	}
+	stays("written for a swarm, and drained", "its host path is on node n001, which is drained")
 }
 
 // Of several replicas only one writes a SingleWriter volume. Those that wait for their turn do not hold up an update, also if all of

@@ -31,7 +31,8 @@ func (s *explainer) backupTarget(t *v1.BackupTarget) {
 	if slices.ContainsFunc(all, health.HasLostBackups) {
 		s.addCommand("warrenctl backup run %s --accept-loss   # once you know who removed the backups", t.Metadata.Name)
 	}
-	if s.assessment.Health >= Degraded && s.assessment.Reason != health.ReasonBackupsLost && s.assessment.Reason != health.ReasonOtherCluster {
+	lasting := []string{health.ReasonBackupsLost, health.ReasonOtherCluster, health.ReasonIncomplete}
+	if s.assessment.Health >= Degraded && !slices.Contains(lasting, s.assessment.Reason) {
 		s.addCommand("warrenctl backup run %s   # to try again now", t.Metadata.Name)
 	}
 	s.events(false)

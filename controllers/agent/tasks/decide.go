@@ -83,9 +83,7 @@ func (d *decision) start(t *v1.Task, attempt, failures int) {
 		PullPolicy: v1.PullPolicyOf(&t.Metadata, ""), LastDigest: v1.PinnedIn(t, v1.AnnotationLastImages).Digest(t.Spec.Image),
 	}
 	d.want.Template.Devices = v1.EffectiveDevices(t, t.Spec.Devices)
-	if t.Metadata.Annotations[v1.AnnotationCompose] != "" {
-		d.want.KeepFiles, d.want.NeedsImageVolumes = true, true
-	}
+	d.want.KeepFiles = t.Metadata.Annotations[v1.AnnotationCompose] != ""
 	d.want.Healthcheck, d.want.MustFinish = healthcheckOf(t), policy.MustFinish(t)
 }
 

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"warren.io/warren/apis/meta"
@@ -13,6 +14,7 @@ import (
 	"warren.io/warren/controllers/internal/changedfiles"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/policy/fence"
 )
 
@@ -103,6 +105,7 @@ func (c *Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (c
 	gate := c.beginAdmissions(ctx, tx, all, states)
 	defer gate.end()
 	ranks, ended := newStandings(tx, all), endings{}
+	nodes := sync.OnceValue(func() []*v1.Node { return control.List[v1.Node](tx) })
 	var d decision // it and own are large, so all tasks use the same memory
 	var own []host.Task
 	for i, t := range all {
@@ -128,6 +131,7 @@ func (c *Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (c
 		fences.admit(t, s, &d)
 		c.addNodeLabels(tx, t, s, &d)
 		memory.admit(t, s, &d)
+		d.want.NeedsImageVolumes = policy.NeedsImageVolumes(t, nodes)
 		inputs := func() host.Task { return c.sidecarInputs(tx, t, s, all, running, delivered) }
 		own = append(own[:0], d.otherContainers(t, s, states, tx.Now(), inputs)...)
 		memory.announce(t, &d)

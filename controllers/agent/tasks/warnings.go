@@ -33,9 +33,9 @@ func firstWarning(containers []host.State) v1.TaskWarning {
 	return v1.TaskWarning{}
 }
 
-// featuresChanged triggers a run when the managers may have learned status.warning or status.fence, or forgotten it.
+// featuresChanged triggers a run when the managers may have learned something that tasks depend on, or forgotten it.
 func featuresChanged(old, new *v1.Node) []string {
-	for _, f := range []v1.Feature{v1.FeatureTaskWarnings, v1.FeatureFences} {
+	for _, f := range []v1.Feature{v1.FeatureTaskWarnings, v1.FeatureFences, v1.FeatureImageVolumes} {
 		lacks := func(n *v1.Node) bool { return n != nil && v1.ManagerLacking([]*v1.Node{n}, f) != nil }
 		if lacks(old) != lacks(new) {
 			return control.One(old, new)

@@ -54,7 +54,7 @@ func strayMessage(container, storage string) string {
 // hostDataOf returns the host paths at which a task expects data. One that has run expects its own: the cluster may
 // have been recovered on another machine since.
 func hostDataOf(t *v1.Task) []string {
-	hasHome := t.Spec.Slot > 0 && t.Spec.Job == "" && t.Metadata.Annotations[v1.AnnotationCompose] != v1.ComposeSwarm
+	hasHome := t.Spec.Slot > 0 && t.Spec.Job == ""
 	if hasHome && t.Status.Phase == v1.TaskRunning {
 		return t.Spec.DataPaths()
 	}

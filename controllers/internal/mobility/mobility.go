@@ -17,7 +17,7 @@ func WhyStays(tx *control.Tx, svc *v1.Service, t *v1.Task) string {
 	case HasData(t):
 		return "they have data on their nodes"
 	case KeepsRoot(svc, t):
-		return "they are of a Compose service for one machine, and keep the files that they write"
+		return "they are of a Compose service, and keep the files that they write"
 	case t.Spec.HasDevices():
 		return "they use devices of their nodes"
 	case t.Spec.HostNetwork || slices.ContainsFunc(s.Published(), isHostPort):

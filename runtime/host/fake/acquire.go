@@ -92,7 +92,7 @@ func (b *container) pull() error {
 		return wait
 	}
 	if b.behavior.ImageVolume {
-		b.life.Unmounted = []string{"/data"}
+		b.life.Unmounted = b.life.Task.Template.Unmounted([]string{"/data"})
 	}
 	return nil
 }

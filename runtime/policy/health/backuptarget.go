@@ -14,6 +14,9 @@ import (
 // ReasonRestorable is the state of a healthy BackupTarget or BackupSeries.
 const ReasonRestorable = "Restorable"
 
+// ReasonIncomplete is the state of a BackupTarget while services keep data outside of volumes, which no backup has.
+const ReasonIncomplete = "Incomplete"
+
 // Reasons of the condition BackedUp of a BackupSeries.
 const (
 	// reasonArchived means that the newest backup cannot be read until the provider restores it.
@@ -148,7 +151,24 @@ func (v *Input) assessTarget(t *v1.BackupTarget) (worst Assessment) {
 			worst = worse(worst, assessed(Degraded, "VolumeMissing", "spec.volumes names %s, which is no local volume", name))
 		}
 	}
-	return worst
+	if worst.Health >= Degraded { // a site may live with an incomplete target, and that must not hide a failure
+		return worst
+	}
+	return worse(worst, v.assessCompleteness(t))
+}
+
+// assessCompleteness says whether a restore would lack data that the user has not excluded.
+func (v *Input) assessCompleteness(t *v1.BackupTarget) Assessment {
+	lacking := slices.DeleteFunc(LocalDataOf(*v), func(d LocalData) bool { return slices.Contains(t.Spec.ExcludeHostData, d.service) })
+	if len(lacking) == 0 {
+		return Assessment{}
+	}
+	a := assessed(Degraded, ReasonIncomplete, "%s; if it needs no backup, add %s to spec.excludeHostData",
+		lacking[0].Describe("is in no backup"), lacking[0].service)
+	if len(lacking) > 1 {
+		a.Message += fmt.Sprintf(" (and %d more)", len(lacking)-1)
+	}
+	return a
 }
 
 // backupSeriesAspects has no topic, since the target reports for all of its series at once.

@@ -63,7 +63,7 @@ func Of(svc *v1.Service, t *v1.Task) (ties Ties) {
 	if len(r.Status.Unmounted) > 0 {
 		ties.Scratch = Ends
 	}
-	if r.composeMode == v1.ComposeStandalone && !r.Spec.ReadOnlyRootFilesystem {
+	if r.composeMode != "" && !r.Spec.ReadOnlyRootFilesystem {
 		ties.Root = Ends
 	}
 	if writesVolume && r.Spec.Slot > 0 && r.hostnameWouldChange() {
@@ -110,16 +110,12 @@ func (r replica) hostPathTie(m *v1.Mount) Tie {
 		return Holds
 	case !slices.Contains(r.Spec.DataPaths(), path.Clean(m.HostPath)):
 		return Needed
-	case r.composeMode == v1.ComposeSwarm: // a swarm moves such tasks
-		return LeftBehind
 	}
 	return Holds
 }
 
 func (r replica) uploadTie() Tie {
 	switch {
-	case r.composeMode == v1.ComposeSwarm && r.Spec.Slot > 0:
-		return LeftBehind
 	case len(r.Spec.Volumes()) > 0: // the volume goes first, or it could neither move nor fail over
 		return LeftBehind
 	case r.Status.ChangedFiles:

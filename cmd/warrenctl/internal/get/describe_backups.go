@@ -37,5 +37,6 @@ func backupTargetLines(t *v1.BackupTarget) [][2]string {
 		{"bandwidth", ctl.When(s.Bandwidth > 0, v1.Size(s.Bandwidth)+" per second and node")},
 		{"volumes", cmp.Or(strings.Join(s.Volumes, ", "), "all local ones")},
 		{"except", strings.Join(s.ExcludeVolumes, ", ")},
+		{"except host data", strings.Join(s.ExcludeHostData, ", ")},
 	}
 }
