@@ -3,9 +3,11 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -100,7 +102,7 @@ func (w *testNode) importDatabaseImage(t *testing.T) {
 	w.Ctl("image", "import", writeArchive(t, filepath.Join(t.TempDir(), "db.tar"), "warren.io/db:1", img))
 }
 
-// TestImageVolumes checks that Compose services keep their data as in Docker, and that others are warned.
+// TestImageVolumes checks that services keep what they write to the volumes of their images, as in Docker.
 func TestImageVolumes(t *testing.T) {
 	t.Parallel()
 	w, file := startNode(t), filepath.Join(t.TempDir(), "compose.yaml")
@@ -146,30 +148,56 @@ func TestImageVolumes(t *testing.T) {
 	apply(2)
 	hasRow("delete and apply", w.awaitTask("shop-db", "runs", ready))
 
-	applyByReleased := func() {
-		t.Helper()
-		if out, errs, err := w.Run("", releasedClient(t, "0.2"), "apply", "-f", file); err != nil {
-			t.Fatalf("apply by 0.2: %v\n%s%s", err, out, errs)
-		}
+	plain, spec := filepath.Join(t.TempDir(), "plain.yaml"), "image: warren.io/db:1\nargs: [-rows, /data/rows]\nupdate: {minHealthyTime: 0s}"
+	write(t, plain, service("plain", spec))
+	if r := w.try("apply", "-f", plain, "--wait"); r.code != 0 || strings.Contains(r.err, "nothing is mounted") {
+		t.Fatalf("apply --wait exits with %d: %s", r.code, r.err)
 	}
-	const warning = "nothing is mounted at /data"
-	w.Ctl("delete", "-f", file)
-	w.awaitNoOrphans()
-	applyByReleased()
-	db = w.awaitTask("shop-db", "runs", ready)
-	hasRow("delete, and apply by 0.2", db)
-	w.Ctl("delete", "-f", file)
-	w.Ctl("delete", "volume/"+db.Spec.SlotVolumes[0], "--wait")
-	w.awaitNoOrphans()
-	applyByReleased()
-	db = w.awaitTask("shop-db", "lacks its volume", func(x *v1.Task) bool { return len(x.Status.Unmounted) > 0 })
-	contains(t, "why", w.try("why", "service/shop-db").out, warning)
-	apply(3)
-	hasRow("the deletion of its volume, and apply by 0.2 and by this release", w.awaitSuccessor(db))
+	db = w.awaitTask("plain", "runs", ready)
+	w.addRow(db)
+	if err := syscall.Kill(db.Status.PID, syscall.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+	hasRow("a crash", w.awaitTask("plain", "is restarted", restarted(1)))
 
-	plain := filepath.Join(t.TempDir(), "plain.yaml")
-	write(t, plain, service("plain", "image: warren.io/db:1\nupdate: {minHealthyTime: 0s}"))
-	contains(t, "apply --wait", w.try("apply", "-f", plain, "--wait").err, warning)
-	contains(t, "describe", w.Ctl("describe", "service/plain"), warning)
-	w.Await("an event", func() bool { return len(w.events("task/plain-1-1", "Unmounted")) == 1 })
+	// A volume of its own takes over only with the data.
+	write(t, plain, service("plain", spec+"\nmounts: [{path: /data, volume: rows}]")+
+		"\n---\n{apiVersion: warren.io/v1, kind: Volume, metadata: {name: rows}}")
+	ofImage := db.Spec.SlotVolumes[0]
+	if r := w.try("apply", "-f", plain); r.code == 0 || !strings.Contains(r.err, "warrenctl volume export "+ofImage) {
+		t.Fatalf("apply with an empty volume exits with %d: %s", r.code, r.err)
+	}
+	archive := filepath.Join(t.TempDir(), "rows.tar")
+	w.Ctl("volume", "export", ofImage, "-o", archive)
+	w.Ctl("volume", "import", "rows", archive)
+	w.Ctl("apply", "-f", plain)
+	hasRow("the move to a volume of its own", w.awaitSuccessor(db))
+}
+
+// TestUnreadableDirectory applies a project whose data belongs to another user, as after it has run in Docker.
+func TestUnreadableDirectory(t *testing.T) {
+	t.Parallel()
+	w, dir := startNode(t), t.TempDir()
+	file, data := filepath.Join(dir, "compose.yaml"), filepath.Join(dir, "data")
+	write(t, file, "name: shop\nservices: {db: {image: 'warren.io/hello:1', volumes: ['./data:/data']}}")
+	if err := errors.Join(os.Mkdir(data, 0o700), os.WriteFile(data+"/rows", []byte("own"), 0o644), os.Chown(data, 999, 999)); err != nil {
+		t.Fatal(err)
+	}
+	asUser := func(args ...string) result {
+		return w.run("", "setpriv", append([]string{"--bounding-set=-dac_override,-dac_read_search", artifacts.Warrenctl}, args...)...)
+	}
+	if r := asUser("apply", "-f", file); r.code == 0 || !strings.Contains(r.err, "volume import shop-dir-data data") {
+		t.Fatalf("apply exits with %d: %s", r.code, r.err)
+	}
+	r := asUser("bundle", "create", "-f", dir, "--key", w.acceptBundles(), "--allow-missing", "-o", filepath.Join(t.TempDir(), "a.bundle"))
+	if r.code == 0 || !strings.Contains(r.err, "cannot read the directory data") {
+		t.Errorf("bundle create exits with %d: %s", r.code, r.err)
+	}
+	w.Ctl("volume", "import", "shop-dir-data", data)
+	if r := asUser("apply", "-f", file); r.code != 0 {
+		t.Fatalf("after the import, apply exits with %d: %s", r.code, r.err)
+	}
+	if got := fileIn(w.awaitTask("shop-db", "runs", ready), "/data/rows"); got != "own" {
+		t.Errorf("the task has %q, want own", got)
+	}
 }

@@ -40,7 +40,7 @@ func canRenameVolume(a *app, _ release) bool {
 	return a.way == &byFile || a.way == &byKiosk || a.way == &byGit
 }
 
-// renameVolume offers a manifest with a renamed volume. An operator is warned, and a source refuses it.
+// renameVolume offers a manifest with a renamed volume. It is refused.
 func renameVolume(d *day, a *app) {
 	a.volumeSuffix = renamedSuffix
 	text := a.manifest()

@@ -13,6 +13,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/osfile"
+	"warren.io/warren/runtime/manifest"
 )
 
 // visible returns the entries of a directory, except for files like .gitkeep.
@@ -55,15 +56,16 @@ func (c *converter) directory(here []string, m types.ServiceVolumeConfig, near s
 	if len(entries) == 0 && !c.earlier && !c.isNeverFilled(m.Source) {
 		c.keepOwner(&c.volumes[name].Spec, m.Source)
 	}
-	switch {
+	switch isUnreadable := err != nil && !errors.Is(err, fs.ErrNotExist); {
 	case len(entries) > 0:
 		c.warn(here, "is the volume %s here, which %s fills once; later changes of the files do not reach it. If tasks only read them, "+
 			"write :ro", name, near)
 		out.Seed = v1.VolumeSeed{Secret: name, Key: archiveKey}
 		return out, c.archive(here, name, near, func() ([]byte, error) { return pack(c.tree, m.Source, ".", true) })
-	case err != nil && !errors.Is(err, fs.ErrNotExist):
-		c.warn(here, "is the volume %s here, without the files of %s: %v; to bring them: sudo warrenctl volume import %[1]s %[2]s", name, near,
-			osfile.Cause(err))
+	case isUnreadable && c.strict: // a site would take it for empty
+		c.refuse(here, "cannot read %s: %v; make it readable, or name a volume in its place", near, osfile.Cause(err))
+	case isUnreadable:
+		c.volumes[name].Metadata.Annotate(manifest.AnnotationUnreadable, near)
 	case c.reportMissing(here, m.Source, near, name):
 	case err != nil && filepath.Ext(near) != "":
 		c.warn(here, "is a directory, the volume %s, since there is no %s; if you mean a file, create it", name, near)

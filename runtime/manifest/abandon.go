@@ -3,80 +3,114 @@ package manifest
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/policy/provenance"
 	"warren.io/warren/runtime/store"
 )
 
-// Abandoned is a volume with data that no service would mount any more, while a new and empty one takes its place. That happens
+// Abandoned is data that no service would mount any more, while a new and empty volume takes its place. That happens
 // when a volume is renamed, or what its name is derived from: a Compose project, a mounted directory, or a namespace.
 type Abandoned struct {
-	// Service has Volume at Path so far.
-	Service, Path, Volume string
+	// Service has the data at Path so far, in Volume or else in HostPath.
+	Service, Path, Volume, HostPath string
 	// Successor would have Empty there. That is "" if it is a volume of the image, which gets its name later.
 	Successor, Empty string
+	// Below is the part of Path that lies within Empty, if that is mounted further up.
+	Below string
 	// PerSlot is set if the data is in the volumes of slots, and OfImage if it is in one that the image declares.
 	PerSlot, OfImage bool
-	// Node has the data. It is "" if there is no other node, or with PerSlot.
+	// Node has the data. For a volume it is "" if there is no other node, or with PerSlot.
 	Node string
 }
 
 // String says what would happen, and how to keep the data.
 func (a Abandoned) String() string {
-	text := fmt.Sprintf("service %s gets %s at %s, and leaves the data in volume %s behind; to keep the data, keep the earlier name "+
-		"(of the volume, name: in a Compose file, a mounted directory, a namespace)",
-		a.Successor, strings.TrimSpace("an empty volume "+a.Empty), a.Path, a.Volume)
-	switch {
-	case a.Empty == "":
-		return text
-	case a.PerSlot:
-		return text + fmt.Sprintf(", or copy each slot: warrenctl volume export %s-SLOT | warrenctl volume import %s-SLOT -",
-			a.Volume, a.Empty)
+	gets := fmt.Sprintf("service %s gets %s at %s", a.Successor, strings.TrimSpace("an empty volume "+a.Empty), a.Path)
+	if a.HostPath != "" {
+		return fmt.Sprintf("%s, and leaves the data in %s behind; to keep the data, stop the service, and run on node %s: "+
+			"sudo warrenctl volume import %s %[2]s --node %[3]s", gets, a.HostPath, a.Node, a.Empty)
 	}
-	text += fmt.Sprintf(", or copy it: warrenctl volume export %s | warrenctl volume import %s -", a.Volume, a.Empty)
+	text := fmt.Sprintf("%s, and leaves the data in volume %s behind; to keep the data, ", gets, a.Volume)
+	keepName := "keep the earlier name (of the volume, name: in a Compose file, a mounted directory, a namespace)"
+	if a.Empty == "" {
+		return text + keepName
+	}
+	if !a.OfImage {
+		text += keepName + ", or "
+	}
+	if a.PerSlot {
+		return text + "stop the service and copy each slot: " + copyCommand(a.Volume+"-SLOT", a.Empty+"-SLOT", a.Below)
+	}
+	text += "stop the service and copy it: " + copyCommand(a.Volume, a.Empty, a.Below)
 	if a.Node != "" {
 		text += " --node " + a.Node
 	}
 	return text
 }
 
-// FindAbandoned returns the volumes that applying objects would abandon in the services that derived selects. A service follows the one
-// with its name, and those of the set with its image that the objects do not contain.
+// copyCommand returns the command that copies a volume into a directory of another one, which may be "".
+func copyCommand(from, to, below string) string {
+	if below == "" {
+		return fmt.Sprintf("warrenctl volume export %s | warrenctl volume import %s -", from, to)
+	}
+	return fmt.Sprintf("mkdir -p %[1]s && warrenctl volume export %s | sudo tar -xp --numeric-owner -C %[1]s && "+
+		"sudo warrenctl volume import %[3]s %[3]s", path.Join(to, below), from, to)
+}
+
+// place tells the data from any other.
+func (a Abandoned) place() string { return cmp.Or(a.Volume, a.HostPath) }
+
+// FindAbandoned returns the data that a source would abandon by applying objects. A service follows the one with its
+// name, and those of the set with its image that the objects do not contain.
 func FindAbandoned(ctx context.Context, in store.Store, objects []meta.Object, o Options,
 	derived func(*v1.Service) bool) ([]Abandoned, error) {
-	var failed error
-	all := findAbandoned(func(kind *meta.Kind) []meta.Object {
-		there, err := ListKinds(ctx, in, kind.Name)
-		failed = cmp.Or(failed, err)
-		return there
-	}, objects, o, derived, false)
-	if failed != nil {
-		return nil, failed
+	there, err := listStorage(ctx, in)
+	if err != nil {
+		return nil, err
 	}
-	return all, nil
+	isOther := func(a Abandoned) bool {
+		return !slices.ContainsFunc(objects, func(x meta.Object) bool {
+			s, ok := x.(*v1.Service)
+			return ok && s.Metadata.Name == a.Successor && derived(s)
+		})
+	}
+	return slices.DeleteFunc(findAbandoned(there, objects, o, false), isOther), nil
+}
+
+// listStorage returns the state that storageOf reads. Unlike StateOf it fails, since a refusal depends on it.
+func listStorage(ctx context.Context, in store.Store) (State, error) {
+	listed := map[*meta.Kind][]meta.Object{}
+	for _, kind := range []*meta.Kind{v1.ServiceKind, v1.VolumeKind, v1.NodeKind} {
+		all, err := ListKinds(ctx, in, kind.Name)
+		if err != nil && !errors.Is(err, store.ErrForbidden) {
+			return nil, err
+		}
+		listed[kind] = all
+	}
+	return func(kind *meta.Kind) []meta.Object { return listed[kind] }, nil
 }
 
 // findAbandoned is FindAbandoned for a known state.
 //
-// With otherProjects, a new Compose service also follows its like in any set. That is enough for a warning only: the
-// project may have been renamed, or be a second one from the same file.
-func findAbandoned(before State, objects []meta.Object, o Options, derived func(*v1.Service) bool,
-	otherProjects bool) []Abandoned {
+// With byHand, a new service also follows a deleted one of its name, as after compose down; for a source, that deletion
+// is the way to start without the data. A new Compose service then also follows its like in any set.
+func findAbandoned(before State, objects []meta.Object, o Options, byHand bool) []Abandoned {
 	var services []*v1.Service
 	wanted, mounted := map[meta.Key]meta.Object{}, map[string]bool{}
 	for _, x := range objects {
 		wanted[x.Key()] = x
 		if s, ok := x.(*v1.Service); ok {
 			for m := range s.Spec.AllMounts() {
-				mounted[m.Volume] = true
+				mounted[cmp.Or(m.Volume, path.Clean(m.HostPath))] = true
 			}
-			if derived(s) {
-				services = append(services, s)
-			}
+			services = append(services, s)
 		}
 	}
 	if len(services) == 0 {
@@ -89,24 +123,29 @@ func findAbandoned(before State, objects []meta.Object, o Options, derived func(
 		s := there.services[name]
 		if set := s.Metadata.Labels[SetLabel]; wanted[s.Key()] == nil && set != "" && (set == o.Set || o.Inherits != nil && o.Inherits(set)) {
 			left[repositoryOf(s)] = append(left[repositoryOf(s)], s)
-		} else if otherProjects && wanted[s.Key()] == nil && isCompose(s) {
+		} else if byHand && wanted[s.Key()] == nil && isCompose(s) {
 			program := programOf(s)
 			alike[program] = append(alike[program], s)
 		}
 	}
 	var all []Abandoned
 	for _, s := range services {
+		var data []Abandoned
 		earlier := left[repositoryOf(s)]
 		if same := there.services[s.Metadata.Name]; same != nil {
 			earlier = []*v1.Service{same}
-		} else if len(alike) > 0 && isCompose(s) {
-			earlier = slices.Concat(earlier, alike[programOf(s)])
+		} else if byHand {
+			data = there.dataOfDeleted(s, o.Set, wanted)
+			if len(alike) > 0 && isCompose(s) {
+				earlier = slices.Concat(earlier, alike[programOf(s)])
+			}
 		}
 		for _, was := range earlier {
-			for _, a := range there.dataOf(was) {
-				if a.Successor = s.Metadata.Name; !mounted[a.Volume] && there.beginsEmpty(&a, s, wanted) {
-					all, mounted[a.Volume] = append(all, a), true // once is enough
-				}
+			data = append(data, there.dataOf(was)...)
+		}
+		for _, a := range data {
+			if a.Successor = s.Metadata.Name; !mounted[a.place()] && there.beginsEmpty(&a, s, wanted) {
+				all, mounted[a.place()] = append(all, a), true // once is enough
 			}
 		}
 	}
@@ -128,6 +167,8 @@ type storage struct {
 	// known are the names of volumes that exist, or have left data on a node. filled are the volumes with data, also that of their slots.
 	known, filled map[string]bool
 	perSlot       map[string]bool
+	mounted       map[string]bool
+	writtenBy     map[string][]*v1.Volume // by the last service
 	ofImage       map[string][]*v1.Volume // by service
 	nodes         []string
 	nodeOf        map[string]string // by volume
@@ -135,17 +176,24 @@ type storage struct {
 
 func storageOf(before State) *storage {
 	s := &storage{services: map[string]*v1.Service{}, known: map[string]bool{}, filled: map[string]bool{}, perSlot: map[string]bool{},
-		ofImage: map[string][]*v1.Volume{}, nodeOf: map[string]string{}}
+		ofImage: map[string][]*v1.Volume{}, nodeOf: map[string]string{}, mounted: map[string]bool{}, writtenBy: map[string][]*v1.Volume{}}
 	for _, o := range slices.Concat(before(v1.ServiceKind), before(v1.VolumeKind), before(v1.NodeKind)) {
 		switch name, present := o.Meta().Name, o.Meta().Deleted.IsZero(); o := o.(type) {
 		case *v1.Service:
 			if present {
 				s.services[name] = o
+				for volume := range o.Spec.Volumes() {
+					s.mounted[volume] = true
+				}
 			}
 		case *v1.Volume:
 			s.nodeOf[name] = o.Status.Node
 			if s.known[name], s.perSlot[name] = true, o.Spec.PerSlot; present && o.Status.Made {
 				s.filled[name], s.filled[o.Spec.SlotOf] = true, true
+				if all := provenance.ParseWriters(o.Metadata.Annotations[provenance.WrittenBy]); len(all) > 0 {
+					last := all[len(all)-1].Service
+					s.writtenBy[last] = append(s.writtenBy[last], o)
+				}
 			}
 			if of := o.Metadata.Annotations[v1.AnnotationImageVolumeOf]; of != "" {
 				s.ofImage[of] = append(s.ofImage[of], o)
@@ -162,42 +210,85 @@ func storageOf(before State) *storage {
 	return s
 }
 
-// dataOf returns the volumes with data that a service has.
+// dataOf returns the volumes and host paths with data that a service has.
 func (s *storage) dataOf(of *v1.Service) (all []Abandoned) {
-	add := func(volume, path string, ofImage bool) {
-		if volume != "" && s.filled[volume] {
-			all = append(all, Abandoned{Service: of.Metadata.Name, Path: path, Volume: volume, PerSlot: s.perSlot[volume], OfImage: ofImage})
+	name, home := of.Metadata.Name, cmp.Or(of.Status.Nodes...)
+	for m := range of.Spec.AllMounts() {
+		switch dir := path.Clean(m.HostPath); {
+		case m.Volume != "" && s.filled[m.Volume]:
+			all = append(all, Abandoned{Service: name, Path: m.Target(), Volume: m.Volume, PerSlot: s.perSlot[m.Volume]})
+		case home != "" && slices.Contains(of.Spec.DataPaths(), dir):
+			all = append(all, Abandoned{Service: name, Path: m.Target(), HostPath: dir, Node: home})
 		}
 	}
-	for m := range of.Spec.AllMounts() {
-		add(m.Volume, m.Target(), false)
-	}
-	for _, v := range s.ofImage[of.Metadata.Name] {
-		if path := v.Metadata.Annotations[v1.AnnotationImageVolumePath]; slices.Contains(of.Status.ImageVolumes, path) {
-			add(v.Metadata.Name, path, true)
+	inUse := of.Spec.Unmounted(of.Status.ImageVolumes)
+	isHidden := func(a Abandoned) bool { return !slices.Contains(inUse, a.Path) }
+	return append(all, slices.DeleteFunc(s.imageDataOf(name), isHidden)...)
+}
+
+// imageDataOf returns the volumes with data that the images of a service have declared.
+func (s *storage) imageDataOf(service string) (all []Abandoned) {
+	for _, v := range s.ofImage[service] {
+		if name := v.Metadata.Name; s.filled[name] {
+			dir := v.Metadata.Annotations[v1.AnnotationImageVolumePath]
+			all = append(all, Abandoned{Service: service, Path: dir, Volume: name, OfImage: true})
 		}
 	}
 	return all
 }
 
-// beginsEmpty reports whether a service gets a new volume at a.Path, and sets a.Empty. One that somebody has created or imported is meant.
-func (s *storage) beginsEmpty(a *Abandoned, next *v1.Service, wanted map[meta.Key]meta.Object) bool {
-	covered := false
-	for m := range next.Spec.AllMounts() {
-		if m.Target() != a.Path {
+// dataOfDeleted returns what a deleted service with the name of next has written: the volumes of its images, and those of
+// a set that nothing uses any more. Nobody knows where it had the latter, so they count at each new volume.
+func (s *storage) dataOfDeleted(next *v1.Service, set string, wanted map[meta.Key]meta.Object) []Abandoned {
+	name := next.Metadata.Name
+	all := s.imageDataOf(name)
+	for _, v := range s.writtenBy[name] {
+		isOfSet := set != "" && v.Metadata.Labels[SetLabel] == set
+		if !isOfSet || wanted[v.Key()] != nil || s.mounted[v.Metadata.Name] {
 			continue
 		}
-		covered = true
-		v, ok := wanted[meta.Key{Kind: v1.VolumeKind.Name, Name: m.Volume}].(*v1.Volume)
-		if ok && !v.Spec.Remote() && v.Spec.Adopt == "" && !s.has(v) {
-			a.Empty = m.Volume
-			if len(s.nodes) > 1 {
-				a.Node = s.nodeOf[a.Volume]
+		for m := range next.Spec.AllMounts() {
+			if !m.ReadOnly && s.isNew(m.Volume, wanted) {
+				all = append(all, Abandoned{Service: name, Path: m.Target(), Volume: v.Metadata.Name})
 			}
-			return true
 		}
 	}
-	return a.OfImage && !covered && a.Service != a.Successor && len(s.ofImage[a.Successor]) == 0
+	return all
+}
+
+// beginsEmpty reports whether a service gets a new volume at a.Path, and completes a.
+func (s *storage) beginsEmpty(a *Abandoned, next *v1.Service, wanted map[meta.Key]meta.Object) bool {
+	covering := mountsAt(next, a.Path)
+	for _, m := range covering {
+		if !s.isNew(m.Volume, wanted) {
+			continue
+		}
+		a.Empty, a.Below = m.Volume, strings.TrimPrefix(a.Path, m.Target())
+		if len(s.nodes) > 1 && a.Volume != "" {
+			a.Node = s.nodeOf[a.Volume]
+		}
+		return a.HostPath == "" || a.Below == "" // a volume does not take the place of a file or a socket within it
+	}
+	return a.OfImage && len(covering) == 0 && a.Service != a.Successor && len(s.ofImage[a.Successor]) == 0
+}
+
+// mountsAt returns the mounts of a service's containers at a directory, or else the innermost one above it.
+func mountsAt(s *v1.Service, dir string) (all []*v1.Mount) {
+	for m := range s.Spec.AllMounts() {
+		if m.Target() == dir {
+			all = append(all, m)
+		}
+	}
+	if above := mountAbove(s, dir); len(all) == 0 && above != nil {
+		return []*v1.Mount{above}
+	}
+	return all
+}
+
+// isNew reports whether the objects create a volume without data. One that somebody has created or imported is meant.
+func (s *storage) isNew(name string, wanted map[meta.Key]meta.Object) bool {
+	v, ok := wanted[meta.Key{Kind: v1.VolumeKind.Name, Name: name}].(*v1.Volume)
+	return ok && !v.Spec.Remote() && v.Spec.Adopt == "" && !s.has(v)
 }
 
 // has reports whether the cluster has a volume, or data that it would get.

@@ -1,8 +1,6 @@
 package manifest
 
 import (
-	"fmt"
-	"path"
 	"slices"
 	"strings"
 	"time"
@@ -46,13 +44,7 @@ func (c *checker) data(step Step) {
 
 // abandonedVolumes finds the services that get an empty volume in place of their data.
 func (c *checker) abandonedVolumes(o Options) {
-	var objects []meta.Object
-	for _, step := range c.steps {
-		if step.To != nil {
-			objects = append(objects, step.To)
-		}
-	}
-	for _, a := range findAbandoned(c.before, objects, o, func(*v1.Service) bool { return true }, true) {
+	for _, a := range findAbandoned(c.before, c.planned(), o, true) {
 		if !a.OfImage || a.Service != a.Successor { // see coveredVolume
 			c.add(DataAbandoned, meta.Key{Kind: v1.ServiceKind.Name, Name: a.Successor}, "%s", a)
 		}
@@ -86,11 +78,7 @@ func (c *checker) coveredVolume(from, to *v1.Service, old *v1.Volume) {
 	case from == nil && c.byKey[meta.Key{Kind: v1.VolumeKind.Name, Name: m.Volume}].Action != Created:
 		return // a service that is applied again after it was deleted has had that volume before
 	}
-	how := fmt.Sprintf("warrenctl volume export %s | warrenctl volume import %s -", name, m.Volume)
-	if below := strings.TrimPrefix(dir, m.Target()); below != "" {
-		how = fmt.Sprintf("mkdir -p %[1]s && warrenctl volume export %s | sudo tar -xp --numeric-owner -C %[1]s && "+
-			"sudo warrenctl volume import %[3]s %[3]s", path.Join(m.Volume, below), name, m.Volume)
-	}
+	how := copyCommand(name, m.Volume, strings.TrimPrefix(dir, m.Target()))
 	c.add(DataCovered, to.Key(), "service %s stored %s in volume %s, and now gets volume %s there, "+
 		"and the data is not copied automatically; to copy it over: %s", to.Metadata.Name, dir, name, m.Volume, how)
 }

@@ -43,6 +43,8 @@ type Options struct {
 	// KeepData makes pruning keep the data of volumes, whatever their retain says. It is for sources that nobody attends: a missing
 	// file or a bad commit can be put right, but deleted data cannot. It needs the store of a manager, not a client of the API.
 	KeepData bool
+	// MayStartEmpty lets a new volume take the place of data that exists. Otherwise that is refused, see ErrStartsEmpty.
+	MayStartEmpty bool
 	// Stored says that an earlier release may have read the objects and filled in defaults, as in a bundle or a revision
 	// of a set. Default networks of a Cluster then count as omitted.
 	Stored bool
@@ -217,7 +219,7 @@ func Compare(ctx context.Context, in store.Store, objects []meta.Object, o Optio
 	if err := plan.closeRoutes(ctx, in); err != nil {
 		return plan, err
 	}
-	wrong = append(wrong, plan.checkRenames(ctx, in, o, before))
+	wrong = append(wrong, plan.checkRenames(ctx, in, o, before), plan.checkEmptyStarts(ctx, in, objects, o))
 	if o.Check {
 		var mistakes error
 		plan.Findings, mistakes = check(plan, o, before)
@@ -322,6 +324,7 @@ func compare(want, have meta.Object, how Options) (Step, error) {
 	}
 	o, set := want.Clone(), how.Set
 	meta.SetInputDefaults(o)
+	delete(o.Meta().Annotations, AnnotationUnreadable)
 	step := Step{Key: o.Key(), Action: Created, From: have, To: o}
 	if have == nil {
 		records.KeepForManifest(&meta.Metadata{}, o.Meta(), how.Stored)

@@ -85,7 +85,8 @@ func asConflict(err error) error {
 	switch {
 	case errors.Is(err, manifest.ErrPruneTooMuch):
 		return fmt.Errorf("%w: %w; if you mean it, add force=true", store.ErrConflict, err)
-	case errors.Is(err, manifest.ErrOtherSet), errors.Is(err, manifest.ErrDeleting), errors.Is(err, manifest.ErrRenamed):
+	case errors.Is(err, manifest.ErrOtherSet), errors.Is(err, manifest.ErrDeleting), errors.Is(err, manifest.ErrRenamed),
+		errors.Is(err, manifest.ErrStartsEmpty):
 		return fmt.Errorf("%w: %w", store.ErrConflict, err)
 	}
 	return err

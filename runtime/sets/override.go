@@ -157,6 +157,7 @@ func (s Store) changesTo(ctx context.Context, objects []meta.Object, o manifest.
 	}
 	keeps := o.Keeps
 	o.Keeps = func(key meta.Key) bool { return overrides.has(key) || held[key] != nil || keeps != nil && keeps(key) }
+	o.MayStartEmpty = true // a way back has to be open; compare checks a new revision as a whole
 	plan, refusal := manifest.Compare(ctx, s.Admit(s.Store), applied, o)
 	// A Compose service takes its Ingresses with it, whatever Keeps says.
 	plan.Steps = slices.DeleteFunc(plan.Steps, func(step manifest.Step) bool { return overrides.has(step.Key) })

@@ -95,7 +95,8 @@ func refusal(p *ctl.Program, plan manifest.Plan, err error) error {
 		err = grantsError{refusal: err, missing: plan.Findings[i]}
 	}
 	resource.Warn(p, slices.DeleteFunc(plan.Findings, func(f manifest.Finding) bool {
-		return f.Reason != manifest.DataAbandoned && f.Reason != manifest.SecondWriter
+		isNews := f.Reason == manifest.DataAbandoned && !errors.Is(err, manifest.ErrStartsEmpty)
+		return !isNews && f.Reason != manifest.SecondWriter
 	}))
 	return resource.WithApplyHint(withWideSocketGrant(err))
 }

@@ -38,7 +38,7 @@ func runValidate(p *ctl.Program, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	o := manifest.Options{Set: c.String("set"), Check: true}
+	o := manifest.Options{Set: c.String("set"), Check: true, MayStartEmpty: true} // only a site knows its volumes
 	if err := chooseSet(c, read, &o); err != nil {
 		return err
 	}

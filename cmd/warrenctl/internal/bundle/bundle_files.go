@@ -1,6 +1,7 @@
 package bundle
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/loader"
+	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/sops"
 )
 
@@ -21,6 +23,11 @@ func (x *bundleBuilder) addFiles(c *cli.Context) error {
 	read, err := ctl.LoadWith(c, sops.WithoutKeys(), o)
 	if err != nil {
 		return err
+	}
+	for _, object := range read.Objects() {
+		if dir := object.Meta().Annotations[manifest.AnnotationUnreadable]; dir != "" { // the site would take it for empty
+			return fmt.Errorf("cannot read the directory %s; make it readable, or name a volume in its place", dir)
+		}
 	}
 	if !read.Converted && len(read.Skipped) == 0 && !slices.ContainsFunc(read.Files, func(f loader.File) bool { return f.Encrypted }) {
 		x.objects = read.Objects()

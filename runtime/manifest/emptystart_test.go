@@ -1,0 +1,104 @@
+package manifest_test
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/policy/provenance"
+	"warren.io/warren/runtime/store/memstore"
+)
+
+func volumeOfShop(name string, change ...func(*v1.Volume)) *v1.Volume {
+	v := meta.New[v1.Volume](name)
+	v.Metadata.Labels = map[string]string{manifest.SetLabel: "shop"}
+	v.SetDefaults()
+	for _, f := range change {
+		f(v)
+	}
+	return v
+}
+
+func TestNoEmptyVolumeInPlaceOfData(t *testing.T) {
+	type objects = []meta.Object
+	at := func(path, volume string) v1.Mount { return v1.Mount{Path: path, Volume: volume} }
+	service := func(name string, m v1.Mount) *v1.Service { return composeService("shop", name, "db:1", m) }
+	native := func(name string, m v1.Mount) *v1.Service {
+		s := service(name, m)
+		s.Metadata.Annotations = nil
+		return s
+	}
+	written := func(v *v1.Volume) {
+		v.Status.Made = true
+		v.Metadata.Annotate(provenance.WrittenBy, provenance.Writers{{Service: "shop-db", Image: "db:1"}}.String())
+	}
+	old, empty := volumeOfShop("old", written), volumeOfShop("new")
+	ofImage := volumeOfShop("of-image", func(v *v1.Volume) {
+		v.Status.Made, v.Metadata.Labels = true, nil
+		v.Metadata.Annotations = map[string]string{v1.AnnotationImageVolumeOf: "shop-db", v1.AnnotationImageVolumePath: "/srv/data"}
+	})
+	unreadable := volumeOfShop("new", func(v *v1.Volume) { v.Metadata.Annotate(manifest.AnnotationUnreadable, "data") })
+	onImage := native("db", v1.Mount{Path: "/tmp", Tmpfs: &v1.Tmpfs{}})
+	onImage.Status.ImageVolumes = []string{"/srv/data"}
+	onHost := service("db", v1.Mount{Path: "/data", HostPath: "/srv/db"})
+	onHost.Status.Nodes = []string{"n1"}
+	keeper := meta.New[v1.Node]("n1")
+	keeper.Status.Kept = []v1.KeptData{{ID: "new-7"}}
+	running, renamed := objects{old, service("db", at("/data", "old"))}, objects{empty, service("db", at("/data", "new"))}
+	runningNative, second := objects{old, native("db", at("/data", "old"))}, objects{empty, native("pg", at("/data", "new"))}
+	const copies = "warrenctl volume export old | warrenctl volume import new -"
+
+	for name, c := range map[string]struct {
+		there, files objects
+		options      manifest.Options
+		want         string // in the refusal
+	}{
+		"renamed":                {there: running, files: renamed, want: copies},
+		"renamed, native":        {there: runningNative, files: objects{empty, native("db", at("/data", "new"))}, want: copies},
+		"renamed, orphans go":    {there: running, files: renamed, options: manifest.Options{Prune: true}, want: "create volume new"},
+		"renamed while down":     {there: objects{old}, files: renamed, want: copies},
+		"with its service":       {there: running, files: objects{empty, service("pg", at("/data", "new"))}, want: copies},
+		"with a pruned service":  {there: runningNative, files: second, options: manifest.Options{Prune: true}, want: copies},
+		"in place of the image":  {there: objects{ofImage, onImage}, files: objects{empty, native("db", at("/srv/data", "new"))}, want: "export of-image"},
+		"above that of an image": {there: objects{ofImage, onImage}, files: objects{empty, native("db", at("/srv", "new"))}, want: "-C new/data"},
+		"image's, while deleted": {there: objects{ofImage}, files: objects{empty, native("db", at("/srv/data", "new"))}, want: "export of-image"},
+		"for a host path":        {there: objects{onHost}, files: renamed, want: "volume import new /srv/db --node n1"},
+		"unreadable":             {files: objects{unreadable, renamed[1]}, want: "sudo warrenctl volume import new data"},
+
+		"created beforehand":   {there: append(slices.Clone(running), empty), files: renamed},
+		"no data yet":          {there: objects{volumeOfShop("old"), running[1]}, files: renamed},
+		"another path":         {there: running, files: objects{empty, service("db", at("/media", "new"))}},
+		"one more while down":  {there: objects{old}, files: objects{old, empty, renamed[1]}},
+		"a second file":        {there: runningNative, files: second},
+		"a second project":     {there: running, files: objects{empty, composeService("test", "db", "db:1", at("/data", "new"))}, options: manifest.Options{Set: "test"}},
+		"unreadable, imported": {there: objects{empty}, files: objects{unreadable, renamed[1]}},
+		"unreadable, kept":     {there: objects{keeper}, files: objects{unreadable, renamed[1]}},
+		"another profile": {there: running, files: objects{empty, service("pg", at("/data", "new"))},
+			options: manifest.Options{Keeps: func(meta.Key) bool { return true }}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if c.options.Guard = manifest.GuardNone; c.options.Set == "" {
+				c.options.Set = "shop"
+			}
+			plan, err := manifest.Compare(t.Context(), memstore.New(c.there...), c.files, c.options)
+			if c.want != "" {
+				if !errors.Is(err, manifest.ErrStartsEmpty) || !strings.Contains(err.Error(), c.want) {
+					t.Fatalf("error = %v, want a refusal with %q", err, c.want)
+				}
+				return
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, step := range plan.Steps {
+				if step.To.Meta().Annotations[manifest.AnnotationUnreadable] != "" {
+					t.Errorf("%s would be stored as unreadable", step.Key)
+				}
+			}
+		})
+	}
+}
