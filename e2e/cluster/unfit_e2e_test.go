@@ -116,18 +116,21 @@ func TestHeldPort(t *testing.T) {
 	m.StartManager()
 	m.AwaitNodes(v1.NodeReady, "m")
 	m.ImportImage(m)
-	m.Apply(unfitService, "--wait")
+	_, said, err := m.Run(unfitService, m.Binary("warrenctl"), "apply", "-f", "-", "--wait")
+	if err == nil {
+		t.Fatalf("the wait has succeeded although clients reach another program:\n%s", said)
+	}
+	mustSay(t, "the failure", said, "service/web runs, but on node m another program")
 	why := func() string { return m.Ctl("why", "service/web") }
-	m.Await("the port is reported", func() bool { return strings.Contains(why(), "holds TCP port 8088") })
 	name, err := os.ReadFile("/proc/self/comm")
 	if err != nil {
 		t.Fatal(err)
 	}
 	mustSay(t, "why", why(), "service/web is running, but on node m another program ("+strings.TrimSpace(string(name))+")")
-	m.Apply(unfitService+"  env: {A: b}\n", "--wait") // the release is not at fault
 
 	other.Close()
-	m.Await("the service is healthy", func() bool { return strings.HasPrefix(why(), "service/web is healthy") })
+	m.Apply(unfitService, "--wait") // while the node still reports the port
+	mustSay(t, "why", why(), "service/web is healthy")
 	conn, err := m.Dial(t.Context(), "tcp", "127.0.0.1:8088")
 	if err != nil {
 		t.Fatalf("the service is healthy, but: %v", err)

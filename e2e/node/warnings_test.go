@@ -44,7 +44,8 @@ func TestSaysItBeforehand(t *testing.T) {
 	}
 	defer l.Close()
 	const held = "{port: 8088, publish: Cluster}"
-	contains(t, "warnings", apply(0, web(held+", "), "--wait"), "holds TCP port 8088", "keeps port 80")
+	contains(t, "warnings", apply(0, web(held+", ")), "keeps port 80")
+	explains("service/web", "holds TCP port 8088")
 	if a, err := get(w.hostHTTP, "http://127.0.0.1"); a.code != http.StatusOK {
 		t.Errorf("with a second port the route answers %v, %v", a, err)
 	}

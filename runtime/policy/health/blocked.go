@@ -46,13 +46,31 @@ func (v *Input) BlockagesOf(svc *v1.Service, tasks []*v1.Task) (out []NodeBlocka
 	return out
 }
 
-// assessPorts says whether clients reach a service at its published ports on all nodes. It is no part of the service's
-// availability, so it fails no update: the earlier template would not get the port either. The node posts it.
-func (v *Input) assessPorts(svc *v1.Service) Assessment {
+// AssessPorts says whether clients reach a service at its published ports on all nodes. It fails a wait, but is no part
+// of the service's availability, and causes no rollback: the earlier template would not get the port either. The node
+// posts it.
+func AssessPorts(v Input, svc *v1.Service) Assessment {
+	if svc.Status.Desired == 0 {
+		return Assessment{}
+	}
 	for _, b := range v.BlockagesOf(svc, nil) {
 		if b.Traffic == v1.TrafficPort {
 			node := meta.Key{Kind: v1.NodeKind.Name, Name: b.Node}
 			return assessed(Degraded, ReasonPortInUse, "on node %s %s", b.Node, b.Message).because(node)
+		}
+	}
+	return Assessment{}
+}
+
+// assessPortsOfMembers returns AssessPorts for the first service of a set that lacks a port.
+func (v *Input) assessPortsOfMembers(set string) Assessment {
+	for _, n := range ObjectsOf[v1.Node](v) {
+		for _, b := range n.Status.Blocked {
+			if svc := Get[v1.Service](v, b.Service); svc != nil && svc.Metadata.Labels[v1.SetLabel] == set {
+				if a := AssessPorts(*v, svc); a.Health != Healthy {
+					return a
+				}
+			}
 		}
 	}
 	return Assessment{}

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"slices"
 
 	"warren.io/warren/apis/meta"
@@ -88,7 +89,7 @@ func StateOfSource(v Input, o meta.Object) (state v1.SourceState, ok bool) {
 	if state.Healthy.Status != meta.True && state.Healthy.Reason != ReasonRequirementMissing {
 		return state, true
 	}
-	if a := AssessMembers(v, set); a.Health != Healthy {
+	if a := cmp.Or(AssessMembers(v, set), v.assessPortsOfMembers(set)); a.Health != Healthy {
 		state.Healthy = meta.Condition{Type: v1.ConditionHealthy, Status: meta.False, Reason: a.Reason, Message: a.Message}
 	}
 	return state, true

@@ -29,7 +29,7 @@ func (v *Input) serviceAspects(svc *v1.Service) []Assessment {
 	if present.Reason == ReasonUnavailable && update.Failed() && !policy.IsOneShot(svc) {
 		update = update.Prefixed("it is down; ") // a notification may have only this topic
 	}
-	return []Assessment{present, update, v.assessPorts(svc), v.assessListening(svc), v.assessMigration(svc), future,
+	return []Assessment{present, update, AssessPorts(*v, svc), v.assessListening(svc), v.assessMigration(svc), future,
 		AssessFences(*v, svc)}
 }
 

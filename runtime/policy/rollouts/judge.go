@@ -37,6 +37,7 @@ type Judge struct {
 	restarted    []meta.Key             // the services that are restarted after a rollback
 	uptimes      map[string]uptime      // of ready tasks, by name
 	ended        map[meta.Key]time.Time // when a commit first showed that a task has ended
+	heldSince    map[meta.Key]time.Time // since when a service lacks nothing but a port
 	best         BestProgress
 	expect       expectation
 	proof        *proof // nil unless the probation has to end
@@ -52,6 +53,7 @@ func NewJudge(keys []meta.Key, now func() time.Time, lookUp func(meta.Key) meta.
 		oldTemplates: map[meta.Key]string{},
 		uptimes:      map[string]uptime{},
 		ended:        map[meta.Key]time.Time{},
+		heldSince:    map[meta.Key]time.Time{},
 		best:         BestProgress{},
 		expect: expectation{
 			lookUp: lookUp, written: map[meta.Key]meta.Object{}, templates: map[meta.Key]string{}, reloaded: map[meta.Key]time.Time{},
@@ -145,6 +147,9 @@ func (j *Judge) assess(s *v1.Service) health.Assessment {
 	}
 	if stopping := j.lastTasks(s); a.Health == health.Healthy && len(stopping) > 0 {
 		return health.Assessment{Health: health.Progressing, Message: stopping[0].Metadata.Name + " has not stopped yet"}
+	}
+	if a.Health == health.Healthy {
+		return j.assessPorts(s)
 	}
 	return a
 }

@@ -52,25 +52,13 @@ func (j *Judge) Inability(node string) string {
 }
 
 // Warnings returns what is wrong with the services whatever the verdict is: volumes of their images at which they have no
-// mount, and published ports that other programs hold.
+// mount.
 func (j *Judge) Warnings() (all []string) {
 	for _, key := range j.Keys {
 		if text := Unmounted(j.TasksOf(key.Name)); text != "" {
 			all = append(all, refName(key)+": "+text)
 		}
 	}
-	j.snapshot.Each(v1.NodeKind.Name, func(o meta.Object) bool {
-		n := o.(*v1.Node)
-		for _, b := range n.Status.Blocked {
-			isAwaited := slices.Contains(j.Keys, meta.Key{Kind: v1.ServiceKind.Name, Name: b.Service})
-			if b.Traffic == v1.TrafficPort && isAwaited && n.Status.State != v1.NodeDown {
-				_, advice, _ := strings.Cut(b.Remedy, " # ")
-				advice = cmp.Or(advice, "stop that program, or publish another port")
-				all = append(all, fmt.Sprintf("on node %s %s; %s", n.Metadata.Name, b.Message, advice))
-			}
-		}
-		return true
-	})
 	return all
 }
 

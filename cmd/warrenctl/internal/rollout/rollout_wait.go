@@ -281,6 +281,8 @@ func (w *Waiter) line(s *v1.Service) string {
 		text += "; " + what
 	} else if node := health.Census(w.Input(), s).Node; w.Inability(node) != "" {
 		text += fmt.Sprintf("; node %s %s", node, w.Inability(node))
+	} else if ports := health.AssessPorts(w.Input(), s); ports.Health != health.Healthy {
+		text += "; " + ports.Message
 	}
 	if retry := why.DescribeRetry(s); retry != "" {
 		text += "; " + retry
