@@ -59,6 +59,8 @@ type record struct {
 	// readyAttempt is the last attempt that was ready, from 1, and unreadySince is zero while the task is.
 	readyAttempt int
 	unreadySince time.Time
+	// failsCheckSince is zero unless the task is NotReady, which it is only after its start period.
+	failsCheckSince time.Time
 	// Failures in a row are one crash. Crashes and early exits are forgotten after update.monitor without one.
 	failing             bool
 	crashes, earlyExits int
@@ -152,8 +154,8 @@ func (j *Judge) Examine(svc *v1.Service, t *v1.Task, hasRun bool) Evidence {
 	}
 	hangs := r.readyAttempt == st.Restarts+1 && st.Reason == v1.ReasonNotReady
 	staysUnready := hangs && unreadyFor >= min(maxHang, cmp.Or(monitor, maxHang)) || hasRun && unreadyFor >= deadline
-	// Under the check of its image a task is NotReady when Docker would call it unhealthy, and its update failed.
-	isUnhealthy := st.Reason == v1.ReasonNotReady && r.readyAttempt == 0 && t.Metadata.Annotations[v1.AnnotationHealthcheck] != ""
+	retries, hasDockerCheck := retryTime(t)
+	isUnhealthy := hasDockerCheck && r.readyAttempt == 0 && !r.failsCheckSince.IsZero() && now.Sub(r.failsCheckSince) >= retries
 	staysUnready = (staysUnready || isUnhealthy && !hasRun) && !policy.IsMigrating(t) // it may have the check of its application's image
 	ownFailures := st.Failures - r.shortageFailures
 	failsInARow := ownFailures >= MaxFailures && st.Failures > r.excusedFailures
@@ -185,6 +187,19 @@ func (j *Judge) Examine(svc *v1.Service, t *v1.Task, hasRun bool) Evidence {
 		e.Problem = t.Metadata.Name + " was stopped because it took what its neighbours need"
 	}
 	return e
+}
+
+// retryTime returns how long a task that has never been ready has to be NotReady until Docker would call it unhealthy.
+// That fails its update. isKnown is false if only the progress deadline does.
+func retryTime(t *v1.Task) (retries time.Duration, isKnown bool) {
+	check := t.Spec.Readiness
+	switch {
+	case check == nil: // the node adds the retries of an image's check to its start period
+		return 0, t.Metadata.Annotations[v1.AnnotationHealthcheck] != ""
+	case t.Metadata.Annotations[v1.AnnotationCompose] == "", check.Interval == nil, check.Retries == 0:
+		return 0, false
+	}
+	return time.Duration(check.Retries) * time.Duration(*check.Interval), true
 }
 
 func (j *Judge) overlapHint(svc *v1.Service, t *v1.Task) string {
@@ -237,6 +252,12 @@ func (r *record) observe(svc *v1.Service, t *v1.Task, excused bool, now time.Tim
 		r.unreadySince = time.Time{}
 	case r.unreadySince.IsZero():
 		r.unreadySince = now
+	}
+	switch {
+	case st.Reason != v1.ReasonNotReady, excused:
+		r.failsCheckSince = time.Time{}
+	case r.failsCheckSince.IsZero():
+		r.failsCheckSince = now
 	}
 }
 
