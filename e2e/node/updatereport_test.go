@@ -5,6 +5,7 @@ package node
 import (
 	"bytes"
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 
@@ -47,7 +48,14 @@ func TestUndoSaysWhatItLeaves(t *testing.T) {
 		}
 	}
 	r := w.try("rollout", "undo", "service/web", "--wait")
-	checkResult(t, "in a script", r, 0, "service/web returns to revision 1\n", "going back to revision 1 reverts:")
+	if r.code != 1 || !strings.Contains(r.err, `spec.networks ["shop"] -> ["shpo"]`) || host() != "second" {
+		t.Fatalf("in a script: %+v, want a refusal", r)
+	}
+	if code, body := w.Get("/v1/services/web/undo"); code != http.StatusConflict {
+		t.Errorf("over HTTP: %d %s, want a refusal", code, body)
+	}
+	r = w.try("rollout", "undo", "service/web", "--to", "1", "--wait")
+	checkResult(t, "with a revision", r, 0, "service/web returns to revision 1\n", "going back to revision 1 reverts:")
 	contains(t, "undo", r.err, "spec.hostname   second -> first", `spec.networks ["shop"] -> ["shpo"]`, "spec.replicas 1 -> 2")
 
 	for _, c := range []struct {

@@ -2,13 +2,41 @@ package manifest
 
 import (
 	"cmp"
+	"errors"
+	"fmt"
 	"maps"
 	"regexp"
+	"slices"
 	"strings"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 )
+
+// ErrPartialUndo is an error of CheckUndo.
+var ErrPartialUndo = errors.New("has changes that an undo cannot take back")
+
+// routineSettings change in many a release or between two, and seldom break a service.
+var routineSettings = []string{"spec.replicas", "spec.update", "spec.dockerLabels", "metadata.labels"}
+
+// CheckUndo refuses an undo to a revision that nobody has chosen, if the mistake may be outside the template. It would
+// stay, and a good change might go in its place. The arguments are those of LeftByUndo.
+func CheckUndo(svc *v1.Service, all []*v1.Revision, to *v1.Revision, lastChange meta.Object) error {
+	isRoutine := func(change string) bool { return slices.Contains(routineSettings, settingName.FindString(change)) }
+	suspects := LeftByUndo(svc, all, all[0], lastChange)
+	if r := svc.Status.Rollout; !all[0].Status.Good || r != nil && (r.Failed || r.Phase == v1.RolledBack) {
+		suspects = slices.DeleteFunc(suspects, isRoutine) // no good change would go
+	}
+	for _, r := range all {
+		if len(suspects) == 0 && r.Spec.Number > to.Spec.Number {
+			suspects = slices.DeleteFunc(settingsNamedIn(visible(r.Spec.Cause)), isRoutine)
+		}
+	}
+	if len(suspects) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s %w: %s", refName(svc.Key()), ErrPartialUndo, strings.Join(suspects, "; "))
+}
 
 // LeftByUndo describes the changes of a service that are newer than a revision, and that stay when the service returns
 // to it, since they are outside the template. all is the result of RevisionsOf. lastChange is the service's event with
@@ -68,8 +96,7 @@ var (
 	settingName = regexp.MustCompile(`^(spec\.\w+|metadata\.labels)`)
 )
 
-// settingsNamedIn returns the parts of the description of a change that are about fields outside the template. Fields
-// that it only counts may be such fields, so the count is returned too.
+// settingsNamedIn returns the parts of the description of a change that are about fields outside the template.
 func settingsNamedIn(description string) (changes []string) {
 	matches := nextPart.FindAllStringSubmatchIndex(description, -1)
 	for i, match := range matches {
@@ -77,16 +104,15 @@ func settingsNamedIn(description string) (changes []string) {
 		if i+1 < len(matches) {
 			end = matches[i+1][0]
 		}
-		part := description[match[2]:end]
-		if count, isCount := strings.CutPrefix(part, "and "); isCount {
-			changes = append(changes, "perhaps some of "+count+", whose names were not recorded")
-		} else if name := settingName.FindString(part); name != "" && !isTemplateField(strings.TrimPrefix(name, "spec.")) {
+		if part := description[match[2]:end]; IsSetting(part) {
 			changes = append(changes, part)
 		}
 	}
 	return changes
 }
 
-func isTemplateField(name string) bool {
-	return meta.OutlineOf("template", v1.TaskTemplate{}).Field(name) != nil
+// IsSetting reports whether a path leads to the labels of a service, or to a field outside its template.
+func IsSetting(path string) bool {
+	name := settingName.FindString(path)
+	return name != "" && meta.OutlineOf("template", v1.TaskTemplate{}).Field(strings.TrimPrefix(name, "spec.")) == nil
 }

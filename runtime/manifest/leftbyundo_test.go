@@ -45,7 +45,7 @@ func TestLeftByUndo(t *testing.T) {
 		"earlier release":  {b, history(image, nil, nil), "ann: spec.networks removed", "spec.networks removed"},
 		"only its image":   {b, history(image, nil, nil), image, ""},
 		"described twice":  {b, history(both, nil, nil), both, networks},
-		"uncounted fields": {b, history(image+", and 3 more fields", nil, b), "", "perhaps some of 3 more fields, whose names were not recorded"},
+		"uncounted fields": {b, history(image+", and 3 more fields", nil, b), "", ""},
 		"made again":       {b, history(image, b, b), "ann: " + networks, networks},
 		"changed again":    {a, history(both, nil, nil), `ann: spec.networks ["b"] -> ["a"]`, `spec.networks ["b"] -> ["a"]`},
 		"among others": {b, history(`ann: metadata.labels.x removed, undo requested, spec.aliases set to ["a", "b"], spec.image a -> b`, nil, b),
@@ -54,6 +54,38 @@ func TestLeftByUndo(t *testing.T) {
 		last := &v1.Event{Status: v1.EventStatus{Message: c.last}}
 		if got := strings.Join(LeftByUndo(c.now, c.all, c.all[1], last), "|"); got != c.want {
 			t.Errorf("%s:\n got %s\nwant %s", name, got, c.want)
+		}
+	}
+}
+
+func TestCheckUndo(t *testing.T) {
+	const image = "ann: spec.image a -> b"
+	same, scale := func(*v1.Service) {}, func(s *v1.Service) { s.Spec.Replicas = new(0) }
+	rewire := func(s *v1.Service) { s.Spec.Networks = []string{"shpo"} }
+	for name, c := range map[string]struct {
+		cause      string
+		since      func(*v1.Service)
+		isBad      bool
+		refusedFor string
+	}{
+		"only the template":           {cause: image, since: same},
+		"a network afterwards":        {cause: image, since: rewire, refusedFor: "spec.networks"},
+		"a network after a bad image": {cause: image, since: rewire, isBad: true, refusedFor: "spec.networks"},
+		"replicas afterwards":         {cause: image, since: scale, refusedFor: "spec.replicas"},
+		"replicas after a bad image":  {cause: image, since: scale, isBad: true},
+		"a port with the image":       {cause: image + ", spec.ports[0].port 80 -> 8", since: same, refusedFor: "spec.ports"},
+		"a label with the image":      {cause: "ann: metadata.labels.version 1 -> 2, spec.image a -> b", since: same},
+	} {
+		s := meta.New[v1.Service]("web")
+		first := &v1.Revision{Spec: v1.RevisionSpec{Number: 1}}
+		v1.RecordSettings(first, s)
+		s.Spec.Aliases = []string{"www"} // a good change in the time of the first revision
+		second := &v1.Revision{Spec: v1.RevisionSpec{Number: 2, Cause: c.cause}, Status: v1.RevisionStatus{Good: !c.isBad}}
+		v1.RecordSettings(second, s)
+		c.since(s)
+		err := CheckUndo(s, []*v1.Revision{second, first}, first, nil)
+		if (err != nil) != (c.refusedFor != "") || err != nil && !strings.Contains(err.Error(), c.refusedFor) {
+			t.Errorf("%s: error = %v, want a refusal for %q", name, err, c.refusedFor)
 		}
 	}
 }

@@ -145,6 +145,9 @@ func (r *recorded) deed(ctx context.Context, op store.Op, fields map[meta.Key][]
 	for _, c := range changes {
 		fields[op.Key] = append(fields[op.Key], c.Path)
 	}
+	if op.Key.Kind == v1.ServiceKind.Name && len(changes) > maxFields+1 {
+		changes = settingsFirst(changes)
+	}
 	d.Verb, d.Reason = control.Changed, fieldsOf(changes)
 	if op.Key.Kind == v1.CustomResourceKind.Name && len(changes) > 0 {
 		// Any of its values may be a secret, and debug bundles have the events.
@@ -169,6 +172,19 @@ const (
 	maxFields = 4
 	maxValue  = 40
 )
+
+// settingsFirst keeps a long description from leaving out the fields that no revision has. An undo looks for them.
+func settingsFirst(changes []manifest.FieldChange) []manifest.FieldChange {
+	var settings, others []manifest.FieldChange
+	for _, c := range changes {
+		if strings.HasPrefix(c.Path, "spec.") && manifest.IsSetting(c.Path) {
+			settings = append(settings, c)
+		} else {
+			others = append(others, c)
+		}
+	}
+	return append(settings, others...)
+}
 
 // fieldsOf describes changes in a few words. It omits the values of environment variables and configs, which may be secret.
 func fieldsOf(changes []manifest.FieldChange) string {

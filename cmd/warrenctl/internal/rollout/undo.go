@@ -22,7 +22,8 @@ import (
 )
 
 // UndoHelp ends the description of the verbs that use Undo.
-const UndoHelp = "It prints what it reverts, and warns of newer changes that it leaves. On a terminal it asks first, unless you add --yes."
+const UndoHelp = "It prints what it reverts and what it leaves. On a terminal it asks first, unless you add --yes.\n" +
+	"If it does not ask, and the last change was outside the task template, it refuses: apply the earlier file."
 
 // YesFlag returns the flag that keeps Undo from asking.
 func YesFlag() cli.Flag { return &cli.BoolFlag{Name: "yes", Usage: "do not ask"} }
@@ -73,6 +74,12 @@ func (u *Undo) Restore(svc *v1.Service) (*v1.Revision, error) {
 		return nil, err
 	}
 	asks := u.Ask && !resource.Unchanged(was, svc)
+	if isChosen := asks || u.p.Review != nil || u.c.Int64("to") != 0; !isChosen {
+		if err := manifest.CheckUndo(was, all, to, lastChange); err != nil {
+			return nil, ctl.WithHint(err, "apply the earlier file; or, to revert only the task template: "+
+				"warrenctl rollout undo service/%s --to %d", svc.Metadata.Name, to.Spec.Number)
+		}
+	}
 	var text strings.Builder
 	switch fields := revertedFields(was, svc, to); {
 	case u.p.Review != nil: // the page lists the fields itself
@@ -83,7 +90,7 @@ func (u *Undo) Restore(svc *v1.Service) (*v1.Revision, error) {
 		fmt.Fprintf(&text, "going back to revision %d changes no field of the service\n", to.Spec.Number)
 	}
 	if left := manifest.LeftByUndo(was, all, to, lastChange); len(left) > 0 {
-		fmt.Fprintf(&text, "warning: these newer changes stay, since a revision has only the task template:\n    %s\n", strings.Join(left, "\n    "))
+		fmt.Fprintf(&text, "these newer changes stay, since a revision has only the task template:\n    %s\n", strings.Join(left, "\n    "))
 	}
 	return to, u.announce(strings.TrimSuffix(text.String()+note, "\n"), asks)
 }
