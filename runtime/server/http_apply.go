@@ -33,10 +33,11 @@ func (x *writeRequest) applyAll(ctx context.Context) error {
 	}
 	var plan manifest.Plan
 	var tags *rollouts.Tags
+	var unpulled []manifest.Finding
 	err = x.bodies.use(x.w, x.r, func(body []byte) error {
 		docs, err := parseManifests(body)
-		if err == nil && pull {
-			tags, err = x.pullTags(ctx, manifest.Objects(docs))
+		if err == nil {
+			tags, unpulled, err = x.pullTags(ctx, manifest.Objects(docs), pull)
 		}
 		if err == nil {
 			plan, err = x.apply(ctx, docs, options)
@@ -46,6 +47,9 @@ func (x *writeRequest) applyAll(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	outdated := append(unpulled, tags.Findings(plan)...)
+	x.warn(outdated)
+	plan.Findings = append(plan.Findings, outdated...)
 	out := planAsJSON(plan)
 	if err := x.followPlan(ctx, plan, tags, &out.rolloutJSON); err != nil && x.to.dryRun {
 		return err
@@ -56,7 +60,7 @@ func (x *writeRequest) applyAll(ctx context.Context) error {
 	return nil
 }
 
-// followPlan does what the caller wants done after a plan is committed. tags is nil unless they were pulled.
+// followPlan does what the caller wants done after a plan is committed.
 func (x *writeRequest) followPlan(ctx context.Context, plan manifest.Plan, tags *rollouts.Tags, out *rolloutJSON) error {
 	w, waits := x.newWaiter(ctx, x.to.Store, x.wait), x.wait.isWanted && !x.to.dryRun
 	if waits {
@@ -65,13 +69,8 @@ func (x *writeRequest) followPlan(ctx context.Context, plan manifest.Plan, tags 
 			return err
 		}
 	}
-	if tags != nil {
-		if err := x.followTags(ctx, tags, plan, w, out); err != nil {
-			return err
-		}
-	}
-	if !waits {
-		return nil
+	if err := x.followTags(ctx, tags, plan, w, out); err != nil || !waits {
+		return err
 	}
 	return w.run(ctx, out)
 }
@@ -96,14 +95,10 @@ func (x *writeRequest) apply(ctx context.Context, docs []manifest.Document, o ma
 }
 
 func (x *writeRequest) commitManifests(ctx context.Context, objects []meta.Object, o manifest.Options) (manifest.Plan, error) {
-	if !x.to.dryRun {
-		return manifest.Apply(ctx, x.to, objects, o)
+	if x.to.dryRun {
+		return manifest.DryRun(ctx, x.to, objects, o)
 	}
-	plan, err := manifest.Compare(ctx, x.to, objects, o)
-	if err == nil {
-		_, err = plan.Commit(ctx, x.to)
-	}
-	return plan, err
+	return manifest.Apply(ctx, x.to, objects, o)
 }
 
 // requiredRevisions returns the revisions that manifests name. warrenctl ignores them, since it applies exported files.

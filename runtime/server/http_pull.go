@@ -2,7 +2,11 @@ package server
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"net/http"
+	"slices"
+	"sync"
 
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
@@ -14,42 +18,61 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/policy/rollouts"
+	"warren.io/warren/runtime/store"
 )
 
 // pullTags asks the registries for the tags of the services among objects, and has nodes fetch those that have moved.
-func (x *writeRequest) pullTags(ctx context.Context, objects []meta.Object) (*rollouts.Tags, error) {
-	if err := x.objects.access.Authorize(ctx, access.CallerOf(ctx), rpc.Warren_PullImage_FullMethodName); err != nil {
-		return nil, err
+// Unless isForced, it asks only as their pull policies say, and a failure is a finding: the manifests have to work offline.
+func (x *writeRequest) pullTags(ctx context.Context, objects []meta.Object, isForced bool) (*rollouts.Tags, []manifest.Finding, error) {
+	services := slices.DeleteFunc(slices.Clone(objects), func(o meta.Object) bool { return o.Key().Kind != v1.ServiceKind.Name })
+	connect := sync.OnceValues(func() (rollouts.Gateways, error) { return x.gateways(ctx) })
+	if isForced {
+		if _, err := connect(); err != nil {
+			return nil, nil, err
+		}
+	}
+	if len(services) == 0 {
+		return &rollouts.Tags{}, nil, nil
 	}
 	ctx, done := x.calls.life.with(ctx)
 	defer done()
 	tags, err := rollouts.ReadTags(ctx, x.to)
-	if err != nil {
-		return nil, err
+	if isOutsideGrant := !isForced && errors.Is(err, store.ErrForbidden); err != nil && !isOutsideGrant {
+		return nil, nil, err
 	}
-	tags.IsForced = true
-	state, err := manifest.ListKinds(ctx, x.to, v1.NodeKind.Name, v1.TaskKind.Name)
-	if err != nil {
-		return nil, err
-	}
-	gateways := rollouts.NewGateways("", host.ImageNodes(state), state)
-	for _, o := range objects {
-		svc, ok := o.(*v1.Service)
-		if !ok {
-			continue
-		}
+	tags.IsForced = isForced
+	var unpulled []manifest.Finding
+	for _, o := range services {
+		svc := o.(*v1.Service)
 		for _, tag := range svc.Spec.Tags() {
 			err := tags.Pull(ctx, x.to, svc, tag, func(have string) (string, error) {
+				gateways, err := connect()
+				if err != nil {
+					return "", err
+				}
 				return gateways.Pull(ctx, tag.Image, func(node string) (string, error) { return x.pullOn(ctx, node, tag.Image, have) })
 			})
-			if ctx.Err() != nil {
-				return nil, context.Cause(ctx)
-			} else if err != nil {
-				return nil, httpError{http.StatusBadGateway, err}
+			switch {
+			case ctx.Err() != nil:
+				return nil, nil, context.Cause(ctx)
+			case err != nil && isForced:
+				return nil, nil, httpError{http.StatusBadGateway, err}
+			case err != nil:
+				unpulled = append(unpulled, manifest.Finding{Reason: rollouts.ImageOutdated, Object: svc.Key(),
+					Message: fmt.Sprintf("service/%s uses what the cluster has: %v", svc.Metadata.Name, err)})
 			}
 		}
 	}
-	return tags, nil
+	return tags, unpulled, nil
+}
+
+// gateways returns the nodes that ask registries, if the caller may have them pull.
+func (x *writeRequest) gateways(ctx context.Context) (none rollouts.Gateways, err error) {
+	if err := x.objects.access.Authorize(ctx, access.CallerOf(ctx), rpc.Warren_PullImage_FullMethodName); err != nil {
+		return none, err
+	}
+	state, err := manifest.ListKinds(ctx, x.to, v1.NodeKind.Name, v1.TaskKind.Name)
+	return rollouts.NewGateways("", host.ImageNodes(state), state), err
 }
 
 // pullOn does what the calls ResolveImage and PullImage do on a node, and leaves the same entries in the audit log.

@@ -56,7 +56,7 @@ func (x *writeRequest) pull(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	tags, err := x.pullTags(ctx, []meta.Object{svc})
+	tags, _, err := x.pullTags(ctx, []meta.Object{svc}, true)
 	if err != nil {
 		return err
 	}

@@ -252,3 +252,31 @@ func TestMissingCredentialIsChallenged(t *testing.T) {
 		}
 	}
 }
+
+// Without pull=true, an apply treats tags as warrenctl apply does.
+func TestApplyOverHTTPNoticesMovedTags(t *testing.T) {
+	const apply = "POST /v1/apply"
+	images := &movedImages{}
+	c := newCluster(t, func(c *Config) { admitting(c); c.Hosts = fake.API{Images: images} })
+	rolledOut(t, c.store, asItIs)
+	operator := c.siteOf(t, c.login(t, v1.RoleOperator, "otto"))
+	plain := serviceYAML("web", "hello:1")
+	always := "{apiVersion: warren.io/v1, kind: Service, spec: {image: 'hello:1'}, " +
+		"metadata: {name: web, annotations: {" + v1.AnnotationPullPolicy + ": " + string(v1.PullAlways) + "}}}"
+
+	images.isDown.Store(true)
+	operator.expect(t, exchange{apply, asYAML, plain, 200, `"findings":[]`},
+		exchange{apply, asYAML, always, 200, "service/web uses what the cluster has"})
+	images.isDown.Store(false)
+	operator.expect(t, exchange{apply, asYAML, always, 200, `"findings":[],"restarted":["web"]`})
+
+	rolledOut(t, c.store, asItIs)
+	imported := meta.New[v1.ImageCopy]("hello")
+	imported.Spec = v1.ImageCopySpec{Name: v1.ImageName("hello:1"), Digest: "sha256:" + strings.Repeat("b", 64), Imported: true}
+	commit(t, c.store, put(imported))
+	operator.expect(t, []exchange{
+		{"POST /v1/check", asYAML, plain, 200, `"reason":"ImageOutdated"`},
+		{apply, asYAML, plain, 200, `"reason":"ImageOutdated"`},
+		{apply + "?pull=true", asYAML, plain, 200, `"findings":[],"restarted":["web"]`},
+	}...)
+}

@@ -12,6 +12,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/policy/imported"
+	"warren.io/warren/runtime/policy/rollouts"
 	"warren.io/warren/runtime/store"
 )
 
@@ -77,6 +78,8 @@ func (s jsonReads) compare(ctx context.Context, docs []manifest.Document, o mani
 		return plan, asConflict(err)
 	}
 	plan.Findings = append(plan.Findings, plan.CheckSources(ctx, view, o.Set)...)
+	tags, _ := rollouts.ReadTags(ctx, view) // as for the other findings, a kind that cannot be read has no objects
+	plan.Findings = append(plan.Findings, tags.Findings(plan)...)
 	return plan, plan.CheckRoutes(ctx, view)
 }
 
@@ -185,6 +188,10 @@ func planUndo(ctx context.Context, view store.Store, name string, to int64, with
 	lastChange, err := view.Get(ctx, meta.Key{Kind: v1.EventKind.Name, Name: v1.EventName(svc.Key(), v1.ReasonChanged)})
 	if err != nil && !errors.Is(err, store.ErrNotFound) {
 		return nil, err
+	}
+	if err := manifest.CheckUndo(svc, history, target, lastChange); err != nil && to == 0 {
+		return nil, fmt.Errorf("%w: %w; apply the earlier manifest or, to revert only the task template, add to=%d",
+			store.ErrConflict, err, target.Spec.Number)
 	}
 	if left := manifest.LeftByUndo(svc, history, target, lastChange); len(left) > 0 {
 		note = strings.TrimPrefix(note+"; these newer changes stay: "+strings.Join(left, "; "), "; ")

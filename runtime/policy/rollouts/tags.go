@@ -3,6 +3,7 @@ package rollouts
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -12,6 +13,9 @@ import (
 	"warren.io/warren/runtime/policy/imagechoice"
 	"warren.io/warren/runtime/store"
 )
+
+// ImageOutdated is the reason of a finding: a service may not run what one of its tags means now.
+const ImageOutdated manifest.FindingReason = "ImageOutdated"
 
 // Tags finds the services of a change whose tags mean something else than they run.
 type Tags struct {
@@ -72,6 +76,17 @@ func (t *Tags) Behind(step manifest.Step) (behind []v1.Tag, needsRestart bool) {
 	}
 	behind = slices.DeleteFunc(svc.Spec.Tags(), func(tag v1.Tag) bool { return t.Moved(was, tag) == "" })
 	return behind, slices.ContainsFunc(behind, func(tag v1.Tag) bool { return t.follows(svc, tag) })
+}
+
+// Findings names the services of a plan that keep running an older content than the cluster has for one of their tags.
+func (t *Tags) Findings(plan manifest.Plan) (all []manifest.Finding) {
+	for _, step := range plan.Steps {
+		if behind, needsRestart := t.Behind(step); len(behind) > 0 && !needsRestart {
+			all = append(all, manifest.Finding{Reason: ImageOutdated, Object: step.Key, Message: fmt.Sprintf(
+				"%s: the cluster has newer content for %s; to run it, apply with pull=true", refName(step.Key), behind[0].Image)})
+		}
+	}
+	return all
 }
 
 // follows reports whether a service is to be restarted when one of its tags has moved.
