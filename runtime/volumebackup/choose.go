@@ -27,8 +27,17 @@ type Candidate struct {
 // NewestIn returns the newest backup of each volume in a directory. The error names the files that cannot be opened: any of them
 // may be newer.
 func NewestIn(dir string, passphrases []string, now time.Time) (map[string]Candidate, error) {
+	all, err := ReadDirectory(dir, passphrases)
+	return all.Newest(now), err
+}
+
+// Directory is the backups in a directory, by the name of the volume.
+type Directory map[string][]Candidate
+
+// ReadDirectory reads the headers of the backups in a directory. The error names the files that cannot be opened.
+func ReadDirectory(dir string, passphrases []string) (Directory, error) {
 	entries, err := os.ReadDir(dir)
-	all, problems := map[string][]Candidate{}, []error{err}
+	all, problems := Directory{}, []error{err}
 	for _, e := range entries {
 		path := filepath.Join(dir, e.Name())
 		if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || strings.HasPrefix(e.Name(), ".") {
@@ -44,11 +53,50 @@ func NewestIn(dir string, passphrases []string, now time.Time) (map[string]Candi
 		}
 		all[r.About.Volume] = append(all[r.About.Volume], Candidate{Path: path, Reader: r})
 	}
+	return all, errors.Join(problems...)
+}
+
+// Newest returns the newest backup of each volume.
+func (d Directory) Newest(now time.Time) map[string]Candidate {
 	newest := map[string]Candidate{}
-	for volume, files := range all {
+	for volume, files := range d {
 		newest[volume] = Newest(files, now)
 	}
-	return newest, errors.Join(problems...)
+	return newest
+}
+
+// InSet returns the backup of a volume that is in a set.
+func (d Directory) InSet(volume, set string) (Candidate, bool) {
+	i := slices.IndexFunc(d[volume], func(f Candidate) bool { return f.Reader.About.Set == set })
+	if i < 0 || set == "" {
+		return Candidate{}, false
+	}
+	return d[volume][i], true
+}
+
+// WithoutHalves leaves out the backups whose set lacks a volume, unless a volume has no others.
+func (d Directory) WithoutHalves() Directory {
+	isHalf := func(f Candidate) bool {
+		return slices.ContainsFunc(f.Reader.About.Companions(), func(other string) bool {
+			_, has := d.InSet(other, f.Reader.About.Set)
+			return !has
+		})
+	}
+	whole := Directory{}
+	for volume, files := range d {
+		if whole[volume] = slices.DeleteFunc(slices.Clone(files), isHalf); len(whole[volume]) == 0 {
+			whole[volume] = files
+		}
+	}
+	return whole
+}
+
+// Companions returns the names of the other volumes in the backup's set.
+func (a About) Companions() (names []string) {
+	for id := range strings.FieldsSeq(a.With) {
+		names = append(names, id[:max(0, strings.LastIndexByte(id, '-'))])
+	}
+	return names
 }
 
 func readBackupHeader(path string, passphrases []string) (*Reader, error) {

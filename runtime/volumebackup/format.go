@@ -50,6 +50,10 @@ type About struct {
 	Ancestors string `json:"ancestors,omitempty"`
 	// Records has the host names and versions of the services that have written the data, in an internal format.
 	Records string `json:"records,omitempty"`
+	// Set is the same for the backups of several volumes that are of one moment. With has the IDs of the other volumes,
+	// separated by spaces.
+	Set  string `json:"set,omitempty"`
+	With string `json:"with,omitempty"`
 }
 
 // Source names the volume that was backed up among those of all clusters, as CLUSTER/ID.
@@ -173,3 +177,15 @@ func ParseFileName(name, cluster, data string) (time.Time, bool) {
 
 // PartialName returns the name of a volume's backup while it is being written; there is one at a time.
 func PartialName(cluster, data string) string { return "." + prefix(cluster, data) + "unfinished" }
+
+const snapshotLayout = "backup-20060102-150405.000"
+
+// SnapshotName returns the name for a snapshot that is made for a backup. Its node removes it when the backup is complete
+// or abandoned.
+func SnapshotName(now time.Time) string { return now.UTC().Format(snapshotLayout) }
+
+// IsSnapshotName reports whether a name is one of SnapshotName.
+func IsSnapshotName(name string) bool {
+	_, err := time.Parse(snapshotLayout, name)
+	return err == nil
+}

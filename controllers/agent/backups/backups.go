@@ -4,6 +4,7 @@ package backups
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"warren.io/warren/apis/meta"
@@ -11,6 +12,7 @@ import (
 	"warren.io/warren/controllers/agent/backupseries"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/policy/ties"
 )
 
 // Name of the controller. The host enqueues it.
@@ -58,12 +60,13 @@ func (c *Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (con
 	c.started = false
 	for _, v := range scheduled {
 		s, d := c.states[dataOf(v)], deliveryFor(v, delivered)
-		if d == nil || s.Running() { // the delivery or the result triggers another run
+		together, alike := backupseries.Sharing(tx, v, func(other *v1.Volume) bool { return other.Spec.Backup == v.Spec.Backup })
+		if d == nil || slices.ContainsFunc(alike, c.isRunning) { // the delivery or the result triggers another run
 			continue
 		}
 		wait, _ := s.Next(c.plan(tx, v, s, listings), tx.Now())
 		if wait == 0 && !mustReport {
-			c.start(tx, v, s, d)
+			c.start(tx, v, d, together, alike)
 		}
 		if wait <= 0 {
 			tx.Requeue()
@@ -104,12 +107,10 @@ func (c *Controller) poll(tx *control.Tx, scheduled []*v1.Volume) {
 	for _, data := range meta.SortedKeys(c.states) {
 		s := c.states[data]
 		if result, ended := s.Poll(tx); ended {
-			if s.result = result.Value; result.Err != nil {
-				s.result.Problem = result.Err.Error()
+			if result.Err != nil {
+				result.Value.Problem = result.Err.Error()
 			}
-			if s.Checked(tx.Now(), !s.result.Unavailable); !s.result.Unavailable {
-				s.Attempted(s.Began, tx.Now(), s.result.Problem == "")
-			}
+			c.end(s, result.Value, tx.Now())
 		} else if s.Running() {
 			kept[data] = s
 		}
@@ -120,9 +121,32 @@ func (c *Controller) poll(tx *control.Tx, scheduled []*v1.Volume) {
 	c.states = kept
 }
 
-func (c *Controller) start(tx *control.Tx, v *v1.Volume, s *state, d *v1.Delivery) {
+// end gives the result of an attempt to all volumes whose schedule it has served.
+func (c *Controller) end(started *state, result host.BackupState, now time.Time) {
+	for _, data := range append([]string{started.job.Data}, started.job.Alike...) {
+		s := c.states[data]
+		if s == nil {
+			continue
+		}
+		if s.result = result; s != started {
+			s.result.File, s.job.VolumeBackup = result.Others[data], started.job.VolumeBackup
+		}
+		if s.Checked(now, !result.Unavailable); !result.Unavailable {
+			s.Attempted(started.Began, now, result.Problem == "")
+		}
+	}
+}
+
+func (c *Controller) isRunning(v *v1.Volume) bool {
+	s := c.states[dataOf(v)]
+	return s != nil && s.Running()
+}
+
+// start backs up a volume with those that belong with it, some of which may have the same schedule.
+func (c *Controller) start(tx *control.Tx, v *v1.Volume, d *v1.Delivery, together, alike []*v1.Volume) {
+	s := c.states[dataOf(v)]
 	job := host.BackupJob{VolumeBackup: v.Spec.Backup, Data: dataOf(v), Due: true, Last: v.Status.Backup.Time,
-		Passphrase: host.Source{Source: d.Spec.Source, Sealed: d.Spec.Sealed}}
+		Passphrase: host.Source{Source: d.Spec.Source, Sealed: d.Spec.Sealed}, With: ties.OtherIDs(together, v), Alike: ties.OtherIDs(alike, v)}
 	s.job, c.started = job, true
 	s.Start(tx, func(ctx context.Context) host.BackupState {
 		return c.Host.ReconcileBackups(ctx, []host.BackupJob{job})[0]

@@ -3,8 +3,8 @@
 package backupseries
 
 import (
-	"cmp"
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -29,6 +29,8 @@ type Round struct {
 	Volume *v1.Volume // nil unless the node has its data
 	// BackUp first makes a backup if anything has changed, and prunes.
 	BackUp bool
+	// With are the series of the volumes that belong with this one. They are backed up in one pause.
+	With []Round
 }
 
 // Outcome is the result of a round.
@@ -47,6 +49,8 @@ type Outcome struct {
 
 	// OtherClusters names those whose backups were on the target before this cluster's first one.
 	OtherClusters string
+
+	With []Outcome // one for each of Round.With
 }
 
 // Controller works on one BackupSeries at a time.
@@ -54,7 +58,7 @@ type Controller struct {
 	Node string
 	Host Host // may be nil
 
-	states map[string]*seriesState
+	groups map[string]*group // by the name of the first series
 }
 
 // cleanUp is the work item that forgets former series.
@@ -67,7 +71,9 @@ func (*Controller) Contract() control.Contract {
 		OtherItems: func(*control.Snapshot) []string { return []string{cleanUp} },
 		Reads: []control.Input{
 			{Kind: "BackupSeries", Items: seriesChanged},
-			{Kind: "Volume", Dependents: trigger.Users(v1.BackupSeriesKind)},
+			{Kind: "BackupSeries", Dependents: seriesBeside},
+			{Kind: "Volume", Dependents: seriesOfVolume},
+			{Kind: "Volume", Items: regrouped},
 			{Kind: "Cluster", Items: trigger.All},
 			{Kind: "Task", Items: control.NoItems},
 		},
@@ -75,7 +81,13 @@ func (*Controller) Contract() control.Contract {
 	}
 }
 
-func seriesChanged(old, new meta.Object) []string { return append(trigger.Itself(old, new), cleanUp) }
+// seriesChanged includes all other series if one comes or goes, since that may change which of them share their rounds.
+func seriesChanged(old, new meta.Object) []string {
+	if old == nil || new == nil || old.(*v1.BackupSeries).Spec.Node != new.(*v1.BackupSeries).Spec.Node {
+		return slices.Concat(trigger.Itself(old, new), []string{cleanUp}, control.All)
+	}
+	return append(trigger.Itself(old, new), cleanUp)
+}
 
 // Reconcile implements control.Controller.
 func (c *Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (control.Result, error) {
@@ -88,25 +100,35 @@ func (c *Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (
 	}
 	series, exists := control.Get[v1.BackupSeries](tx, name)
 	if !exists || series.Spec.Node != c.Node {
-		delete(c.states, name)
+		delete(c.groups, name)
 		return control.Result{}, nil
 	}
-	src := c.sourceOf(tx, series)
-	s := c.stateOf(series, src)
-	if result, ended := s.Poll(tx); ended {
-		result.Value.Unavailable = cmp.Or(result.Err, result.Value.Unavailable)
-		s.end(result.Value, tx.Now())
-	} else if wait, backUp := s.Next(s.plan(&series.Spec, src), tx.Now()); wait == 0 && !s.Running() {
-		round := Round{Series: series, Volume: src.volume, BackUp: backUp}
-		s.round = round
-		s.Start(tx, func(ctx context.Context) Outcome { return c.Host.RunRound(ctx, round) })
+	members := c.membersOf(tx, series)
+	if members[0].series.Metadata.Name != name { // that one runs the rounds of all
+		delete(c.groups, name)
+		return control.Result{}, nil
+	}
+	g := c.groupOf(members)
+	first := g.states[0]
+	if result, ended := first.Poll(tx); ended {
+		g.end(result, tx.Now())
+	} else if wait, backUp := g.next(members, tx.Now()); wait == 0 && !first.Running() {
+		round := g.begin(members, backUp)
+		first.Start(tx, func(ctx context.Context) Outcome { return c.Host.RunRound(ctx, round) })
 		return control.Result{After: time.Second}, nil
 	}
-	s.report(tx, series, src)
-	if s.Running() {
-		return control.Result{After: time.Minute}, nil // it may become overdue
+	for i, m := range members {
+		if tx.Room() == 0 {
+			tx.Requeue() // the rest with the next commit
+			break
+		}
+		g.states[i].report(tx, m.series, m.source)
 	}
-	wait, _ := s.Next(s.plan(&series.Spec, src), tx.Now())
+	if first.Running() {
+		tx.RequeueAfter(time.Minute) // it may become overdue
+		return tx.Result(), nil
+	}
+	wait, _ := g.next(members, tx.Now())
 	if wait <= 0 {
 		tx.Requeue()
 	}
@@ -123,20 +145,6 @@ func (c *Controller) retain(tx *control.Tx) {
 		Key: strings.Join(names, " "),
 		Run: func(context.Context) (struct{}, error) { return struct{}{}, c.Host.RetainSeries(names) },
 	}.Want(tx)
-}
-
-// stateOf returns the state of a series. A new one cancels the round of the old one.
-func (c *Controller) stateOf(series *v1.BackupSeries, src source) *seriesState {
-	in := inputs{series.Metadata.UID, series.Spec.SealedFrom, series.Spec.Bandwidth, src.present}
-	s := c.states[series.Metadata.Name]
-	if s == nil || s.inputs != in {
-		if c.states == nil {
-			c.states = map[string]*seriesState{}
-		}
-		s = newState(in, series)
-		c.states[series.Metadata.Name] = s
-	}
-	return s
 }
 
 // source is the state of the data of a series on this node.

@@ -4,6 +4,7 @@
 //	DATA_DIR/volumes/backups/warren-CLUSTER-db-17-20260102T030405Z.volume
 //	DATA_DIR/volumes/backups/.warren-CLUSTER-db-17-unfinished              continued when somebody sends the rest
 //	DATA_DIR/volumes/backups/.warren-CLUSTER-db-17-20260102T030405Z.volume.scheduled   empty; retention may remove that backup
+//	DATA_DIR/volumes/backups/.warren-CLUSTER-db-17-20260102T030405Z.volume.set         see setMark
 package backups
 
 import (
@@ -174,8 +175,11 @@ func (s *Store) keep(ctx context.Context, p host.PutBackupRequest, key []byte, f
 	if p.File, err = s.receive(ctx, root, p, key, from); err != nil {
 		return "", fmt.Errorf("keep backup in %s on node %s: %w", dir, s.Node, err)
 	}
-	if p.Keep != 0 { // the new backup was verified
-		_ = s.prune(root, p) // what cannot be removed now is removed after the next backup
+	switch { // the new backup was verified; what cannot be removed now is removed after the next one
+	case p.Set != "":
+		_ = s.pruneSet(root, p)
+	case p.Keep != 0:
+		_ = s.prune(root, p)
 	}
 	s.relist(dir)
 	return filepath.Join(dir, p.File), nil
@@ -205,7 +209,7 @@ func (s *Store) receive(ctx context.Context, root *os.Root, p host.PutBackupRequ
 		return "", err
 	}
 	name := s.freeName(root, p)
-	if err := s.mark(root, name, p); err != nil {
+	if err := errors.Join(s.mark(root, name, p), markSet(root, name, p)); err != nil {
 		return "", err
 	}
 	if err := root.Rename(part, name); err != nil {

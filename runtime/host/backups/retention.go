@@ -134,7 +134,7 @@ func (s *Store) prune(root *os.Root, p host.PutBackupRequest) error {
 		p.Keep = 1
 	}
 	for all = slices.DeleteFunc(all, func(b markedBackup) bool { return b.name == p.File }); len(all) >= p.Keep; all = all[1:] {
-		if err := osfile.IgnoreMissing(root.Remove(all[0].name)); err != nil {
+		if err := removeWithCompanions(root, all[0].name); err != nil {
 			return err
 		}
 		if err := root.Remove(markName(all[0].name)); err != nil {

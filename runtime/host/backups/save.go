@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"warren.io/warren/runtime/encryption"
@@ -56,11 +57,16 @@ func (s writerFunc) Write(b []byte) (int, error) {
 type Destination struct {
 	Directory, Node string
 	Keep            int // for a scheduled backup: how many of them to keep, the newest
+	// IsScheduledSet means that retention goes by the whole set, in which only some volumes need have a schedule.
+	IsScheduledSet bool
 }
 
 // Create creates a backup and returns the path of the file. It calls tell with the number of bytes written.
 func (s *Store) Create(ctx context.Context, src source, to Destination, tell func(int64) error) (string, error) {
 	p := host.PutBackupRequest{Data: src.About.VolumeID(), Head: src.Blocks.Header(), Directory: to.Directory, File: src.About.FileName(), Keep: to.Keep}
+	if to.IsScheduledSet {
+		p.Set, p.With = src.About.Set, strings.Fields(src.About.With)
+	}
 	from := func(next uint32) (io.ReadCloser, error) {
 		src.First = next
 		return &stream{ctx: ctx, source: src, progress: tell}, nil

@@ -30,6 +30,7 @@ type Scheduler struct {
 
 	sequential  sync.Mutex
 	interrupted map[string]unfinishedBackup // by the ID of the volume's data; guarded by sequential
+	sets        map[setKey]*unfinishedSet   // likewise
 
 	mu      sync.Mutex
 	watched map[string]*watchedDir
@@ -46,7 +47,7 @@ func (p *Scheduler) ReconcileBackups(ctx context.Context, jobs []host.BackupJob)
 	p.sequential.Lock()
 	defer p.sequential.Unlock()
 	if p.interrupted == nil {
-		p.interrupted = map[string]unfinishedBackup{}
+		p.interrupted, p.sets = map[string]unfinishedBackup{}, map[setKey]*unfinishedSet{}
 	}
 	out := make([]host.BackupState, len(jobs))
 	for i, j := range jobs {
@@ -75,6 +76,9 @@ func (p *Scheduler) backUp(ctx context.Context, j host.BackupJob) (s host.Backup
 	passphrase, err := p.passphrase(j)
 	if err != nil {
 		return host.BackupState{Unavailable: true}, err
+	}
+	if len(j.With) > 0 {
+		return p.backUpSet(ctx, j, passphrase)
 	}
 	b, snapshot, err := p.resume(ctx, j, passphrase)
 	if err != nil {

@@ -18,14 +18,8 @@ import (
 	"warren.io/warren/runtime/volumebackup"
 )
 
-const (
-	// snapshotPrefix and a time in the form of snapshotTimeLayout name the snapshots that are created for backups. They are removed when a backup is
-	// complete.
-	snapshotPrefix     = "backup-"
-	snapshotTimeLayout = "20060102-150405.000"
-	// resumeWithin is how long an interrupted backup may be continued.
-	resumeWithin = 24 * time.Hour
-)
+// resumeWithin is how long an interrupted backup may be continued.
+const resumeWithin = 24 * time.Hour
 
 // openSnapshots counts the readers of snapshots, by directory. It is global because each call uses a Store of its own.
 var openSnapshots = struct {
@@ -79,9 +73,8 @@ func inUse(dir string) bool {
 
 // removeSnapshot removes a snapshot if it was created for a backup.
 func (s *Store) removeSnapshot(ctx context.Context, data, name string) error {
-	made, ours := strings.CutPrefix(name, snapshotPrefix)
-	if _, err := time.Parse(snapshotTimeLayout, made); !ours || err != nil {
-		return nil //nolint:nilerr // a user has named it
+	if !volumebackup.IsSnapshotName(name) { // a user has named it
+		return nil
 	}
 	if err := s.Snapshots.RemoveSnapshot(ctx, data, name); !errors.Is(err, host.ErrNotFound) {
 		return err
@@ -99,7 +92,7 @@ func (s *Store) Source(ctx context.Context, data, name string, b *encryption.Blo
 		if err := s.removeStaleSnapshots(ctx, data); err != nil {
 			return src, err
 		}
-		made, err := s.Snapshots.Snapshot(ctx, data, snapshotPrefix+time.Now().UTC().Format(snapshotTimeLayout), nil)
+		made, err := s.Snapshots.Snapshot(ctx, data, volumebackup.SnapshotName(time.Now()), nil)
 		if err != nil {
 			return src, err
 		}
@@ -118,6 +111,7 @@ func (s *Store) Source(ctx context.Context, data, name string, b *encryption.Blo
 	return volumebackup.Source{Dir: dir, Blocks: b, About: volumebackup.About{
 		Warren: s.Version, Cluster: s.Cluster, Volume: volume, UID: uid, Node: s.Node, Snapshot: name, Created: all[i].Made.UTC().Truncate(time.Second),
 		Ancestors: strings.Join(volumes.Ancestors(s.DataDir, s.Cluster, data), " "), Records: volumes.Records(s.DataDir, data),
+		Set: all[i].Set, With: strings.Join(all[i].With, " "),
 	}}, nil
 }
 

@@ -48,7 +48,7 @@ func fixtureSource(end string) Source {
 func writeFixture(t *testing.T) {
 	m, objects := new(targettest.Memory), map[string][]byte{}
 	w := NewWriter(must(DeriveKey("correct horse", "c1")).For(Volume, "db"), t.TempDir())
-	about := About{"shop", "n1", "0.2.2", "e1", 7, 2, []string{"c0/db-3"}, "", time.Unix(1e9, 0).UTC(), []byte(`{"a":1}`)}
+	about := About{"shop", "n1", "0.2.2", "e1", 7, 2, []string{"c0/db-3"}, "", time.Unix(1e9, 0).UTC(), []byte(`{"a":1}`), "", nil}
 	must(w.Backup(t.Context(), m, about, fixtureSource("first")))
 	must(w.Backup(t.Context(), m, about, fixtureSource("second")))
 	for _, name := range m.Names() {

@@ -38,11 +38,12 @@ func (c Coverage) covers(from, until, now time.Time) bool {
 }
 
 // keeps reports whether the backup at an index was the newest of its history at a covered moment, by some clock.
-func (c Coverage) keeps(v *view, i int, timeOf func(Backup) time.Time, now time.Time) bool {
+// Part of a set replaces none.
+func (c Coverage) keeps(v *view, i int, timeOf func(Backup) time.Time, now time.Time, partial map[string]bool) bool {
 	b := v.backups[i]
 	var replaced []time.Time
 	for _, newer := range v.backups[:i] {
-		isSound := newer.Problem == nil && v.confirmed(newer)
+		isSound := newer.Problem == nil && v.confirmed(newer) && !partial[newer.Set]
 		if isSound && newer.history() == b.history() && !timeOf(newer).Before(timeOf(b)) {
 			replaced = append(replaced, timeOf(newer))
 		}
@@ -61,6 +62,8 @@ type PruneOptions struct {
 	Hidden HiddenAction
 	// Tally, if set, is added to.
 	Tally *Tally
+
+	partialSets, keptSets map[string]bool
 }
 
 // Tally counts what Repository.Prune has done besides removing backups.
@@ -92,6 +95,11 @@ func (o PruneOptions) spared(v *view) map[upload]bool {
 // A series that fails does not stop the others.
 func (r *Repository) Prune(ctx context.Context, among []Backup, o PruneOptions) (pruned []Backup, err error) {
 	o.Tally = cmp.Or(o.Tally, new(Tally))
+	if slices.ContainsFunc(among, func(b Backup) bool { return b.Set != "" }) {
+		if o.partialSets, o.keptSets, err = r.judgeSets(ctx, among, o); err != nil {
+			return nil, err
+		}
+	}
 	var keys []Key
 	candidates := map[Key]map[upload]bool{}
 	for _, b := range among {
@@ -128,8 +136,8 @@ func (o PruneOptions) expired(v *view, versions target.History) (expired map[upl
 	spared := o.spared(v)
 	expired = map[upload]bool{}
 	for i, b := range v.backups {
-		isCovered := o.Keep.keeps(v, i, arrived, now) || o.Keep.keeps(v, i, claimed, now)
-		expired[b.upload] = !isCovered && !spared[b.upload]
+		isCovered := o.Keep.keeps(v, i, arrived, now, o.partialSets) || o.Keep.keeps(v, i, claimed, now, o.partialSets)
+		expired[b.upload] = !isCovered && !spared[b.upload] && !o.keptSets[b.Set]
 	}
 	return expired, now
 }

@@ -51,6 +51,9 @@ type About struct {
 	Records   string          `json:"records,omitempty"` // see volumebackup.About
 	Time      time.Time       `json:"time"`
 	Meta      json.RawMessage `json:"meta,omitempty"`
+	// Set is the same for backups in several series whose contents were there at one moment. With names the other series.
+	Set  string   `json:"set,omitempty"`
+	With []string `json:"with,omitempty"`
 }
 
 // Backup describes a backup.

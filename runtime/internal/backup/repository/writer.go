@@ -66,18 +66,28 @@ func (w *Writer) Backup(ctx context.Context, t target.Target, about About, src S
 	defer w.mu.Unlock()
 	var sent int64
 	result, err := retry(func() (Result, error) {
-		v, err := w.survey(ctx, t)
-		if err != nil {
-			return Result{}, err
-		}
-		r := w.newRound(v, about)
-		result, err := r.run(ctx, src)
-		sent += r.sent.Load()
-		if err != nil {
-			w.listing = nil
-		}
-		return result, err
+		return w.attempt(ctx, t, about, &sent, func(*round) Source { return src })
 	})
+	return w.conclude(result, sent, err)
+}
+
+// attempt makes one attempt at a backup, and adds to sent what that has stored. The caller holds the lock.
+func (w *Writer) attempt(ctx context.Context, t target.Target, about About, sent *int64, sourceOf func(*round) Source) (Result, error) {
+	v, err := w.survey(ctx, t)
+	if err != nil {
+		return Result{}, err
+	}
+	r := w.newRound(v, about)
+	result, err := r.run(ctx, sourceOf(r))
+	*sent += r.sent.Load()
+	if err != nil {
+		w.listing = nil
+	}
+	return result, err
+}
+
+// conclude notes the outcome of the last attempt.
+func (w *Writer) conclude(result Result, sent int64, err error) (Result, error) {
 	result.Sent = sent
 	switch {
 	case err == nil:

@@ -75,6 +75,9 @@ type Backup struct {
 	Ancestors []string `json:"ancestors,omitempty"`
 	// Records are as in the header of a backup file.
 	Records string `json:"records,omitempty"`
+	// Set is the same for the backups of several volumes that are of one moment. With names the other volumes.
+	Set  string   `json:"set,omitempty"`
+	With []string `json:"with,omitempty"`
 	volumebackup.Totals
 	// Problem is why it cannot be restored.
 	Problem string `json:"problem,omitempty"`
@@ -134,7 +137,7 @@ func catalogOf(l repository.Listing) Catalog {
 		newest[b.Series] = max(newest[b.Series], b.Sequence)
 		one := Backup{ID: b.ID, Site: Site(b.Cluster + "@" + cmp.Or(b.Epoch, "0")), SiteName: b.Site,
 			Of: subjectOf(b.Series), Time: b.Time, Node: b.Node, UID: b.UID, Ancestors: b.Ancestors, Records: b.Records,
-			Totals: volumebackup.Totals{Entries: b.Files, Bytes: b.Bytes}, stored: b}
+			Set: b.Set, With: b.With, Totals: volumebackup.Totals{Entries: b.Files, Bytes: b.Bytes}, stored: b}
 		if b.Problem != nil {
 			one.Problem, one.Archived = b.Problem.Error(), b.Archived()
 		}

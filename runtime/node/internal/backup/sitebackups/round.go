@@ -99,46 +99,80 @@ type round struct {
 	readers  *readers
 	versions *versionCheck
 	*checkedKey
+
+	inventory repository.Inventory // as last seen
+	outcome   *backupseries.Outcome
 }
 
 // RunRound implements backupseries.Host.
-func (n *Node) RunRound(ctx context.Context, asked backupseries.Round) (o backupseries.Outcome) {
+func (n *Node) RunRound(ctx context.Context, asked backupseries.Round) backupseries.Outcome {
+	series := append([]backupseries.Round{asked}, asked.With...)
+	outcomes := make([]backupseries.Outcome, len(series))
 	var sent int64
-	o.Unavailable = n.withRound(ctx, asked, func(r *round) error {
-		inventory, err := r.writer.Inventory(ctx, r.target, r.about)
-		o.WasEmpty, o.Unreadable = len(inventory.Kept)+inventory.Archived == 0, inventory.Unreadable
-		o.Watched = r.writer.Watches(r.lossScope())
-		if err == nil {
-			err = r.passFences(ctx, inventory)
-		}
-		if err == nil {
-			o.OtherClusters = r.otherClusters(ctx, inventory)
-			o.Lost, err = r.countLost(ctx, inventory)
-		}
-		if err == nil && r.BackUp {
-			sent, o.Failed = r.backUp(ctx, inventory)
-			// Also after a failure, since the target may be full.
-			inventory, err = r.writer.Prune(ctx, r.target, r.about, r.retention())
-			if err != nil {
-				o.Failed = cmp.Or(o.Failed, fmt.Errorf("cannot remove old backups: %w", err))
-				inventory, err = r.writer.Inventory(ctx, r.target, r.about)
-			}
-			if err == nil {
-				o.Lost, err = r.countLost(ctx, inventory)
+	var failed error
+	unavailable := n.withRounds(ctx, series, nil, func(all rounds) error {
+		for i, r := range all {
+			r.outcome = &outcomes[i]
+			if err := r.look(ctx); err != nil {
+				return err
 			}
 		}
-		if err == nil {
-			o.Found = r.describe(inventory)
-			o.Archived = len(inventory.Kept) > 0 && inventory.Kept[0].Archived()
-			o.Advice = r.advice(ctx, inventory)
+		if asked.BackUp {
+			sent, failed = all.backUp(ctx)
+			if err := all.prune(ctx); err != nil { // also after a failure, since the target may be full
+				return err
+			}
 		}
-		return err
+		for _, r := range all {
+			r.outcome.Found = r.describe(r.inventory)
+			r.outcome.Archived = len(r.inventory.Kept) > 0 && r.inventory.Kept[0].Archived()
+			r.outcome.Advice = r.advice(ctx, r.inventory)
+		}
+		return nil
 	})
-	if asked.BackUp && ctx.Err() == nil {
-		o.Failed = cmp.Or(o.Failed, o.Unavailable)
-		n.OnBackup(asked.Series.Spec.Target, sent, o.Failed)
+	var firstFailure error
+	for i := range outcomes {
+		o := &outcomes[i]
+		o.Unavailable, o.Failed = unavailable, cmp.Or(failed, o.Failed)
+		if asked.BackUp && ctx.Err() == nil {
+			o.Failed = cmp.Or(o.Failed, unavailable)
+		}
+		firstFailure = cmp.Or(firstFailure, o.Failed)
 	}
+	if asked.BackUp && ctx.Err() == nil {
+		n.OnBackup(asked.Series.Spec.Target, sent, firstFailure)
+	}
+	o := outcomes[0]
+	o.With = outcomes[1:]
 	return o
+}
+
+// look lists the series.
+func (r *round) look(ctx context.Context) (err error) {
+	o := r.outcome
+	r.inventory, err = r.writer.Inventory(ctx, r.target, r.about)
+	o.WasEmpty, o.Unreadable = len(r.inventory.Kept)+r.inventory.Archived == 0, r.inventory.Unreadable
+	o.Watched = r.writer.Watches(r.lossScope())
+	if err == nil {
+		err = r.passFences(ctx, r.inventory)
+	}
+	if err == nil {
+		o.OtherClusters = r.otherClusters(ctx, r.inventory)
+		o.Lost, err = r.countLost(ctx, r.inventory)
+	}
+	return err
+}
+
+// prune returns an error only if the series cannot be listed afterwards.
+func (r *round) prune(ctx context.Context) (err error) {
+	if r.inventory, err = r.writer.Prune(ctx, r.target, r.about, r.retention()); err != nil {
+		r.outcome.Failed = fmt.Errorf("cannot remove old backups: %w", err)
+		r.inventory, err = r.writer.Inventory(ctx, r.target, r.about)
+	}
+	if err == nil {
+		r.outcome.Lost, err = r.countLost(ctx, r.inventory)
+	}
+	return err
 }
 
 func (r *round) retention() repository.Retention {

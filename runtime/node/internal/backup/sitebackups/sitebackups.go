@@ -25,6 +25,7 @@ import (
 // Machine has the data that is backed up.
 type Machine interface {
 	CaptureVolume(ctx context.Context, id string, o blocks.Options) (blocks.Result, error)
+	CaptureVolumes(ctx context.Context, ids []string, options []blocks.Options) ([]blocks.Result, error)
 	ListImages(ctx context.Context) ([]host.Image, error)
 	ExportImages(ctx context.Context, w io.Writer, names, without []string) error
 }
