@@ -3,6 +3,7 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -113,12 +114,13 @@ func TestRebootsWaitForJobs(t *testing.T) {
 		return len(running) == 2
 	})
 	contains(t, "node reboot", w.try("node", "reboot", "n1").err, "migration migrate.1 is running")
-	write(t, w.RebootRequired(), "")
-	if longAgo := time.Now().AddDate(0, -1, 0); os.Chtimes(w.RebootRequired(), longAgo, longAgo) != nil {
-		t.Fatal("cannot date the request for a reboot")
+	request, longAgo := w.RebootRequired()+".new", time.Now().AddDate(0, -1, 0) // the node keeps the first time that it sees
+	write(t, request, "")
+	if err := errors.Join(os.Chtimes(request, longAgo, longAgo), os.Rename(request, w.RebootRequired())); err != nil {
+		t.Fatal(err)
 	}
 	w.Ctl("cluster", "set", "reboot-window=00:00-24:00")
-	awaitObstacle("is degraded: its operating system has been waiting for a reboot since")
+	awaitObstacle("its reboot is late")
 	awaitObstacle("migration migrate.1 has not ended")
 	w.Ctl("delete", "service/shop", "job/migrate")
 	awaitObstacle("task/nightly.1 has not ended")

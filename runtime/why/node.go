@@ -86,6 +86,9 @@ func (s *explainer) node(n *v1.Node) {
 	case n.Spec.Unschedulable:
 		s.setCauseUpTo(Progressing, "is cordoned: it gets no new tasks, and still has %s", count(len(tasks), "task"))
 		s.addCommand("warrenctl node uncordon %s", n.Metadata.Name)
+	case health.IsRebootLate(n, s.Now): // addReboot has the details
+		s.setCause("is ready, but its reboot is late")
+		untold = ill
 	case len(ill) > 0:
 		s.setCause("is ready, but has %d of %s ready: %s %s", len(tasks)-len(ill), count(len(tasks), "task"), ill[0].Metadata.Name, s.describeTask(ill[0]))
 		s.addNextCommand(ill[0])
