@@ -291,7 +291,7 @@ func TestEditWhatASourceHasLeft(t *testing.T) {
 	repo.Commit(map[string]string{"till.yaml": object("Service", "shop-till, annotations: {warren.io/project: shop}",
 		"{image: shop/web:1, env: [{name: MODE, value: from-git}]}")})
 	c.manager.Ctl("cluster", "set", "node/office", "allow-host-path="+repo.Work)
-	c.manager.Apply(object("GitSource", "fleet", fmt.Sprintf("{url: %q, interval: 1h}", "file://"+repo.Work)), "--wait")
+	c.manager.Apply(object("GitSource", "fleet", fmt.Sprintf("{url: %q, interval: 1h}", "file://"+repo.Work)))
 	c.follow("/north/projects/shop", "shop")
 	c.follow("/north/services/shop-till", "shop-till")
 	c.sees("#origin", "an administrator can name")

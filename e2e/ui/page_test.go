@@ -52,8 +52,8 @@ func newShop(t *testing.T) *shop {
 		object("Service", "db", "{"+image+", mounts: [{volume: orders, path: /data}], placement: {constraints: [node.name == store]}}")+
 		object("Ingress", "shop", "{rules: [{host: shop.north.lan, service: web}], tls: [{issuer: Internal}]}")+
 		object("Job", "migrate-7", "{"+image+`, args: [-lines, "3", -exit, "0"]}`)+
-		object("CronJob", "report", `{schedule: "30 2 1 1 *", jobTemplate: {`+image+`, args: [-exit, "0"]}}`)+
-		object("GitSource", "shops", fmt.Sprintf("{url: %q, interval: 1h}", "file://"+s.repo.Work)), "--wait")
+		object("CronJob", "report", `{schedule: "30 2 1 1 *", jobTemplate: {`+image+`, args: [-exit, "0"]}}`), "--wait")
+	s.manager.Apply(object("GitSource", "shops", fmt.Sprintf("{url: %q, interval: 1h}", "file://"+s.repo.Work)))
 	s.desk = newDesk(c.Add("laptop"))
 	s.login(s.manager, "north", "anna", "admin")
 	return s

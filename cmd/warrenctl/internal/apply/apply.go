@@ -135,9 +135,6 @@ func waitForPlan(p *ctl.Program, ctx context.Context, s *client.Store, plan mani
 		if step.Action == manifest.Deleted {
 			gone.Keys = append(gone.Keys, step.Key)
 			gone.UIDs[step.Key] = step.From.Meta().UID
-		} else if step.Key.Kind == v1.GitSourceKind.Name {
-			p.Note("--wait does not wait for what gitsource/%s deploys; for that: "+
-				"warrenctl wait gitsource/%[1]s --for condition=Healthy", step.Key.Name)
 		}
 	}
 	most, err := job.Wait(ctx, p, s, plan, most) // first, since a finished job may be deleted soon
@@ -166,6 +163,9 @@ func waitForPlan(p *ctl.Program, ctx context.Context, s *client.Store, plan mani
 		return err
 	}
 	if err := waitForCustom(ctx, p, s, plan, left()); err != nil {
+		return err
+	}
+	if err := waitForSources(ctx, p, s, plan, ctl.Timeout{Limit: left(), Total: most.Total}, proven); err != nil {
 		return err
 	}
 	if err := floating.Wait(ctx, p, s, plan, left()); err != nil {
