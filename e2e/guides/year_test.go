@@ -108,24 +108,22 @@ func (y *year) prune() {
 	y.laptop.Env = append(y.laptop.Env, y.nextKey.Env()...)
 	command := strings.TrimSpace(y.code("Prune the backups"))
 	const keepOne = " --keep-within 0s --keep-days 0 --keep-weeks 0"
-	run := func(command, want string) string {
+	run := func(command, want string) {
 		y.T.Helper()
 		out, errs, err := y.laptop.Run("", "sh", "-ec", `cd "$0"; `+command, y.dir)
 		if err != nil || !regexp.MustCompile(want).MatchString(errs) {
 			y.T.Fatalf("%s: %v, want %q\n%s%s", command, err, want, out, errs)
 		}
-		return errs
 	}
 	preview := strings.Replace(command, "--yes", "--dry-run", 1)
 	run(preview, `(?s)would remove no backup.*this would change 0 sites`)
-	run(preview+keepOne, `(?s)is not appendOnly.*would remove these backups.*this would change 3 sites`)
+	run("! "+command+keepOne, `is not appendOnly.*nothing was removed`)
+	run(preview+keepOne+" --force", `(?s)would remove these backups.*this would change 3 sites`)
 
 	y.release(strings.Replace(y.manifests, "  credentials: offsite", "  credentials: offsite\n  appendOnly: true", 1))
 	y.laptop.Ctl("site", "each", "all", "--", "gitops", "sync", "shop", "--proven")
 	y.laptop.Ctl("site", "each", "all", "--", "backup", "run", "offsite")
-	if errs := run(command+keepOne, `backups removed: [1-9]`); strings.Contains(errs, "appendOnly") {
-		y.T.Errorf("prune warns of an append-only target:\n%s", errs)
-	}
+	run(command+keepOne, `backups removed: [1-9]`)
 	y.laptop.Ctl("site", "each", "all", "--", "backup", "run", "offsite")
 	if out := y.laptop.Ctl("site", "each", "all", "--", "get", "backupseries", "-o", "yaml"); strings.Contains(out, "BackupsLost") {
 		y.T.Errorf("a shop reports the pruned backups as lost:\n%s", out)

@@ -100,7 +100,7 @@ func TestListAfterTheFirstDay(t *testing.T) {
 		return append(each(flag, "--env", "AWS_ACCESS_KEY_ID=BUCKET_USER", "--env", "AWS_SECRET_ACCESS_KEY=BUCKET_KEY",
 			"--env", "WARREN_PASSPHRASE="+passphrase, "--", "backup"), verb...)
 	}
-	prune := []string{"prune", url, "--yes", "--keep-within", "0s", "--keep-days", "0", "--keep-weeks", "0"}
+	prune := []string{"prune", url, "--yes", "--force", "--keep-within", "0s", "--keep-days", "0", "--keep-weeks", "0"}
 	says(true, onBucket("--dry-run", "PASSPHRASE", prune...), `^south \| .* state `)
 	says(true, onBucket("--yes", "PASSPHRASE", prune...), `^north \| backups removed: [1-9]`, `^south \| backups removed: [1-9]`)
 

@@ -3,11 +3,13 @@ package cluster
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/runtime/backup"
@@ -19,7 +21,8 @@ func pruneBackupsCommand(p *ctl.Program) *cli.Command {
 		&cli.IntFlag{Name: "keep-days", Value: 30, Usage: "keep the newest backup as of the start of each of `N` days"},
 		&cli.IntFlag{Name: "keep-weeks", Value: 52, Usage: "keep the newest backup as of the start of each of `N` weeks"},
 		&cli.BoolFlag{Name: "unhide", Usage: "instead, bring back the backups that somebody else has deleted on a bucket with versioning"},
-		&cli.BoolFlag{Name: "accept-loss", Usage: "also remove for good the backups that somebody else has deleted there"})
+		&cli.BoolFlag{Name: "accept-loss", Usage: "also remove for good the backups that somebody else has deleted there"},
+		&cli.BoolFlag{Name: "force", Usage: "also prune a site whose target is not append-only, as in a copy of that target"})
 	choosesBackups := func(f cli.Flag) bool { return f.Names()[0] == "at" || f.Names()[0] == "backup" }
 	return &cli.Command{
 		Name: "prune", Usage: "remove the old backups of sites whose target is append-only", ArgsUsage: "URL [" + subjects + "]",
@@ -47,6 +50,11 @@ func pruneBackups(p *ctl.Program, c *cli.Context) error {
 }
 
 func (t openTarget) prune(o backup.PruneOptions) error {
+	if o.Hidden != backup.Unhide && !t.c.Bool("force") {
+		if err := t.checkAppendOnly(o); err != nil {
+			return err
+		}
+	}
 	var tally backup.PruneTally
 	o.Tally = &tally
 	pruned, failure := t.Prune(t.c.Context, t.selected.Backups, o)
@@ -56,7 +64,6 @@ func (t openTarget) prune(o backup.PruneOptions) error {
 	if tally.Locked > 0 {
 		t.p.Note("objects that Object Lock still protects, and that a later run frees: %d", tally.Locked)
 	}
-	t.warnOfSitesThatPrune(pruned.Backups)
 	switch err := errors.Join(t.print(pruned, pruned.Backups), failure); {
 	case errors.Is(err, backup.ErrHidden):
 		return ctl.WithHint(err, "--unhide --yes, to bring them back, and revoke the site's key unless you know who it was; "+
@@ -75,18 +82,30 @@ func (t openTarget) prune(o backup.PruneOptions) error {
 	return nil
 }
 
-// warnOfSitesThatPrune names the sites that will miss the removed backups. A site whose own key can delete believes
-// no receipt, since a thief could write one.
-func (t openTarget) warnOfSitesThatPrune(removed []backup.Entry) {
-	asked := map[string]bool{}
-	for _, b := range removed {
-		cluster := b.Site.Cluster()
-		if !asked[cluster] && t.prunesItself(cluster) {
-			t.p.Note("warning: the target of site %s is not appendOnly, so the site prunes it itself, and reports what is "+
-				"removed here as lost; to end that report: warrenctl backup run TARGET --accept-loss", cmp.Or(b.SiteName, cluster))
-		}
-		asked[cluster] = true
+// checkAppendOnly refuses to remove the backups of a site that has its own retention for them. That site would also
+// report them as lost: one whose own key can delete believes no receipt, since a thief could write one.
+func (t openTarget) checkAppendOnly(o backup.PruneOptions) error {
+	bySite := map[string][]backup.Entry{}
+	for _, b := range t.selected.Backups {
+		bySite[b.Site.Cluster()] = append(bySite[b.Site.Cluster()], b)
 	}
+	o.DryRun = true
+	for _, cluster := range meta.SortedKeys(bySite) {
+		if !t.prunesItself(cluster) {
+			continue
+		}
+		expired, err := t.Prune(t.c.Context, bySite[cluster], o)
+		isUndecided := errors.Is(err, backup.ErrHidden) && o.Hidden == backup.Abandon // a dry run stops at hidden backups
+		if len(expired.Backups) > 0 || isUndecided {
+			return ctl.WithHint(fmt.Errorf("the target of site %s is not appendOnly, so the site prunes it itself; nothing was removed",
+				cmp.Or(bySite[cluster][0].SiteName, cluster)),
+				"--site with another site, or keep in its BackupTarget; --force, if the site is closed or this is a copy")
+		}
+		if err != nil && !errors.Is(err, backup.ErrHidden) { // the run itself reports those
+			return err
+		}
+	}
+	return nil
 }
 
 // prunesItself asks the newest backup of a cluster's state, and is false if that does not tell. The site may know the
