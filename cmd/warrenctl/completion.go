@@ -349,7 +349,7 @@ func (t *completion) setNames() []string {
 // projectNames returns the projects that have services.
 func (t *completion) projectNames() []string {
 	services := t.list(v1.ServiceKind)
-	names := slices.Sorted(slices.Values(ctl.Collect(services, projects.NewIndex(services).Of)))
+	names := slices.Sorted(slices.Values(ctl.Collect(services, projects.NewIndex(services).StackOf)))
 	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == "" })
 }
 

@@ -12,6 +12,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/policy"
+	"warren.io/warren/runtime/policy/composename"
 )
 
 // newVolumes returns the volumes that the next task of a slot lacks. ok is false while one is being deleted.
@@ -163,6 +164,7 @@ func (b *taskBuilder) newImageVolumes(p *plan, s slot) (made []*v1.Volume, ok bo
 			v := meta.New[v1.Volume](m.Volume)
 			v.Metadata.Annotate(v1.AnnotationImageVolumePath, m.Path)
 			v.Metadata.Annotate(v1.AnnotationImageVolumeOf, b.svc.Metadata.Name)
+			composename.OriginOf(b.svc).Record(v)
 			made = append(made, v)
 		}
 	}

@@ -130,7 +130,11 @@ func TestLimitedOperatorOnAWorker(t *testing.T) {
 		sam.ctl(false, command, "")
 	}
 
+	stack := sam.file("stack.yaml", `{services: {db: {image: "shop/web:1", scale: 0, volumes: ["data:/data"]}}, volumes: {data: {}}}`)
+	sam.ctl(true, "apply --set shop-prod -f "+stack, "")
 	sam.ctl(true, "compose -p shop down -v", "volume/shop-data deleted")
+	sam.ctl(true, "get service/db volume/data --project shop-prod", "shop-prod-data")
+	sam.ctl(true, "compose -p shop-prod down -v", "volume/shop-prod-data deleted")
 	m.Await("the worker keeps no data", func() bool { return !strings.Contains(m.Ctl("volume", "kept"), "shop-data") })
 	if out := m.Ctl("volume", "snapshots", "blog-data"); !strings.Contains(out, "first") {
 		t.Errorf("the other project has lost its snapshot:\n%s", out)

@@ -23,6 +23,12 @@ services:
 volumes:
   data:
 `
+	// hallNotes keeps its rows in the project's directory, and has a tool that has to run only on request.
+	hallNotes = `
+services:
+  notes: {image: warren.io/hello:1, command: [-rows, /app/rows], volumes: [".:/app"]}
+  reset: {image: warren.io/hello:1, command: [-exit, "0"], profiles: [tools]}
+`
 	hallOverride = "services: {" + longName + ": {image: 'warren.io/hello:1', command: [-lines, '1']}}\n"
 )
 
@@ -81,7 +87,9 @@ func TestComposeVerbs(t *testing.T) {
 	}
 	shows(compose("down"), `orphans.*my-hall-the-gateway-`)
 	shows(compose("ps", "-q"), `\Atask/my-hall-the-gateway-\S+\n\z`)
+	w.Ctl("patch", "volume/my-hall-data", "-p", `{"spec": {"snapshots": {"every": "6h"}}}`)
 	shows(compose("up", "-d", "--remove-orphans"), `^service/my-hall-the-gateway-\S+ deleted$`)
+	shows(w.Ctl("get", "volume/my-hall-data", "-o", "yaml"), `every: 6h`)
 	w.awaitCount("my-hall-db", "1")
 
 	shows(compose("down", "-v"), `^volume/my-hall-data deleted$`)
@@ -91,7 +99,19 @@ func TestComposeVerbs(t *testing.T) {
 		t.Errorf("down -v has kept the data:\n%s", kept)
 	}
 
+	notes := filepath.Join(t.TempDir(), "compose.yaml")
+	write(t, notes, hallNotes)
+	w.Ctl("apply", "-f", notes, "--set", "desk", "--profile", "tools")
+	w.addRowTo("desk-notes", "0")
+	shows(compose("-f", notes, "-p", "desk", "restart"), `\Aservice/desk-notes restarting\n(service/desk-notes.*\n)*\z`)
+	compose("-p", "desk", "down", "-v")
+	w.Ctl("apply", "-f", notes, "--set", "desk")
+	w.awaitCount("desk-notes", "1")
+
 	w.Ctl("delete", "--project", "my-hall", "--wait")
 	shows(w.Ctl("get", "projects"), `^my-hall +Empty +0/0 `)
+	w.Ctl("delete", "volume/my-hall-data", "--wait")
+	w.Await("the node reports the kept data", func() bool { return strings.Contains(w.Ctl("volume", "kept"), "my-hall-data") })
+	shows(w.try("apply", "-f", filepath.Join(dir, "compose.yaml"), "--set", "my-hall").err, `is of the project my_hall`)
 	w.awaitTask("yard-db", "is untouched", func(t *v1.Task) bool { return ready(t) && t.Metadata.UID == neighbour.Metadata.UID })
 }

@@ -36,7 +36,8 @@ var layers = []struct {
 
 // controllerPolicy is the policy that controllers may import. Like them, it works on resources only.
 const controllerPolicy packages = `runtime/policy runtime/policy/clock runtime/policy/health runtime/policy/imagechoice
-	runtime/policy/provenance runtime/policy/ties runtime/policy/fence runtime/policy/projects runtime/policy/imported`
+	runtime/policy/provenance runtime/policy/ties runtime/policy/fence runtime/policy/projects runtime/policy/imported
+	runtime/policy/composename`
 
 // bans lists the imports that are wrong although they do not run upward.
 var bans = []struct {

@@ -19,6 +19,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/policy/composename"
 )
 
 // Options configure how files are read.
@@ -43,8 +44,9 @@ type Options struct {
 
 // Project is the converted content of Compose files.
 type Project struct {
-	Name    string
-	Objects []meta.Object
+	// Name is the name in the cluster, and DockerName the one in the files or options, which may have '_'.
+	Name, DockerName string
+	Objects          []meta.Object
 	// Warnings say what was omitted, and what somebody has to do.
 	Warnings []manifest.Problem
 	// FormerImages are the names that release 0.2 gave to built images where they differ from Docker's, by service. A cluster may
@@ -119,7 +121,7 @@ func Load(ctx context.Context, files []manifest.Text, o Options) (*Project, erro
 	if err := c.load(ctx, files, o); err != nil {
 		return nil, err
 	}
-	out := &Project{Name: label(c.project.Name), FormerImages: map[string]string{}, disabled: map[string]bool{},
+	out := &Project{Name: label(c.project.Name), DockerName: c.project.Name, FormerImages: map[string]string{}, disabled: map[string]bool{},
 		services: map[string]manifest.Document{}, written: map[string]string{}, sources: c.sources}
 	for name := range c.project.DisabledServices {
 		out.disabled[c.name(name)] = true
@@ -257,6 +259,7 @@ func (c *converter) shared() (all []meta.Object) {
 		case c.writers[name] > 1:
 			v.Spec.Access = v1.ManyWriters
 		}
+		composename.Origin{Project: c.project.Name, Source: c.origins["volume "+name]}.Record(v)
 		c.check(v, at("volumes"))
 		all = append(all, v)
 	}

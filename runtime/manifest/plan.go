@@ -34,6 +34,9 @@ var (
 type Options struct {
 	// Set is the name of the set to which the objects belong, or "".
 	Set string
+	// Projects are the Compose projects from which some of the objects were converted. Their volumes keep the settings that
+	// a Compose file cannot state.
+	Projects []string
 	// Prune removes objects of the set that it does not contain any more.
 	Prune bool
 	// Prunes, if not nil, selects which of these objects Prune removes. The others leave the set.
@@ -191,7 +194,7 @@ func Compare(ctx context.Context, in store.Store, objects []meta.Object, o Optio
 	var wrong []error
 	var variables []Finding
 	wanted, others, before := map[meta.Key]bool{}, otherSets{}, StateOf(ctx, in)
-	for _, want := range keepSharedVolumes(withSchemaDefaults(ctx, in, objects), there) {
+	for _, want := range o.keepVolumeSettings(keepSharedVolumes(withSchemaDefaults(ctx, in, objects), there), there) {
 		wanted[want.Key()] = true
 		step, err := compare(want, there[want.Key()], o)
 		if errors.Is(err, ErrOtherSet) {
@@ -219,7 +222,8 @@ func Compare(ctx context.Context, in store.Store, objects []meta.Object, o Optio
 	if err := plan.closeRoutes(ctx, in); err != nil {
 		return plan, err
 	}
-	wrong = append(wrong, plan.checkRenames(ctx, in, o, before), plan.checkEmptyStarts(ctx, in, objects, o))
+	plan.joinTeam(o, before)
+	wrong = append(wrong, plan.checkStacks(before), plan.checkRenames(ctx, in, o, before), plan.checkEmptyStarts(ctx, in, objects, o))
 	if o.Check {
 		var mistakes error
 		plan.Findings, mistakes = check(plan, o, before)

@@ -53,17 +53,28 @@ func prune(all []meta.Object, wanted map[meta.Key]bool, o Options) ([]Step, erro
 	keeps := func(x meta.Object) bool {
 		return !wanted[x.Key()] && (o.Keeps != nil && o.Keeps(x.Key()) || x.Meta().Annotations[AnnotationProject] != "")
 	}
-	var logins []meta.Key // of the volumes that stay, without which the cluster would refuse the plan
+	var needed []meta.Key // by what stays although the files lack it
 	for _, x := range all {
-		if v, ok := x.(*v1.Volume); ok && keeps(v) {
-			logins = append(logins, v.Spec.References()...)
+		switch x := x.(type) {
+		case *v1.Volume:
+			if keeps(x) {
+				needed = append(needed, x.Spec.References()...)
+			}
+			if keeps(x) || wanted[x.Key()] && slices.Contains(o.Projects, o.Set) { // a Compose file leaves it its backups
+				needed = append(needed, meta.Key{Kind: v1.SecretKind.Name, Name: x.Spec.Backup.Passphrase.Secret})
+			}
+		case *v1.Service:
+			if keeps(x) && slices.Contains(o.Projects, o.Set) { // its profile is not active
+				sources, _ := x.Spec.Sources()
+				needed = append(needed, sources...)
+			}
 		}
 	}
 	for _, x := range all {
 		if x.Meta().Labels[SetLabel] != o.Set || !x.Meta().Deleted.IsZero() || x.Key() == o.Note.Key || x.Key().Kind == v1.TaskKind.Name {
 			continue
 		}
-		if keeps(x) || !wanted[x.Key()] && slices.Contains(logins, x.Key()) {
+		if keeps(x) || !wanted[x.Key()] && slices.Contains(needed, x.Key()) {
 			continue
 		}
 		if !wanted[x.Key()] && x.Meta().Owner.Kind == v1.CustomResourceKind.Name {

@@ -203,7 +203,7 @@ func (s Store) options(ctx context.Context, set string, v v1.SetVersion) manifes
 	if v.Force {
 		o.Guard = manifest.GuardNone
 	}
-	o.Inherits = s.inherits(ctx, v)
+	o.Inherits, o.Projects = s.inherits(ctx, v), v.Files.Projects
 	if name, isGit := strings.CutPrefix(set, v1.GitSetPrefix); isGit {
 		o.Keeps = func(key meta.Key) bool { return key == meta.Key{Kind: v1.GitSourceKind.Name, Name: name} }
 	}

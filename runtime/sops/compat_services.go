@@ -49,9 +49,10 @@ func (d *Decrypter) fitServices(ctx context.Context, r *loader.Result) error {
 	return nil // whoever may not read the site cannot apply to it either, and is told so then
 }
 
-// laterAnnotations are those that the conversion of a Compose file has written only since release 0.2.5 or 0.2.6.
+// laterAnnotations are those that the conversion of a Compose file has written only since release 0.2.5 or later.
 var laterAnnotations = []string{v1.AnnotationHealthcheck,
-	composename.AnnotationContainerName, composename.AnnotationExpose, composename.ProjectLabel, composename.ServiceLabel}
+	composename.AnnotationContainerName, composename.AnnotationExpose, composename.ProjectLabel, composename.ServiceLabel,
+	composename.AnnotationSource, composename.AnnotationProfiles}
 
 // keepUnmarked leaves out the annotations that an earlier release did not write, until a file is saved.
 // Otherwise the same files would be a new revision, and one that was rolled back would be tried again.

@@ -51,7 +51,7 @@ const (
 	AnnotationContainerName = "compose.warren.io/container-name"
 	// AnnotationExpose has the ports in expose, separated by spaces.
 	AnnotationExpose = "compose.warren.io/expose"
-	// ProjectLabel and ServiceLabel are labels of Docker's containers. A service has them as annotations only if its own
-	// name does not tell them.
+	// ProjectLabel and ServiceLabel are labels of Docker's containers. Services and volumes have the first as an
+	// annotation, see Origin. A service has the second only if its own name does not tell it.
 	ProjectLabel, ServiceLabel = "com.docker.compose.project", "com.docker.compose.service"
 )

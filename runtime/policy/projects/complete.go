@@ -43,13 +43,17 @@ func complete(o meta.Object, project string) {
 		t.DNS.Searches = []string{project + ".warren"}
 	}
 	if s, ok := o.(*v1.Service); ok {
-		s.Spec.Aliases, s.Spec.TaskAliases = inDomain(s.Spec.Aliases, project), inDomain(s.Spec.TaskAliases, project)
+		stack := project
+		if IsNamedAfter(Declared(s), project) { // its tasks search that domain, and the team's other stacks may have the same aliases
+			stack = Declared(s)
+		}
+		s.Spec.Aliases, s.Spec.TaskAliases = inDomain(s.Spec.Aliases, project, stack), inDomain(s.Spec.TaskAliases, project, stack)
 	}
 }
 
-func inDomain(aliases []string, project string) (out []string) {
+func inDomain(aliases []string, project, stack string) (out []string) {
 	for _, a := range aliases {
-		if a = strings.TrimSuffix(a, "."+project) + "." + project; !slices.Contains(out, a) {
+		if a = strings.TrimSuffix(strings.TrimSuffix(a, "."+stack), "."+project) + "." + stack; !slices.Contains(out, a) {
 			out = append(out, a)
 		}
 	}

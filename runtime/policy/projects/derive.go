@@ -12,12 +12,13 @@ import (
 
 // derived is what an Index computes when it is first asked.
 type derived struct {
-	users func() map[meta.Key][]meta.Key // by the object that they refer to
-	known func() map[string]bool         // the names of projects
+	users  func() map[meta.Key][]meta.Key // by the object that they refer to
+	known  func() map[string]bool         // the names of projects
+	stacks func() *Index
 }
 
 func (x *Index) invalidate() {
-	x.derived = &derived{sync.OnceValue(x.findUsers), sync.OnceValue(x.findProjects)}
+	x.derived = &derived{sync.OnceValue(x.findUsers), sync.OnceValue(x.findProjects), sync.OnceValue(x.findStacks)}
 }
 
 // derive returns the project of an object that has none on record.
@@ -40,7 +41,7 @@ func (x *Index) derive(o meta.Object) string {
 	case *v1.Service:
 		// One that shares a network has no search domain.
 		if owner := inSet([]meta.Key{key(v1.ServiceKind, o.Spec.NetworkOf)}); set != "" && owner != nil {
-			return cmp.Or(Recorded(owner[0]), Declared(owner[0]), set)
+			return cmp.Or(x.recorded(owner[0]), Declared(owner[0]), set)
 		}
 		return set
 	case *v1.Ingress:

@@ -23,11 +23,13 @@ var IndexedKinds = append(slices.Clone(Kinds), "Project", "Cluster", "Node", "Im
 type Index struct {
 	objects map[meta.Key]meta.Object
 	derived *derived
+	// recorded reads the record by which the index goes: that of the team, or that of the stack.
+	recorded func(meta.Object) string
 }
 
 // NewIndex returns the index of a cluster's objects. It needs at least those of Kinds.
 func NewIndex(objects []meta.Object) *Index {
-	x := &Index{objects: map[meta.Key]meta.Object{}}
+	x := &Index{objects: map[meta.Key]meta.Object{}, recorded: Recorded}
 	for _, o := range objects {
 		x.Set(o.Key(), o)
 	}
@@ -37,7 +39,7 @@ func NewIndex(objects []meta.Object) *Index {
 
 // Clone returns a copy that can be changed while others read x.
 func (x *Index) Clone() *Index {
-	out := &Index{objects: maps.Clone(x.objects)}
+	out := &Index{objects: maps.Clone(x.objects), recorded: x.recorded}
 	out.invalidate()
 	return out
 }
@@ -102,7 +104,7 @@ func (x *Index) Of(o meta.Object) string {
 	if !slices.Contains(Kinds, o.Key().Kind) {
 		return ""
 	}
-	if project := Recorded(o); project != "" {
+	if project := x.recorded(o); project != "" {
 		return project
 	}
 	return x.derive(o)

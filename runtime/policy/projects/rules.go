@@ -65,7 +65,9 @@ func (c *check) network(at, name string) {
 
 // alias accepts what complete has made of one.
 func (c *check) alias(at, name string) {
-	if !strings.HasSuffix(name, "."+c.project) {
+	dot := strings.LastIndexByte(name, '.')
+	isInStack := dot > 0 && c.isReserved(name[dot+1:])
+	if !strings.HasSuffix(name, "."+c.project) && !isInStack {
 		c.refuse(at, "%s is a name in the whole cluster", name)
 	} else if c.foreign().aliases[name] {
 		c.refuse(at, "%s is taken; choose another one", name)

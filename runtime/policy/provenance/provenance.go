@@ -11,6 +11,7 @@ import (
 	"strconv"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/policy/composename"
 )
 
 const (
@@ -28,16 +29,19 @@ const (
 type Records struct {
 	NamedAfter string `json:"namedAfter,omitempty"`
 	WrittenBy  string `json:"writtenBy,omitempty"`
+	// Origin is that of the volume, whatever data it has got. It keeps another Compose project from getting kept data.
+	Origin composename.Origin `json:"origin,omitzero"`
 }
 
 // Of returns the records that a volume has. Those that have come with other data replace its own.
 func Of(v *v1.Volume) Records {
-	own := Records{NamedAfter: v.Metadata.Annotations[NamedAfter], WrittenBy: v.Metadata.Annotations[WrittenBy]}
+	own := Records{NamedAfter: v.Metadata.Annotations[NamedAfter], WrittenBy: v.Metadata.Annotations[WrittenBy],
+		Origin: composename.OriginOf(v)}
 	from := inheritanceOf(v)
 	if from.Step == v.Status.Step.Turn || v.Metadata.Annotations[settledStep] == strconv.FormatInt(from.Step, 10) {
 		return own
 	}
-	return Records{NamedAfter: cmp.Or(from.NamedAfter, own.NamedAfter), WrittenBy: cmp.Or(from.WrittenBy, own.WrittenBy)}
+	return Records{NamedAfter: cmp.Or(from.NamedAfter, own.NamedAfter), WrittenBy: cmp.Or(from.WrittenBy, own.WrittenBy), Origin: own.Origin}
 }
 
 // Set changes one of the records of a volume that has no step, and makes the inherited ones its own.

@@ -52,6 +52,7 @@ func makeChange(p *ctl.Program, c *cli.Context, m mode) (x *change, err error) {
 	if x.read, x.options, err = readToApply(p, c); err != nil {
 		return nil, err
 	}
+	x.options.Projects = x.read.Projects
 	if err := checkBuildFlag(c, x); err != nil {
 		return nil, err
 	}

@@ -64,7 +64,8 @@ func Command(p *ctl.Program, runLine RunLine) *cli.Command {
 					&cli.BoolFlag{Name: "timestamps", Aliases: []string{"t"}, Usage: "prefix each line with its time"},
 				}},
 			{Name: "restart", Usage: "replace the tasks of the project, and wait until they run", ArgsUsage: "[SERVICE...]",
-				Action: action((*call).restart)},
+				Description: "Without services, this leaves out those of inactive profiles.",
+				Action:      action((*call).restart)},
 			{Name: "exec", Usage: "run a command in a task of a service", ArgsUsage: "SERVICE COMMAND [ARG...]", Action: action((*call).exec),
 				Description: "The command gets stdin, and a terminal if you are at one.",
 				Flags: []cli.Flag{
@@ -91,7 +92,7 @@ func (x *call) run(verbAndFlags []string, names ...string) error {
 	return x.runLine(x.p, x.c.Context, slices.Concat(x.p.GlobalFlags, verbAndFlags, []string{"--"}, names))
 }
 
-// runInProject is like run for a verb that has --project.
+// runInProject is like run for a verb that has --project, and only reads.
 func (x *call) runInProject(verbAndFlags []string, names ...string) error {
 	project, err := x.project()
 	if err != nil {
@@ -197,8 +198,6 @@ func (x *call) logs() error {
 	return x.runInProject(verb, x.services()...)
 }
 
-func (x *call) restart() error { return x.runInProject([]string{"restart", "--wait"}, x.services()...) }
-
 func (x *call) exec() error {
 	if x.c.NArg() < 2 {
 		return ctl.WithHint(ctl.Usagef("missing service or command"), "warrenctl compose exec SERVICE COMMAND")
@@ -207,5 +206,9 @@ func (x *call) exec() error {
 	wantsTTY := x.c.Bool("tty") || isAtTerminal && !x.c.IsSet("tty")
 	tty := wantsTTY && !x.c.Bool("no-tty")
 	verb := []string{"exec", "--stdin=" + strconv.FormatBool(x.c.Bool("interactive")), "--tty=" + strconv.FormatBool(tty)}
-	return x.runInProject(append(verb, x.passOn("user", "env", "workdir")...), x.c.Args().Slice()...)
+	st, err := x.openStack(false)
+	if err != nil {
+		return err
+	}
+	return st.run(append(verb, x.passOn("user", "env", "workdir")...), x.c.Args().Slice()...)
 }

@@ -15,6 +15,7 @@ import (
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/compose"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/policy/composename"
 	"warren.io/warren/runtime/store"
 )
 
@@ -105,6 +106,9 @@ func deleteSelection(p *ctl.Program, c *cli.Context) (*resource.Selection, error
 	if err != nil {
 		return nil, err
 	}
+	if err := checkStacks(p, c, objects); err != nil {
+		return nil, err
+	}
 	x := &resource.Selection{}
 	kept := slices.DeleteFunc(slices.Clone(objects), func(o meta.Object) bool { return !isProjectVolume(o, read.Project) })
 	logins := resource.LoginsOfVolumes(kept)
@@ -114,6 +118,24 @@ func deleteSelection(p *ctl.Program, c *cli.Context) (*resource.Selection, error
 		}
 	}
 	return x, nil
+}
+
+// checkStacks refuses Compose files whose services have the names of another project's in the cluster.
+func checkStacks(p *ctl.Program, c *cli.Context, objects []meta.Object) error {
+	if !slices.ContainsFunc(objects, func(o meta.Object) bool { return composename.OriginOf(o).Project != "" }) {
+		return nil
+	}
+	s, err := p.Client(c)
+	if err != nil {
+		return err
+	}
+	stored, _, err := s.Only(v1.ServiceKind.Name).List(c.Context)
+	for _, svc := range resource.All[*v1.Service](objects) {
+		if was := resource.Find[*v1.Service](stored, svc.Metadata.Name); was != nil && err == nil {
+			err = composename.OriginOf(svc).CheckSame(composename.OriginOf(was), svc.Key())
+		}
+	}
+	return err
 }
 
 // isProjectVolume reports whether an object is a volume of a Compose project. Like docker compose down, delete keeps those.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -28,7 +29,8 @@ type projectState struct {
 	object          meta.Object // its settings, which are empty unless an admin has written some
 	worst           health.Assessment
 	services, ready int
-	isDeployed      bool // it has more than data and settings
+	isDeployed      bool   // it has more than data and settings
+	team            string // if that has another name
 }
 
 // getProjects lists the projects, which exist as soon as something belongs to them.
@@ -72,9 +74,12 @@ func getProjects(p *ctl.Program, c *cli.Context, s *client.Store, q *query) erro
 func projectStates(in health.Input, all []meta.Object) map[string]*projectState {
 	index, states := projects.NewIndex(all), map[string]*projectState{}
 	stateOf := func(o meta.Object) *projectState {
-		name := index.Of(o)
+		name := index.StackOf(o)
 		if states[name] == nil {
 			states[name] = &projectState{object: meta.New[v1.Project](name)}
+		}
+		if team := index.Of(o); team != name && team != "" {
+			states[name].team = team
 		}
 		return states[name]
 	}
@@ -113,10 +118,14 @@ func projectKindWith(states map[string]*projectState) *meta.Kind {
 	for i := range k.Columns {
 		k.Columns[i].Name = "MAX-" + k.Columns[i].Name
 	}
+	var team []meta.Column
+	if slices.ContainsFunc(slices.Collect(maps.Values(states)), func(s *projectState) bool { return s.team != "" }) {
+		team = append(team, column("TEAM", func(s *projectState) string { return cmp.Or(s.team, s.object.Key().Name) }))
+	}
 	k.Columns = slices.Concat([]meta.Column{
 		column("HEALTH", (*projectState).health),
 		column("SERVICES", func(s *projectState) string { return fmt.Sprintf("%d/%d", s.ready, s.services) }),
-	}, k.Columns, []meta.Column{
+	}, team, k.Columns, []meta.Column{
 		column("MESSAGE", func(s *projectState) string { return ctl.Lines(s.worst.Message)[0] }),
 	})
 	return &k

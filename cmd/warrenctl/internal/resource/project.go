@@ -18,7 +18,7 @@ import (
 	"warren.io/warren/runtime/store"
 )
 
-// Project is the name of the project to which a command is limited. The zero value limits nothing.
+// Project is the name of the stack to which a command is limited. The zero value limits nothing.
 type Project string
 
 // ProjectFlag returns the flag that ProjectOf reads.
@@ -123,22 +123,10 @@ func (j Project) find(members []meta.Object, name string, kinds ...string) (meta
 	return meta.Key{}, false
 }
 
-// Deployed returns what deleting the project removes: its workloads, and what was applied with them. Volumes and sources
-// stay. So do Secrets and Configs that somebody has created by hand, since no file would bring them back.
+// Deployed returns what deleting the project removes.
 func (j Project) Deployed(ctx context.Context, s *client.Store) ([]meta.Object, error) {
-	members, _, err := j.View(s, client.Filter{Kinds: projects.Kinds}).List(ctx)
-	logins := LoginsOfVolumes(members)
-	return slices.DeleteFunc(members, func(o meta.Object) bool {
-		switch o.(type) {
-		case *v1.Volume, *v1.GitSource:
-			return true
-		case *v1.Secret, *v1.Config:
-			if SetLabel(o) == "" || slices.Contains(logins, o.Key()) {
-				return true
-			}
-		}
-		return !o.Meta().Deleted.IsZero() || o.Meta().Owner.Kind != ""
-	}), err
+	all, _, err := s.Only(projects.Kinds...).List(ctx)
+	return projects.NewIndex(all).Deployed(string(j)), err
 }
 
 // LoginsOfVolumes returns the Secrets that cannot be deleted while the volumes among some objects stay.

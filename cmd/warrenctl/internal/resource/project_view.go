@@ -47,10 +47,9 @@ func (v *projectView) shows(index *projects.Index, o meta.Object) bool {
 func (v *projectView) has(index *projects.Index, o meta.Object) bool {
 	project := string(v.project)
 	if e, ok := o.(*v1.Event); ok && isDeleted(index, e.Spec.About) {
-		name := e.Spec.About.Name
-		return projects.IsNamedAfter(name, project) && len(index.NamedAfter(name)) <= len(project)
+		return index.IsNameOfStack(e.Spec.About.Name, project)
 	}
-	return index.Of(o) == project
+	return index.StackOf(o) == project
 }
 
 func isDeleted(index *projects.Index, key meta.Key) bool {

@@ -22,6 +22,8 @@ type Selection struct {
 	project Project
 	// SkipDeleted omits objects that are being deleted, unless they are named.
 	SkipDeleted bool
+	// skipTools omits the services that may run only on request.
+	skipTools bool
 }
 
 // SelectionFlags returns the flags that replace names.
@@ -69,8 +71,10 @@ func ParseSelectionIn(catalog Catalog, c *cli.Context, words []string, example s
 	return x, nil
 }
 
-// Selection returns all objects of a kind in the project.
-func (j Project) Selection(kind *meta.Kind) *Selection { return &Selection{kind: kind, project: j} }
+// Selection returns all objects of a kind in the project, but no service that MayBeTool.
+func (j Project) Selection(kind *meta.Kind) *Selection {
+	return &Selection{kind: kind, project: j, skipTools: true}
+}
 
 // Kinds returns the kinds of the selected objects.
 func (x *Selection) Kinds() []*meta.Kind {
@@ -121,6 +125,9 @@ func (x *Selection) Resolve(p *ctl.Program, c *cli.Context) (*client.Store, []me
 	}
 	var keys []meta.Key
 	for _, o := range printer.SortedByKind(x.kind, OfKind(x.kind, all)) {
+		if svc, ok := o.(*v1.Service); ok && x.skipTools && MayBeTool(svc) {
+			continue
+		}
 		if !x.SkipDeleted || o.Meta().Deleted.IsZero() {
 			keys = append(keys, o.Key())
 		}

@@ -99,7 +99,7 @@ func (d *deployment) check() error {
 			return fmt.Errorf("invalid variable %q; use letters, digits and _", name)
 		}
 	}
-	switch why := meta.CheckName(d.Project); {
+	switch why := meta.CheckName(strings.ReplaceAll(d.Project, "_", "-")); { // as a Compose project may be called
 	case d.Project != "" && why != "":
 		return fmt.Errorf("project: %s", why)
 	case pages.IsSetOfSource(d.Project):

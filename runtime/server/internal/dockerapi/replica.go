@@ -126,6 +126,7 @@ type workload struct {
 
 func newWorkload(o meta.Object) *workload {
 	name, annotations, project := o.Key().Name, o.Meta().Annotations, projects.Declared(o)
+	project = cmp.Or(composename.Label(composename.OriginOf(o).Project), project)
 	w := &workload{workloadUID: o.Meta().UID, prefix: name, firstName: annotations[composename.AnnotationContainerName],
 		exposed: strings.Fields(annotations[composename.AnnotationExpose])}
 	// Traefik takes containers for replicas of one service only if they have both labels.
@@ -133,7 +134,7 @@ func newWorkload(o meta.Object) *workload {
 		composename.ServiceLabel: strings.TrimPrefix(name, project+"-"), "com.docker.compose.oneoff": "False",
 		"com.docker.compose.project.config_files": ""} // docker compose ls warns without it
 	for key, value := range annotations {
-		if !strings.Contains(key, "warren.io/") {
+		if !strings.Contains(key, "warren.io/") && key != composename.AnnotationProfiles {
 			w.labels[key] = value
 		}
 	}

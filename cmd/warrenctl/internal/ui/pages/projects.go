@@ -11,13 +11,16 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/get"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/runtime/policy/composename"
 	"warren.io/warren/runtime/policy/health"
 	"warren.io/warren/runtime/policy/projects"
 	"warren.io/warren/runtime/why"
 )
 
-// projectOf returns the project of an object, or "".
-func (v *view) projectOf(o meta.Object) string {
+// projectOf returns the stack of an object, or "".
+func (v *view) projectOf(o meta.Object) string { return v.index().StackOf(o) }
+
+func (v *view) index() *projects.Index {
 	if v.projects == nil {
 		var all []meta.Object
 		for _, kind := range projects.Kinds {
@@ -25,7 +28,7 @@ func (v *view) projectOf(o meta.Object) string {
 		}
 		v.projects = projects.NewIndex(all)
 	}
-	return v.projects.Of(o)
+	return v.projects
 }
 
 // byProject sorts objects by project, and returns a builder of tables that have a heading above each project.
@@ -107,10 +110,20 @@ func (v *view) withProjects(overview []section) []section {
 		Table: v.projectTable(names[:min(len(names), shortList)], members)})
 }
 
+// dockerName returns the name of a project as its Compose file has it.
+func dockerName(project string, members []meta.Object) string {
+	for _, o := range members {
+		if name := composename.OriginOf(o).Project; name != "" {
+			return name
+		}
+	}
+	return project
+}
+
 // projectPages fills the list of projects, or the page of one.
 func (v *view) projectPages(p *page) {
 	members := v.members()
-	p.Editors = v.deployButton(v.name)
+	p.Editors = v.deployButton(dockerName(v.name, members[v.name]))
 	if v.name == "" {
 		build := func(names []string) *table { return v.projectTable(names, members) }
 		matches := func(name string, words []string) bool {
@@ -141,7 +154,11 @@ func (v *view) projectPages(p *page) {
 	if len(p.Editors) > 0 && slices.ContainsFunc(own, v.isEditable) {
 		p.Editors = append(p.Editors, editor{Label: "Edit", Of: projectsPath + "/" + v.name, Project: v.name})
 	}
-	settings := cmp.Or(v.get(v1.ProjectKind, v.name), meta.Object(meta.New[v1.Project](v.name)))
+	team := v.name
+	if len(own) > 0 {
+		team = cmp.Or(v.index().Of(own[0]), team)
+	}
+	settings := cmp.Or(v.get(v1.ProjectKind, team), meta.Object(meta.New[v1.Project](team)))
 	events := v.eventsSection(slices.DeleteFunc(v.all(v1.EventKind), func(e meta.Object) bool { return v.projectOf(e) != v.name }), maxEvents)
 	events.Half = true
 	p.Sections = append(p.Sections, section{ID: "ceiling", Title: "Ceiling and grants", Half: true, Facts: v.facts(settings)}, events)

@@ -97,7 +97,8 @@ async function open({site, of, project}) {
   part('title').textContent = `${of ? 'Edit ' + of.split('/')[1] : 'Deploy'} at ${site}`;
   part('project').hidden = part('prune').hidden = Boolean(draft.isManifests);
   const [typed, picked] = part('project').children;
-  picked.replaceChildren(...opened.projects.map((name) => new Option(name)));
+  const names = new Set([...opened.projects, project].filter(Boolean)); // a team can have further stacks
+  picked.replaceChildren(...[...names].map((name) => new Option(name)));
   typed.hidden = !(picked.hidden = !opened.projects.length);
   typed.value = picked.value = draft.project;
   $('input', part('prune')).checked = false;
