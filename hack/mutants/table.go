@@ -410,6 +410,7 @@ var mutants = []mutant{
 	{"sets: the next commit is blamed", "controllers/sets/apply.go", "recordOrigins(st, v, c)", "_ = v", "NextCommitIsNotBlamed$"},
 	{"sets: a pause counts against healthTimeout", "controllers/sets/verdict.go", "case a.Reason == health.ReasonWaiting:",
 		"case a.Reason == health.ReasonWaiting && a.Health != health.Paused:", waysIn},
+	{"projects: the stacks of a team are one", "runtime/policy/projects/stacks.go", "x.derived.stacks().Of(o)", "x.Of(o)", "StacksOfATeam$"},
 	{"sets: there is no probation", "controllers/sets/health.go", "left := max(v.monitor-r.tx.Now().Sub(c.runningSince), v.watch)", "left := time.Duration(0)", waysIn},
 	{"update: going back takes the steps", "controllers/reconciler/update_rollout.go", "r.Step = len(u.how.Steps)", "r.Step = 0", waysIn},
 	{"update: a rollback has the present Configs", "controllers/reconciler/observe.go", "referencesOf(tx, effective, earlier)", "referencesOf(tx, effective, nil)", waysIn},

@@ -41,7 +41,7 @@ var (
 	withHostPath = []string{"host path", "host path to read", "host path on all nodes"}
 )
 
-var causes = slices.Concat(commonCauses, overrideCauses, recordCauses)
+var causes = slices.Concat(commonCauses, overrideCauses, recordCauses, stackCauses)
 
 var commonCauses = []*cause{
 	{"update", nil, func(s *story, a *application) { s.release(s.withOthers(s.next(a, ""))...) }},
