@@ -98,7 +98,7 @@
   data: true
   service: {mounts: [{path: /data, volume: $name}]}
   objects: [{kind: Volume, metadata: {name: $name}, spec: {driver: NFS, source: "nas:/$name"}}]
-- {name: volume of the image, group: volume, needs: [compose], alone: true, data: true}
+- {name: volume of the image, group: volume, alone: true, data: true}
 - name: host path
   group: path
   alone: true
