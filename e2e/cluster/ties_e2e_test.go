@@ -246,5 +246,8 @@ func TestEqualNodeStaysTheStandby(t *testing.T) {
 		t.Errorf("a has not kept its table whole:\n%s", m.Ctl("volume", "kept"))
 	}
 	m.Ctl("volume", "rm", "--kept", kept)
-	m.Await("a has the last page", func() bool { return m.volumeStatus("db").Standby.OnTime() && hasPage(a, ".coming-*", size-page, last) })
+	m.Await("a has the last page", func() bool {
+		status := m.volumeStatus("db")
+		return status.Standby.OnTime() && hasPage(a, ".coming-*", size-page, last)
+	})
 }
