@@ -69,19 +69,12 @@ func (a Abandoned) place() string { return cmp.Or(a.Volume, a.HostPath) }
 
 // FindAbandoned returns the data that a source would abandon by applying objects. A service follows the one with its
 // name, and those of the set with its image that the objects do not contain.
-func FindAbandoned(ctx context.Context, in store.Store, objects []meta.Object, o Options,
-	derived func(*v1.Service) bool) ([]Abandoned, error) {
+func FindAbandoned(ctx context.Context, in store.Store, objects []meta.Object, o Options) ([]Abandoned, error) {
 	there, err := listStorage(ctx, in)
 	if err != nil {
 		return nil, err
 	}
-	isOther := func(a Abandoned) bool {
-		return !slices.ContainsFunc(objects, func(x meta.Object) bool {
-			s, ok := x.(*v1.Service)
-			return ok && s.Metadata.Name == a.Successor && derived(s)
-		})
-	}
-	return slices.DeleteFunc(findAbandoned(there, objects, o, false), isOther), nil
+	return findAbandoned(there, objects, o, false), nil
 }
 
 // listStorage returns the state that storageOf reads. Unlike StateOf it fails, since a refusal depends on it.

@@ -144,7 +144,7 @@ func TestRenamedProjectLeavesVolume(t *testing.T) {
 		if got != want {
 			t.Errorf("a project for %s: warns = %t, want %t", database, got, want)
 		}
-		refused, err := manifest.FindAbandoned(t.Context(), cluster, next, o, func(*v1.Service) bool { return true })
+		refused, err := manifest.FindAbandoned(t.Context(), cluster, next, o)
 		if err != nil || len(refused) > 0 {
 			t.Errorf("a source would refuse a second project: %v, %v", refused, err)
 		}

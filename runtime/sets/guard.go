@@ -34,7 +34,7 @@ func (s Store) compare(ctx context.Context, v v1.SetVersion, objects []meta.Obje
 		err = errors.Join(s.checkLockOut(ctx, o.Set, plan), s.checkRevoked(ctx, objects, plan, o),
 			s.checkVariables(ctx, objects, plan))
 	}
-	abandoned, failed := manifest.FindAbandoned(ctx, s.Store, objects, o, func(*v1.Service) bool { return true })
+	abandoned, failed := manifest.FindAbandoned(ctx, s.Store, objects, o)
 	if len(abandoned) == 0 {
 		return plan, errors.Join(err, failed)
 	}
