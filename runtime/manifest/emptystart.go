@@ -23,7 +23,8 @@ const AnnotationUnreadable = "manifests.warren.io/unreadable"
 // nothing else would notice, and what it writes from then on cannot be merged with the earlier data.
 func (p Plan) checkEmptyStarts(ctx context.Context, in store.Store, objects []meta.Object, o Options) error {
 	mayBringVolume := func(s Step) bool {
-		return s.Action == Created && (s.Key.Kind == v1.VolumeKind.Name || s.Key.Kind == v1.ServiceKind.Name && o.Set != "")
+		mayBeRenamed := s.Key.Kind == v1.ServiceKind.Name && o.Set != "" // the volumes of its image are named after it
+		return s.Action == Created && (s.Key.Kind == v1.VolumeKind.Name || mayBeRenamed)
 	}
 	if o.MayStartEmpty || !slices.ContainsFunc(p.Steps, mayBringVolume) {
 		return nil
