@@ -84,6 +84,8 @@ var featureSince = map[Feature]string{
 
 	FeatureProjects: "0.2.6",
 
+	FeatureCheckpoints: "0.2.7",
+
 	FeatureImageVolumes: "0.2.7",
 }
 

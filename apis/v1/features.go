@@ -87,6 +87,8 @@ const (
 
 	FeatureProjects Feature = "Projects" // it keeps limited users and their git sources within their projects
 
+	FeatureCheckpoints Feature = "Checkpoints" // snapshots before updates, the restores in the status of a volume, and jobs that they undo
+
 	FeatureImageVolumes Feature = "ImageVolumes" // as the leader, it adds the volumes of images to services that are not from Compose
 )
 

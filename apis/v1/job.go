@@ -72,6 +72,10 @@ type JobStatus struct {
 	// FailedRun identifies what a failed job has run. The job starts over when that is corrected, or a retry is
 	// requested. Since 0.2.2.
 	FailedRun string `json:"failedRun,omitempty"`
+	// Restores are the IDs of the restores of its volumes that the job has taken into account. Since 0.2.7.
+	Restores []string `json:"restores,omitempty"`
+	// UndoneIn is a volume that has got data from before the job. The job runs again when a service needs it. Since 0.2.7.
+	UndoneIn string `json:"undoneIn,omitempty"`
 	// StartTime is when the job began or was last resumed, CompletionTime when it succeeded.
 	StartTime      time.Time `json:"startTime,omitzero"`
 	CompletionTime time.Time `json:"completionTime,omitzero"`

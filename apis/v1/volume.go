@@ -104,6 +104,12 @@ type VolumeStatus struct {
 	StepResult VolumeStepResult `json:"stepResult,omitzero"`
 	// Inherited has the records of the data that a step has last brought, in an internal format. Since 0.2.6.
 	Inherited string `json:"inherited,omitempty"`
+	// Checkpoint is the snapshot from before an update, until that has proved itself. Since 0.2.7.
+	Checkpoint VolumeCheckpoint `json:"checkpoint,omitzero"`
+	// Replaced is the last restore, import or reset by an operation. Since 0.2.7.
+	Replaced VolumeRestore `json:"replaced,omitzero"`
+	// Restored is the last restore of a snapshot. Since 0.2.7.
+	Restored VolumeRestore `json:"restored,omitzero"`
 	// Backup is the state of the scheduled backups. Since 0.2.
 	Backup VolumeBackupStatus `json:"backup,omitzero"`
 	// Standby is the state of the copy on another node. Since 0.2.2.

@@ -37,6 +37,7 @@ func (Controller) Contract() control.Contract {
 			{Kind: "Secret", Dependents: jobsUsing},
 			{Kind: "Config", Dependents: jobsUsing},
 			{Kind: "Volume", Dependents: jobsUsing},
+			control.On(volumeRestored),
 			{Kind: "ImageCopy", Items: control.NoItems},
 			{Kind: "Cluster", Items: control.NoItems},
 		},
@@ -81,7 +82,7 @@ func (Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (con
 	if !ok || !j.Metadata.Deleted.IsZero() {
 		return release(tx, j, tasks), nil
 	}
-	if adopt(tx, j, tasks) || startOver(tx, j) || updateDependencies(tx, j, tasks) {
+	if adopt(tx, j, tasks) || startOver(tx, j) || followRestores(tx, j) || updateDependencies(tx, j, tasks) {
 		tx.Requeue()
 		return tx.Result(), nil
 	}
@@ -104,9 +105,12 @@ func (Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (con
 		in.Home = func(t *v1.Task) string { return homeOf(tx, j, t) }
 		in.Volume = func(name string) (*v1.Volume, bool) { return control.Get[v1.Volume](tx, name) }
 	}
-	in.Needed = isNeeded(tx, j)
+	in.Needed = isNeeded(tx, j) || j.Status.Finished() && mayRunAgain(tx, j)
 	p := jobplan.Decide(in)
 	p.Status.FailedRun = failedRun(tx, j, &p.Status)
+	if !j.Status.Finished() && !p.Status.CompletionTime.IsZero() {
+		p.Status.UndoneIn = ""
+	}
 	if p.Expired {
 		tx.Reason(j, nil, "its ttlSecondsAfterFinished has passed")
 		tx.Delete(j)

@@ -13,7 +13,9 @@ func startOver(tx *control.Tx, j *v1.Job) bool {
 		return false
 	}
 	tx.Event(j, "Retrying", "it had failed, and runs again")
-	control.Modify(tx, j, func(j *v1.Job) { j.Status = v1.JobStatus{Count: j.Status.Count, Held: j.Status.Held} })
+	control.Modify(tx, j, func(j *v1.Job) {
+		j.Status = v1.JobStatus{Count: j.Status.Count, Held: j.Status.Held, UndoneIn: j.Status.UndoneIn}
+	})
 	return true
 }
 

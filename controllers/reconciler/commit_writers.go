@@ -22,14 +22,14 @@ func (d *decision) recordWriters(tx *control.Tx, o *observed) bool {
 		svc, ok := o.service(w.Service)
 		return ok && svc.Metadata.UID == w.UID
 	}
-	withTask := func(record string, t *v1.Task) string {
+	withTask := func(record string, t *v1.Task) provenance.Writers {
 		had := provenance.ParseWriters(record)
-		return had.With(o.svc, t.Spec.Image, d.stateOf(o, t, had.LastOf(o.svc)), exists).String()
+		return had.With(o.svc, t.Spec.Image, d.stateOf(o, t, had.LastOf(o.svc)), exists)
 	}
 
 	hasOtherData := func(t *v1.Task) bool { return len(t.Spec.DataPaths()) > 0 || t.Spec.HasWritableSources() }
 	if i := slices.IndexFunc(writers, hasOtherData); i >= 0 {
-		record := withTask(o.stored.Metadata.Annotations[provenance.WrittenBy], writers[i])
+		record := withTask(o.stored.Metadata.Annotations[provenance.WrittenBy], writers[i]).String()
 		control.Modify(tx, o.stored, func(s *v1.Service) { s.Metadata.Annotate(provenance.WrittenBy, record) })
 	}
 	isDone := map[string]bool{} // by a newer task
@@ -40,7 +40,7 @@ func (d *decision) recordWriters(tx *control.Tx, o *observed) bool {
 			}
 			isDone[v.Metadata.Name] = true
 			had := provenance.Of(v).WrittenBy
-			record := withTask(had, t)
+			record := withTask(had, t).WithContent(o.svc, provenance.VersionOf(&t.Spec.TaskTemplate, t.Status.ImageDigest)).String()
 			if record == had {
 				continue
 			}

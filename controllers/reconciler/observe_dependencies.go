@@ -136,6 +136,8 @@ type jobWait struct {
 	awaited, completed []string // for the status
 	// why says for which job the wanted template waits, or is "".
 	why string
+	// undone is a job that has to run again before a task starts, or "".
+	undone string
 	// hasEarlier is set if an earlier template fills the slots meanwhile.
 	hasEarlier bool
 	// stoppedFor is the job that has a volume of the service, or "". inTheWay are the tasks that write that volume.
@@ -158,6 +160,9 @@ func (d desired) awaitingJobs(tx *control.Tx) desired {
 		}
 		if jobs.why != "" {
 			d, jobs.hasEarlier = d.keepingTemplate(tx)
+			if d.history.predatesJob(d.history.hash, jobs.undone) {
+				jobs.undone = ""
+			}
 		}
 		jobs.lendVolumes(tx, d.svc, d.refs.exclusive)
 	}
@@ -173,13 +178,18 @@ func (d *desired) findJobs(tx *control.Tx, svc *v1.Service) (wait jobWait) {
 		if on.Job == "" {
 			continue
 		}
-		if hasCompleted(tx, svc, on.Job) {
+		if d.lacksWorkOf(tx, on.Job) {
+			wait.undone = cmp.Or(wait.undone, on.Job)
+		} else if hasCompleted(tx, svc, on.Job) {
 			wait.completed = append(wait.completed, on.Job)
 			continue
 		}
 		on.Optional = on.Optional || proven // no failed or missing job blocks the way back
-		wait.why = cmp.Or(wait.why, jobplan.AwaitedJob(tx, on))
+		wait.why = cmp.Or(wait.why, jobplan.AwaitedMigration(tx, on))
 		wait.await(tx, on)
+	}
+	if !jobplan.IsRunnable(tx, wait.undone, wait.awaited) {
+		wait.undone = ""
 	}
 	return wait
 }
@@ -193,7 +203,7 @@ func hasCompleted(tx *control.Tx, svc *v1.Service, job string) bool {
 
 // await adds a job, and those that it waits for.
 func (w *jobWait) await(tx *control.Tx, on v1.Dependency) {
-	if slices.Contains(w.awaited, on.Job) || jobplan.AwaitedJob(tx, on) == "" {
+	if slices.Contains(w.awaited, on.Job) || jobplan.AwaitedMigration(tx, on) == "" {
 		return
 	}
 	w.awaited = append(w.awaited, on.Job)

@@ -105,6 +105,7 @@ func (h *history) record(tx *control.Tx, svc *v1.Service, tasks []*v1.Task, s *r
 		Sources: sources, Inputs: inputsOf(s.inputs, h.wanted), Template: *meta.CloneOf(&svc.Spec.TaskTemplate)}
 	r.Status = served
 	v1.RecordSettings(r, svc)
+	noteNewJobs(r, svc)
 	if old := h.of(h.wanted); old != nil && isRestoredBySet(tx, svc) { // nobody has asked to try it again
 		r.Status.Failure = old.Status.Failure
 	}

@@ -88,7 +88,12 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	if all := d.plan.writes(svc); tx.RoomFor(all) < len(all) { // they are large; the rest comes with the next commit
 		d = decide(o, tx.RoomFor(all)-reserved)
 	}
-	d.commit(tx, o)
+	for _, t := range d.plan.create {
+		o.markRestores(tx, t)
+	}
+	if d.commit(tx, o); !d.informNodes(tx, o) {
+		tx.Requeue()
+	}
 	return tx.Result(), nil
 }
 

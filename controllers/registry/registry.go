@@ -12,6 +12,7 @@ import (
 	"warren.io/warren/controllers/agent/backups"
 	"warren.io/warren/controllers/agent/backupseries"
 	"warren.io/warren/controllers/agent/blockages"
+	"warren.io/warren/controllers/agent/checkpoints"
 	agentfloating "warren.io/warren/controllers/agent/floating"
 	"warren.io/warren/controllers/agent/imagecopies"
 	agentimages "warren.io/warren/controllers/agent/images"
@@ -60,6 +61,7 @@ import (
 	"warren.io/warren/controllers/writers"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/policy/checkpoint"
 	"warren.io/warren/runtime/policy/fence"
 )
 
@@ -163,9 +165,10 @@ type Agent struct {
 	Volumes      host.Volumes
 	VolumesFault func() (fault v1.DiskFault, known bool) // may be nil
 	Snapshots    host.SnapshotScheduler
+	Checkpoints  checkpoint.Disk // may be nil
 	Backups      host.BackupScheduler
 	Ledger       host.Ledger             // may be nil
-	Wake         func(controller string) // has a controller run; needed with a Ledger
+	Wake         func(controller string) // has a controller run; needed with a Ledger or Checkpoints
 	// LogShipping sends logs to LogTargets. It may be nil.
 	LogShipping logshippers.Host
 	// BackupSeries makes the backups to BackupTargets. It may be nil.
@@ -198,8 +201,9 @@ func (a Agent) Controllers() []control.Controller {
 		}
 	}
 	bound := &runs.Controller{Node: node, Ledger: a.Ledger, Wake: a.Wake, Tasks: tasks.Name}
+	saver := &checkpoints.Controller{Node: node, Disk: a.Checkpoints, Wake: a.Wake, Tasks: tasks.Name}
 	all := []control.Controller{
-		&tasks.Controller{Node: node, Host: a.Tasks, Disconnected: a.Disconnected, Admission: a.Admission,
+		&tasks.Controller{Node: node, Host: a.Tasks, Disconnected: a.Disconnected, Admission: a.Admission, Checkpoints: saver,
 			Local: bound.Local(), Clients: a.Clients, Listens: a.Listens, Memory: a.Memory, ChangedFiles: a.ChangedFiles, Fences: a.Fences},
 		bound,
 		runs.Reports{Runs: bound},
@@ -217,6 +221,8 @@ func (a Agent) Controllers() []control.Controller {
 		agentvolumes.Controller{Node: node, Host: a.Volumes, Local: bound.Local().Tasks, DiskFault: a.VolumesFault},
 		logshippers.Controller{Node: node, Host: a.LogShipping},
 		&snapshots.Controller{Node: node, Host: a.Snapshots},
+		saver,
+		checkpoints.Reports{Controller: saver},
 		&backups.Controller{Node: node, Host: a.Backups},
 		&backupseries.Controller{Node: node, Host: a.BackupSeries},
 		upgrade.Controller{Node: node, Machine: a.Node.Machine, Host: a.Upgrader},

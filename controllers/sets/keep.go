@@ -40,7 +40,7 @@ func (r *run) evidence() *Keep {
 		}
 		data := r.dataOf(m.key)
 		switch touched := data != rollback.Untouched; {
-		case m.key == cause, v.blames(m) && !r.isOneByOne() && data != rollback.Owned:
+		case m.key == cause, v.blames(m) && !r.isOneByOne() && data < rollback.Owned:
 			keep.Faulty, blamed = append(keep.Faulty, m.key), append(blamed, m.entry)
 		case touched && m.key.Kind == v1.JobKind.Name:
 			keep.Jobs = append(keep.Jobs, m.key)

@@ -26,7 +26,7 @@ func (Controller) Contract() control.Contract {
 		Reads: []control.Input{{Kind: "VolumeOperation"}, {Kind: "Volume", Same: control.Same(sameVolume)},
 			{Kind: "Node", Same: control.Same(sameNode)}},
 		Writes: []string{"VolumeOperation", "VolumeOperation.status", "Volume.status.step", "Volume.status.conversion.{operation,step}",
-			"Volume.status.inherited"},
+			"Volume.status.{inherited,replaced}"},
 	}
 }
 
@@ -197,6 +197,7 @@ func (r *run) followStep(v *v1.Volume, op *v1.VolumeOperation, moves []*v1.Volum
 		control.Modify(r.tx, op, func(op *v1.VolumeOperation) { op.Status.Snapshot = result.Snapshot })
 		r.tx.Event(v, string(op.Spec.Type), "%s", describeReplacement(op, result))
 		r.setPhase(op, v1.OperationSucceeded, "")
+		r.noteReplaced(v, op)
 		for _, other := range moves {
 			if other.Spec.Type == v1.OperationPromote { // whoever asked for it did not know of this result
 				r.fail(other, "it would undo volumeoperation/%s, which has succeeded meanwhile", op.Metadata.Name)

@@ -178,6 +178,8 @@ type node struct {
 	heartbeat time.Duration         // interval
 	applied   int64                 // the turn of VIPs that it has applied
 	equip     func(*registry.Agent) // changes what the controllers work with, or is nil
+	// onRollBack, if set, is called when a rollback has given a volume the data from before an update.
+	onRollBack func(volume string, data int64)
 }
 
 func (w *Cluster) newNode(name string) {
@@ -226,6 +228,7 @@ func (w *Cluster) newNode(name string) {
 		a.Floating, a.Upgrader, a.Rebooter = n.port, &n.program, &n.system
 		a.Admission = &tasks.Admission{Wake: func() { n.engine.Enqueue(tasks.Name, "") }}
 		a.Ingress = n.proxy.controller(n)
+		a.Checkpoints, a.Wake = machineCheckpoints{n.machine, n}, func(controller string) { n.trigger(controller, "") }
 		if n.equip != nil {
 			n.equip(&a)
 		}

@@ -141,6 +141,7 @@ func (s *story) equipMachine(n *node) {
 	m.MemorySize, m.DiskSize = memorySize, diskSize
 	m.Behavior = func(t host.Task) fake.Behavior { return s.behaviorOf(n, t) }
 	m.OnWrite = func(volume string, found int64) int64 { return s.wrote(n, volume, found) }
+	n.onRollBack = func(volume string, data int64) { s.rolledBack(n, volume, data) }
 	m.OnSignal = func(container, reason string) { s.signalled(n, container, reason) }
 	changed := m.OnChange
 	m.OnChange = func() {

@@ -11,12 +11,13 @@ import (
 	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/policy/provenance"
 )
 
 // sameVolume ignores the reports of this node, except for its finalizer and the first one that there is data.
 func sameVolume(a, b *v1.Volume) bool {
 	return a.Spec == b.Spec && a.Status.Node == b.Status.Node && a.Status.Made == b.Status.Made && v1.SameMove(a, b) &&
-		awaitsFinalizer(a) == awaitsFinalizer(b)
+		awaitsFinalizer(a) == awaitsFinalizer(b) && provenance.SameProof(a, b)
 }
 
 // awaitsFinalizer reports whether a new volume would still go at once if it were deleted. What a task wrote to it would then not be kept

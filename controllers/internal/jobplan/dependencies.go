@@ -5,6 +5,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/migration"
 	"warren.io/warren/runtime/control"
 )
 
@@ -51,6 +52,11 @@ func Awaited(tx *control.Tx, j *v1.Job) string {
 	why := FirstAwaitedJob(tx, j.Spec.DependsOn)
 	if why != "" || j.Metadata.Labels[v1.CronJobLabel] != "" { // a scheduled run belongs to no update
 		return why
+	}
+	for _, on := range j.Spec.DependsOn {
+		if why := AwaitedMigration(tx, on); why != "" && len(migration.Clients(tx, j.Key())) > 0 { // or nothing would run it again
+			return why
+		}
 	}
 	for _, on := range v1.OnServices(j.Spec.DependsOn) {
 		if s, ok := control.Get[v1.Service](tx, on.Service); ok && isUpdating(tx, s) {

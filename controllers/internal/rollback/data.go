@@ -24,6 +24,9 @@ const (
 	Written
 	// Owned means that one has written and has not failed itself. No automatic rollback takes the service back.
 	Owned
+	// Irreversible means that a new image has written, and that there is no copy from before it. Only a service that asks
+	// for rollbacks goes back.
+	Irreversible
 )
 
 // Change is what a rollback would take back.
@@ -112,6 +115,9 @@ func (j *Judge) dataOfService(svc *v1.Service, c Change) Data {
 	}
 	if (works && !fails || j.hasReplacedOwner(svc, c)) && !policy.IsOneShot(svc) { // the earlier version of a migration does not run again
 		return Owned
+	}
+	if data == Written && j.isIrreversible(svc, c) {
+		return Irreversible
 	}
 	return data
 }

@@ -104,6 +104,9 @@ func Decide(c Case) Decision {
 		return Decision{Action: Stay}
 	case c.Data == Owned:
 		return Decision{Action: Stay, Note: "it is not rolled back past a version that has written data and has not failed"}
+	case c.Data == Irreversible:
+		return Decision{Action: Stay, Note: "it is not rolled back, because its new image has started on data of which there is no snapshot; " +
+			"to roll back in such a case, set update.failureAction: Rollback"}
 	case c.Missing != "":
 		return Decision{Action: Stay, Note: "it is not rolled back, because the earlier revision could not start: " + c.Missing}
 	case c.Several && c.Retries > 0: // each may need another revision

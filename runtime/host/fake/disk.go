@@ -18,6 +18,9 @@ type directory struct {
 	data  int64
 	mark  *custody.Mark
 	label custody.Label
+	// saved is set for a snapshot that is a checkpoint, and restore for data that a snapshot has brought.
+	saved   *saved
+	restore v1.VolumeRestore
 }
 
 // errMounted stands for the time that a real node takes to stop the processes which no task accounts for.
@@ -125,7 +128,7 @@ func (s disk) Rename(from, to custody.Place) error {
 		return errors.New("cannot " + custody.Action{Verb: custody.Rename, From: from, At: to}.String())
 	}
 	delete(s.dirs, from)
-	s.dirs[to], d.label = d, custody.Label{}
+	s.dirs[to], d.label, d.restore = d, custody.Label{}, v1.VolumeRestore{}
 	isOfStep := d.mark != nil && d.mark.Step != 0 && d.mark.Step == s.v.Step.Turn
 	isReplaced := isOfStep && to == custody.Place{Kind: custody.Own, ID: s.v.ID()}
 	if isReplaced && s.machine.OnReplace != nil {

@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path/filepath"
@@ -118,7 +119,7 @@ func (s *Snapshots) copy(ctx context.Context, parts snapshotParts, progress func
 	var ids, dirs []string
 	for _, p := range parts {
 		ids, dirs, p.shares = append(ids, p.id), append(dirs, p.from), mirror.CanReflink(p.from, p.tmp)
-		if !p.shares {
+		if isDrafted := p.options.Memory != nil; !p.shares && !isDrafted {
 			if err := checkRoomForCopy(p.from, p.tmp); err != nil {
 				return 0, err
 			}
@@ -130,7 +131,7 @@ func (s *Snapshots) copy(ctx context.Context, parts snapshotParts, progress func
 			}
 		})
 		defer cancel(nil)
-		p.options.Memory = &mirror.Memory{}
+		p.options.Memory = cmp.Or(p.options.Memory, &mirror.Memory{})
 	}
 	defer func() {
 		if ctx.Err() != nil {

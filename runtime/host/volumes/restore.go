@@ -103,7 +103,7 @@ func (s *Snapshots) recreate(ctx context.Context, id, from string) error {
 	defer s.store.standbys.endReplace(id)
 	v := s.views.get(id)
 	v.Name, v.UID = v1.ParseDataID(id)
-	return s.store.custodian.run(ctx, custody.Recreate, v, func(to string) error {
+	err := s.store.custodian.run(ctx, custody.Recreate, v, func(to string) error {
 		if err := s.checkRoomToRestore(from, filepath.Dir(to)); err != nil {
 			return err
 		}
@@ -112,6 +112,11 @@ func (s *Snapshots) recreate(ctx context.Context, id, from string) error {
 		}
 		return s.store.standbys.outdateForSnapshot(ctx, id)
 	}).Err
+	if err != nil {
+		return err
+	}
+	record, _ := readRecord(from)
+	return s.noteRestore(id, s.find(id), v1.VolumeRestore{DataTime: record.Made})
 }
 
 func (s *Snapshots) checkRoomToRestore(snapshot, to string) error {
@@ -168,6 +173,12 @@ func (s *Snapshots) swapAll(ctx context.Context, swaps []*swap, progress func(in
 	for _, w := range swaps {
 		s.volume(w.id).cancelReads()
 		if err := s.tasks.Stop(ctx, w.data); err != nil {
+			return err
+		}
+	}
+	for _, w := range swaps {
+		from, _ := readRecord(w.from) // without it, the age of the data is unknown
+		if err := s.noteRestore(w.id, w.tmp, v1.VolumeRestore{DataTime: from.Made}); err != nil {
 			return err
 		}
 	}

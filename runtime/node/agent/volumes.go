@@ -6,6 +6,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	agentbackups "warren.io/warren/controllers/agent/backups"
+	"warren.io/warren/controllers/agent/checkpoints"
 	"warren.io/warren/controllers/agent/volumes"
 	"warren.io/warren/runtime/host/backups"
 	"warren.io/warren/runtime/node/metrics"
@@ -13,7 +14,12 @@ import (
 
 // openVolumes connects the volumes of this machine with their controllers and metrics, and schedules their backups.
 func (a *Agent) openVolumes(ctx context.Context) {
-	a.host.WatchVolumes(a.enqueue(volumes.Name))
+	report, reportRestores := a.enqueue(volumes.Name), a.enqueue(checkpoints.ReportsName)
+	a.host.WatchVolumes(func() {
+		report()
+		reportRestores()
+	})
+	a.Controllers.Checkpoints = a.host.Checkpoints()
 	a.host.SetVolumeSource(a.FetchVolume)
 	a.Metrics.Registry.MustRegister(metrics.Volumes{Sizes: a.host.VolumeSizes}, metrics.SnapshotFailures{Failures: a.host.SnapshotFailures, Sizes: a.host.VolumeSizes})
 	own := a.VolumeBackups(a.host)

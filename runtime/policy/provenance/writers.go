@@ -16,6 +16,8 @@ type Writer struct {
 	UID   int64  `json:"uid"`
 	Image string `json:"image"`
 	State State  `json:"state,omitempty"`
+	// Content is that of its Version. Only volumes record it.
+	Content string `json:"content,omitempty"`
 }
 
 // State says how far a version has got. It is empty for one that has not been ready, or has failed.

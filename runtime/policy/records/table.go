@@ -73,6 +73,8 @@ var annotations = map[string]class{
 	"warren.io/incoming-records":    state, // of a VolumeOperation
 	"warren.io/restored-with":       state, // likewise
 	"warren.io/written-with":        state,
+	"warren.io/data-time":           state, // likewise
+	"warren.io/proven-by":           state,
 	"warren.io/named-after":         state,
 	"warren.io/restored":            state,
 
@@ -131,12 +133,15 @@ var annotations = map[string]class{
 	"warren.io/lost-writer":              state,
 	"warren.io/made-by-rollback":         state,
 	"warren.io/moved-from":               state,
+	"warren.io/new-jobs":                 state,
+	"warren.io/restores-seen":            state,
 	"warren.io/returns-to":               state,
 	"warren.io/run-uid":                  state,
 	"warren.io/settings":                 state,
 	"warren.io/shared-network-node":      state,
 	"warren.io/stands-in-for":            state,
 	"warren.io/tried-nodes":              state,
+	"warren.io/undone-job":               state,
 }
 
 // labels has the class of each label of Warren.

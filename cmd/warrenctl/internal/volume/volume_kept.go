@@ -117,7 +117,7 @@ func listKept(p *ctl.Program, c *cli.Context) error {
 	}
 	all, rows := x.kept(), printer.Table{{"DATA", "VOLUME", "NODE", "AGE", "WHAT"}}
 	for _, k := range all {
-		rows = append(rows, []string{k.ID, k.Volume, k.Node, v1.Age(k.Since, p.Now()), keptForms[k.Form]})
+		rows = append(rows, []string{k.ID, k.Volume, k.Node, v1.Age(k.Since, time.Now()), keptForms[k.Form]})
 	}
 	switch {
 	case form == "name":
@@ -206,7 +206,7 @@ func adoptKept(p *ctl.Program, c *cli.Context) error {
 		return ctl.WithHint(fmt.Errorf("node %s has only snapshots of %s", k.Node, id), "warrenctl volume snapshots %s --node %s", k.Volume,
 			k.Node)
 	}
-	t := target{site: x, volume: resource.Named(x.volumes, name), node: k.Node}
+	t := target{site: x, volume: resource.Named(x.volumes, name), node: k.Node, dataTime: cmp.Or(k.Since, p.Now())} // damaged data is the volume's own
 	if t.exists = t.volume != nil; !t.exists {
 		t.volume = x.newVolume(name)
 	}

@@ -134,6 +134,8 @@ type target struct {
 	node   string
 	// records are those of the backup that is restored.
 	records string
+	// dataTime is when the restored data was current. It is zero if that is unknown.
+	dataTime time.Time
 }
 
 // findTarget looks up a volume, which need not exist. wish is the node that the user has named, and previous one that had the data once.
@@ -220,6 +222,7 @@ func (t target) put(p *ctl.Program, c *cli.Context, s *client.Store, data, from 
 	spec := v1.VolumeOperationSpec{Volume: t.volume.Metadata.Name, Type: v1.OperationRestore, Node: t.node, Data: data, File: from}
 	op := newOperation(spec)
 	op.Metadata.Annotate(provenance.Incoming, t.records)
+	provenance.SetDataTime(op, t.dataTime)
 	if err := replaceData(p, c.Context, s, ctl.TimeoutOf(c), op, with...); err != nil {
 		return err
 	}
@@ -295,7 +298,7 @@ func (t target) warn(p *ctl.Program, c *cli.Context, s *client.Store, b restorab
 func (t target) restore(p *ctl.Program, c *cli.Context, s *client.Store, b restorable) error {
 	name, v := t.volume.Metadata.Name, t.volume
 	t.warn(p, c, s, b)
-	t.records = b.about.Records
+	t.records, t.dataTime = b.about.Records, b.about.Created
 	if err := (transfer{p, c, s, t, b}).run(); err != nil {
 		return restoreError(name, err)
 	}
@@ -329,7 +332,7 @@ func noteLaterJobs(p *ctl.Program, ctx context.Context, s *client.Store, volume 
 	}
 	slices.Sort(later)
 	p.Note("warning: the restored data is older than these completed jobs: %s", strings.Join(later, ", "))
-	p.Note("if one has changed the data of volume %s, as a migration does, delete the job and apply it again", volume)
+	p.Note("a job that a service waits for runs again if it mounts volume %s or depends on its service; to run another, delete it and apply it again", volume)
 }
 
 func restoreError(volume string, err error) error {

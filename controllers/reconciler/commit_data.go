@@ -1,0 +1,103 @@
+package reconciler
+
+import (
+	"slices"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/jobplan"
+	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/policy"
+	"warren.io/warren/runtime/policy/provenance"
+)
+
+// markRestores tells the node of a task whether its data lacks a migration.
+func (o *observed) markRestores(tx *control.Tx, t *v1.Task) {
+	hasJobs := slices.ContainsFunc(o.svc.Spec.DependsOn, func(on v1.Dependency) bool { return on.Job != "" })
+	if !hasJobs || v1.ManagerLacking(o.managers, v1.FeatureCheckpoints) != nil {
+		policy.UnmarkRestores(&t.Metadata)
+		return
+	}
+	var seen []string
+	for _, name := range meta.SortedKeys(t.Spec.Volumes()) {
+		if v, ok := control.Get[v1.Volume](tx, name); ok {
+			for _, r := range jobplan.RestoresOf(v) {
+				seen = append(seen, r.ID)
+			}
+		}
+	}
+	if len(t.Spec.Volumes()) == 0 && o.jobs.undone == "" {
+		policy.UnmarkRestores(&t.Metadata)
+		return
+	}
+	policy.MarkRestores(&t.Metadata, seen, o.jobs.undone)
+}
+
+// informNodes gives existing tasks and their volumes what their nodes cannot tell by themselves. It reports whether the
+// commit had room.
+func (d *decision) informNodes(tx *control.Tx, o *observed) bool {
+	for _, t := range o.live {
+		if slices.Contains(d.plan.remove, t) || len(o.svc.Spec.DependsOn) == 0 && !policy.HeedsRestores(t) {
+			continue
+		}
+		marked := meta.CloneOf(t)
+		if o.markRestores(tx, marked); policy.SameRestoreMarks(&t.Metadata, &marked.Metadata) {
+			continue
+		}
+		if tx.Room() == 0 {
+			return false
+		}
+		control.Modify(tx, t, func(t *v1.Task) { o.markRestores(tx, t) })
+	}
+	return d.recordProofs(tx, o)
+}
+
+// recordProofs ends the checkpoints of a service whose version has passed its probation.
+func (d *decision) recordProofs(tx *control.Tx, o *observed) bool {
+	if !d.isProven(o) {
+		return true
+	}
+	isDone := map[string]bool{}
+	for _, t := range o.live {
+		if !t.Status.Ready || t.Spec.TemplateHash != o.history.hash || !t.Spec.WritesStorage() {
+			continue
+		}
+		for _, v := range o.writtenVolumes(t) {
+			if isDone[v.Metadata.Name] || !o.awaitsProof(v, t) {
+				continue
+			}
+			// A service that has taken over the data under a new name has no rollout.
+			left := time.Duration(*o.svc.Spec.EffectiveUpdate().Monitor) - o.now.Sub(t.Status.StartedAt)
+			if d.status.Rollout == nil && left > 0 {
+				tx.RequeueAfter(left)
+				continue
+			}
+			if tx.Room() == 0 {
+				return false
+			}
+			isDone[v.Metadata.Name] = true
+			control.Modify(tx, v, func(v *v1.Volume) { provenance.Prove(v, t) })
+		}
+	}
+	return true
+}
+
+// isProven reports whether nothing would take back the version that runs any more.
+func (d *decision) isProven(o *observed) bool {
+	r := d.status.Rollout
+	hasEnded := r == nil || !r.Probation && (r.Phase == v1.RolloutComplete || r.Phase == v1.RolledBack)
+	isOther := func(t *v1.Task) bool { return t.Spec.TemplateHash != o.history.hash }
+	isOnlyVersion := !slices.ContainsFunc(o.live, isOther) && !o.jobs.blocks()
+	return hasEnded && isOnlyVersion && !d.doubtful && o.trial.name == ""
+}
+
+// awaitsProof reports whether a volume has a checkpoint from before a task, for its service or for one that is gone.
+func (o *observed) awaitsProof(v *v1.Volume, t *v1.Task) bool {
+	c := v.Status.Checkpoint
+	if c.Service == "" || t.Metadata.UID < c.Task {
+		return false
+	}
+	_, exists := o.service(c.Service)
+	return c.Service == o.svc.Metadata.Name || !exists
+}

@@ -1,0 +1,24 @@
+package sim
+
+import (
+	"context"
+
+	"warren.io/warren/runtime/policy/checkpoint"
+)
+
+// machineCheckpoints are those of a node's machine, which has news after a restore.
+type machineCheckpoints struct {
+	checkpoint.Disk
+	n *node
+}
+
+// RestoreCheckpoint implements checkpoint.Disk.
+func (c machineCheckpoints) RestoreCheckpoint(ctx context.Context, id string, which checkpoint.Checkpoint) error {
+	defer c.n.wake()
+	err := c.Disk.RestoreCheckpoint(ctx, id, which)
+	if err == nil && c.n.onRollBack != nil {
+		data, _ := c.n.machine.VolumeData(id)
+		c.n.onRollBack(id, data)
+	}
+	return err
+}

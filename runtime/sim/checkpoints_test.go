@@ -1,0 +1,304 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/agent/checkpoints"
+	"warren.io/warren/controllers/registry"
+	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/fake"
+	"warren.io/warren/runtime/store"
+)
+
+// schemaSite has a till with two volumes. Each process writes the number in its tag to both, as the version of a schema.
+type schemaSite struct {
+	*site
+	t *testing.T
+	// log has "IMAGE finds N" for each start, without repetitions.
+	log []string
+	// edit changes the till of the next deployment. It may be nil.
+	edit func(*v1.Service)
+}
+
+var schemaImages = map[string]fake.Behavior{
+	"till:2-broken":    {Unready: true, Lives: time.Second, ExitCode: 1},
+	"till:2-flaky":     {Lives: 40 * time.Second, ExitCode: 1},
+	"migrate:2":        {Lives: 2 * time.Second},
+	"migrate:2-broken": {Lives: 2 * time.Second, ExitCode: 1},
+}
+
+func newSchemaSite(t *testing.T, way string, edit func(*v1.Service)) *schemaSite {
+	s := &schemaSite{site: newSite(1, way), t: t, edit: edit}
+	for _, n := range s.nodes {
+		var image string
+		unwritten, onStart := map[string]bool{}, n.machine.OnStart
+		n.machine.Behavior = func(task host.Task) fake.Behavior { return schemaImages[task.Template.Image] }
+		n.machine.OnStart = func(task host.Task) {
+			onStart(task)
+			if image = task.Template.Image; len(task.Volumes) == 0 {
+				s.note(image + " starts")
+			}
+			for _, v := range task.Volumes {
+				unwritten[v.ID()] = true
+			}
+		}
+		n.machine.OnWrite = func(id string, found int64) int64 {
+			if !unwritten[id] {
+				return found
+			}
+			if delete(unwritten, id); strings.HasPrefix(id, "data") {
+				s.note(fmt.Sprint(image, " finds ", found))
+				if wal, _ := n.machine.VolumeData(s.idOf("wal")); wal != found {
+					s.fail("%s finds version %d of the data, and %d of its log", image, found, wal)
+				}
+			}
+			_, tag, _ := strings.Cut(image, ":")
+			return int64(tag[0] - '0')
+		}
+	}
+	s.deploy("till:1")
+	must(t, s.Run(6*time.Minute))
+	s.log = nil
+	return s
+}
+
+func (s *schemaSite) note(line string) {
+	if len(s.log) == 0 || s.log[len(s.log)-1] != line {
+		s.log = append(s.log, line)
+	}
+}
+
+// deploy releases a till that waits for some jobs.
+func (s *schemaSite) deploy(image string, jobs ...*v1.Job) {
+	s.t.Helper()
+	till := Service("till", image, 1, func(svc *v1.Service) {
+		svc.Spec.Mounts = schemaMounts()
+		svc.Spec.Readiness = &v1.Readiness{TCP: &v1.TCPCheck{Port: 80}}
+		for _, j := range jobs {
+			svc.Spec.DependsOn = append(svc.Spec.DependsOn, v1.Dependency{Job: j.Metadata.Name})
+		}
+		if s.edit != nil {
+			s.edit(svc)
+		}
+	})
+	all := []meta.Object{till, meta.New[v1.Volume]("data"), meta.New[v1.Volume]("wal")}
+	for _, j := range jobs {
+		all = append(all, j)
+	}
+	for _, o := range all {
+		o.SetDefaults()
+	}
+	must(s.t, s.submit(all, nil))
+}
+
+func schemaMounts() []v1.Mount {
+	return []v1.Mount{{Path: "/data", Volume: "data"}, {Path: "/wal", Volume: "wal"}}
+}
+
+func schemaJob(image string) *v1.Job {
+	j := oneShotJob("migrate", image).(*v1.Job)
+	j.Spec.Mounts = schemaMounts()
+	return j
+}
+
+func (s *schemaSite) volume(name string) *v1.Volume {
+	o, err := s.store.Get(s.t.Context(), meta.Key{Kind: "Volume", Name: name})
+	must(s.t, err)
+	return o.(*v1.Volume)
+}
+
+func (s *schemaSite) idOf(name string) string { return v1.DataID(name, s.volume(name).Metadata.UID) }
+
+func (s *schemaSite) home() *node { return s.byName[s.volume("data").Status.Node] }
+
+// expect checks the starts within a time.
+func (s *schemaSite) expect(d time.Duration, want ...string) {
+	s.t.Helper()
+	must(s.t, s.Run(d))
+	if !slices.Equal(s.log, want) {
+		s.t.Fatalf("starts: %q, want %q\n%s", s.log, want, s.describe())
+	}
+	s.log = nil
+}
+
+// expectSnapshots checks the versions of the data that snapshots have.
+func (s *schemaSite) expectSnapshots(want ...int64) {
+	s.t.Helper()
+	for _, name := range []string{"data", "wal"} {
+		if got := s.home().machine.SnapshotValues(s.idOf(name)); !slices.Equal(got, want) {
+			s.t.Fatalf("the snapshots of %s have %v, want %v; status: %+v", name, got, want, s.volume(name).Status.Checkpoint)
+		}
+	}
+}
+
+func TestSnapshotLastsUntilTheVersionIsProven(t *testing.T) {
+	s := newSchemaSite(t, byApply, nil)
+	s.edit = func(svc *v1.Service) { svc.Spec.Args = []string{"-v"} }
+	s.deploy("till:1")
+	s.expect(time.Minute, "till:1 finds 1")
+	s.expectSnapshots()
+
+	s.deploy("till:2")
+	s.expect(4*time.Minute, "till:2 finds 1")
+	s.expectSnapshots(1)
+	s.expect(2 * time.Minute)
+	s.expectSnapshots()
+	if got := s.volume("data").Status.Checkpoint; got != (v1.VolumeCheckpoint{}) {
+		t.Errorf("status.checkpoint = %+v, want none", got)
+	}
+}
+
+func TestRollbackRestoresHalfMigratedData(t *testing.T) {
+	for _, way := range []string{byApply, byGit} {
+		t.Run(way, func(t *testing.T) {
+			s := newSchemaSite(t, way, nil)
+			s.deploy("till:2-broken")
+			s.expect(12*time.Minute, "till:2-broken finds 1", "till:2-broken finds 2", "till:1 finds 1")
+			s.expectSnapshots(2)
+			s.deploy("till:3")
+			s.expect(7*time.Minute, "till:3 finds 1")
+			s.expectSnapshots(2)
+		})
+	}
+}
+
+func TestRollbackKeepsAcknowledgedWrites(t *testing.T) {
+	s := newSchemaSite(t, byApply, nil)
+	s.deploy("till:2-flaky")
+	s.expect(15*time.Minute, "till:2-flaky finds 1", "till:2-flaky finds 2", "till:1 finds 2")
+	s.expectSnapshots(1) // the way back
+	s.deploy("till:3")
+	s.expect(7*time.Minute, "till:3 finds 1")
+	s.expectSnapshots()
+}
+
+func TestFailedMigrationIsUndone(t *testing.T) {
+	s := newSchemaSite(t, byApply, nil)
+	job := schemaJob("migrate:2-broken")
+	job.Spec.BackoffLimit = number(2)
+	s.deploy("till:2", job)
+	attempt := []string{"migrate:2-broken finds 1", "till:1 finds 1"}
+	s.expect(10*time.Minute, slices.Repeat(attempt, 3)...)
+	s.expectSnapshots(2)
+	s.deploy("till:2", schemaJob("migrate:2"))
+	s.expect(7*time.Minute, "migrate:2 finds 1", "till:2 finds 2")
+	s.expectSnapshots()
+}
+
+func TestMigrationRunsAgainAfterARollback(t *testing.T) {
+	for _, way := range []string{byApply, byGit} {
+		t.Run(way, func(t *testing.T) {
+			s := newSchemaSite(t, way, nil)
+			s.deploy("till:2-broken", schemaJob("migrate:2"))
+			s.expect(20*time.Minute, "migrate:2 finds 1", "till:2-broken finds 2", "till:1 finds 1")
+			s.deploy("till:2", schemaJob("migrate:2"))
+			s.expect(7*time.Minute, "migrate:2 finds 1", "till:2 finds 2")
+		})
+	}
+}
+
+func TestMigrationRunsAgainAfterARestore(t *testing.T) {
+	for name, restore := range map[string]func(s *schemaSite, volume string, data int64, made time.Time){
+		"snapshot": func(s *schemaSite, volume string, data int64, made time.Time) {
+			n := s.home()
+			n.machine.RestoreSnapshot(s.idOf(volume), data, made)
+			n.trigger(checkpoints.ReportsName, "")
+			if volume == "wal" { // the node is alone with its restart
+				s.Cut(slices.Index(s.nodes, n), 15*time.Second)
+				s.Reboot(slices.Index(s.nodes, n), time.Second)
+			}
+		},
+		"backup": func(s *schemaSite, volume string, data int64, made time.Time) {
+			op := meta.New[v1.VolumeOperation](fmt.Sprint(volume, "-", data))
+			op.Spec = v1.VolumeOperationSpec{Type: v1.OperationRestore, Volume: volume, Node: s.home().name, Data: "restore." + op.Metadata.Name}
+			op.Metadata.Annotate("warren.io/data-time", made.Format(time.RFC3339Nano))
+			s.home().machine.Keep(op.Spec.Data, data)
+			s.mustCommit(store.CreateOp(op))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSchemaSite(t, byApply, nil)
+			before := s.now
+			s.deploy("till:2", schemaJob("migrate:2"))
+			s.expect(7*time.Minute, "migrate:2 finds 1", "till:2 finds 2")
+			restoreBoth := func(data int64, made time.Time) {
+				restore(s, "data", data, made)
+				restore(s, "wal", data, made)
+			}
+			restoreBoth(2, s.now)
+			s.expect(2*time.Minute, "till:2 finds 2")
+			restoreBoth(1, before)
+			s.expect(2*time.Minute, "migrate:2 finds 1", "till:2 finds 2")
+
+			s.deploy("till:1", schemaJob("migrate:2")) // as an undo does, which leaves dependsOn
+			s.expect(7*time.Minute, "till:1 finds 2")
+			restoreBoth(0, before)
+			s.expect(2*time.Minute, "till:1 finds 0")
+		})
+	}
+}
+
+func TestRollbackWithoutACopyHasToBeAskedFor(t *testing.T) {
+	onHost := func(svc *v1.Service) { svc.Spec.Mounts = []v1.Mount{{Path: "/data", HostPath: "/srv/till"}} }
+	for _, way := range []string{byApply, byGit} {
+		t.Run("host path by "+way, func(t *testing.T) {
+			s := newSchemaSite(t, way, onHost)
+			s.deploy("till:2-broken")
+			s.expect(15*time.Minute, "till:2-broken starts")
+			if r := s.check.services["till"].Status.Rollout; !strings.Contains(r.Message, "failureAction: Rollback") {
+				t.Errorf("the rollout says %q", r.Message)
+			}
+		})
+		t.Run("asked for by "+way, func(t *testing.T) {
+			s := newSchemaSite(t, way, func(svc *v1.Service) {
+				onHost(svc)
+				svc.Spec.Update = &v1.Update{FailureAction: v1.Rollback}
+			})
+			s.deploy("till:2-broken")
+			s.expect(15*time.Minute, "till:2-broken starts", "till:1 starts")
+		})
+		t.Run("no room by "+way, func(t *testing.T) {
+			s := newSchemaSite(t, way, nil)
+			s.home().machine.CopiesFail = true
+			s.deploy("till:2-broken")
+			s.expect(15*time.Minute, "till:2-broken finds 1", "till:2-broken finds 2")
+		})
+	}
+}
+
+func TestCutOffNodeRestoresItsData(t *testing.T) {
+	s := newSchemaSite(t, byApply, nil)
+	n := s.home()
+	n.equip = func(a *registry.Agent) { a.Disconnected = func() bool { return n.cut } }
+	s.RestartAgent(slices.Index(s.nodes, n), time.Second)
+	must(t, s.Run(10*time.Second))
+	changeOnTrial(t, s.Cluster, "till", 30*time.Second, func(svc *v1.Service) { svc.Spec.Image = "till:2-broken" })
+	must(t, s.until(time.Minute, func() error { return unless(len(s.log) > 0, "nothing has started") }))
+	s.Cut(slices.Index(s.nodes, s.home()), 3*time.Minute)
+	s.expect(2*time.Minute, "till:2-broken finds 1", "till:2-broken finds 2", "till:1 finds 1")
+}
+
+func TestCheckpointsOutlastPowerCuts(t *testing.T) {
+	const actions = 4 // two snapshots, and two restores
+	for at := range actions {
+		s, count := newSchemaSite(t, byApply, nil), 0
+		n := s.home()
+		n.machine.VolumeFault = func(string) fake.Fault {
+			if count++; count-1 != at {
+				return fake.NoFault
+			}
+			return n.cutPowerAfterAction(3 * time.Second)
+		}
+		s.deploy("till:2-broken")
+		s.expect(15*time.Minute, "till:2-broken finds 1", "till:2-broken finds 2", "till:1 finds 1")
+		if count <= at {
+			t.Errorf("only %d actions", count)
+		}
+	}
+}
