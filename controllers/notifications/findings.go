@@ -10,6 +10,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/policy/health"
 )
 
@@ -115,6 +116,10 @@ func (r *run) recovery(s subject, reason string) health.Assessment {
 	a := health.Assessment{Reason: "Recovered", Message: recovered[s.topic]}
 	if reason == health.ReasonRequirementMissing {
 		a.Message = "nothing that it needs is missing any more"
+		return a
+	}
+	if reason == policy.ReasonCrashing {
+		a.Message = "it no longer crashes"
 		return a
 	}
 	if s.topic == v1.TopicService {

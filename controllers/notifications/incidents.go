@@ -10,6 +10,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/policy/health"
 )
 
@@ -146,6 +147,9 @@ func (c *clocks) isReported(s subject, x v1.Incident, f health.Assessment) bool 
 		return false // an override lasts long, and must not hide that its source fails or recovers
 	case (x.Reason == health.ReasonRequirementMissing) != (f.Reason == health.ReasonRequirementMissing):
 		// The warning that a service cannot start again must not hide the outage that follows.
+		_, told := c.told[newsOf(s, f.Reason, f.Revision)]
+		return told
+	case (x.Reason == policy.ReasonCrashing) != (f.Reason == policy.ReasonCrashing): // nor may crashes, between which it serves
 		_, told := c.told[newsOf(s, f.Reason, f.Revision)]
 		return told
 	case s.topic == v1.TopicUpgrade: // nor a refusal that the release then fails

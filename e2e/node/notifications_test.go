@@ -193,6 +193,16 @@ func TestCommitsAreAwaitedAndReported(t *testing.T) {
 	}
 }
 
+// TestSlowCrashLoopIsReported has a task that is well again before each crash.
+func TestSlowCrashLoopIsReported(t *testing.T) {
+	t.Parallel()
+	w := startNode(t)
+	office := newHeadOffice(w, "Service")
+	w.Apply(service("till", image+"args: [-fail-after, 4s]\nrestart: {delay: 100ms, window: 1s}"))
+	office.hears("Failure Service Service Crashing")
+	contains(t, "events", w.Ctl("get", "events"), "Crashed", "exited with code 1")
+}
+
 // TestOutageReachesTheOffice has a receiver that rejects the first alert, and a dead man's switch.
 func TestOutageReachesTheOffice(t *testing.T) {
 	t.Parallel()

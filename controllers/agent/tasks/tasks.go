@@ -54,6 +54,7 @@ type Controller struct {
 	suspects suspects
 	digests  digests
 	endings  endings
+	crashes  crashes
 
 	lockWaits    lockWaits
 	failedFences map[string]bool // by task; see warnOfFences
@@ -102,6 +103,7 @@ func (c *Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (c
 	delivered := control.Where[v1.Delivery](tx, v1.ByNode, c.Node)
 	running := processesOf(all, seen)
 	c.listeners, c.lockWaits = c.findListeners(all, seen), c.lockWaits.retain(all)
+	c.crashes = c.crashes.retain(all)
 	memory := c.newMemoryBudget(tx, all, states)
 	want := make([]host.Task, 0, len(all))
 	fences := c.setFences(ctx, tx, all)
@@ -144,6 +146,7 @@ func (c *Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (c
 		ended.add(given[i], t, &d)
 		d.status.Devices = devicesOf(t, s, states)
 		d.status.Warning = c.warningOf(tx, t, s, states)
+		c.crashes.report(t, s, &d, tx.Now())
 		d.status.Fence = fences.statusOf(t, given[i].Status.Fence)
 		d.status.ExposedPorts = exposedPorts(tx, given[i], s)
 		d.status.RoomNeeded = c.roomNeeded(tx, t, s, states)

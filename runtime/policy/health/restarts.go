@@ -4,6 +4,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/policy"
 )
 
 // namespaceLost is the exit reason of a task that has ended with the one whose IPC or PID namespace it shares.
@@ -14,6 +15,20 @@ const (
 	ManyRestarts  = 3
 	restartPeriod = 5 * time.Minute
 )
+
+// assessCrashes says whether a task of a service keeps crashing, as its node reports. Unlike a few failures in a row at
+// a start, that is posted.
+func (v *Input) assessCrashes(tasks []*v1.Task) Assessment {
+	for _, t := range tasks {
+		if keepsCrashing(t) && !v.IsLost(t) {
+			a := assessed(Degraded, policy.ReasonCrashing, "%s %s", t.Metadata.Name, t.Status.Warning.Message)
+			return a.because(t.Key()).in(v1.TopicService)
+		}
+	}
+	return Assessment{}
+}
+
+func keepsCrashing(t *v1.Task) bool { return t.Status.Warning.Reason == policy.ReasonCrashing }
 
 // MostRestarted returns the task with the most recent restarts, and the number of those of all tasks.
 func (v *Input) MostRestarted(tasks []*v1.Task) (worst *v1.Task, total int) {
@@ -33,6 +48,8 @@ func (v *Input) recentRestarts(t *v1.Task) int {
 	st := &t.Status
 	recent := func(at time.Time) bool { return v.Now.Sub(at) < restartPeriod }
 	switch {
+	case keepsCrashing(t):
+		return max(st.Failures, ManyRestarts)
 	case st.Restarts == 0 || st.Phase != v1.TaskRunning || !recent(st.StartedAt):
 		return 0
 	case st.ExitReason == lost, st.ExitReason == v1.ReasonPreempted, st.ExitReason == namespaceLost:

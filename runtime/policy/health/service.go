@@ -239,6 +239,9 @@ func (v *Input) undeclaredMigration(svc *v1.Service, t *v1.Task) *v1.Job {
 func (v *Input) assessQuality(svc *v1.Service) Assessment {
 	st := &svc.Status
 	tasks := v.Tasks(v1.ByService, svc.Metadata.Name)
+	if crashes := v.assessCrashes(tasks); crashes.Health != Healthy {
+		return crashes
+	}
 	a := v.worstTask(svc, tasks)
 	if len(tasks) < st.Desired {
 		a = worse(a, assessed(Progressing, ReasonPending, "not all of its tasks have been created yet"))

@@ -314,7 +314,7 @@ type Warning struct {
 
 // WarningsOf returns the present warning of a task, and then those of its node's events since it started, newest first.
 func (v *Input) WarningsOf(t *v1.Task) (out []Warning) {
-	if t.Status.Warning.Reason != "" && v.hasWarningInStatus(t) {
+	if t.Status.Warning.Reason != "" && !keepsCrashing(t) && v.hasWarningInStatus(t) { // that is told with its restarts
 		out = append(out, Warning{TaskWarning: t.Status.Warning})
 	}
 	events := v.EventsAbout(taskKey(t.Metadata.Name))
