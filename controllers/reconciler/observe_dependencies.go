@@ -9,6 +9,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/jobplan"
 	"warren.io/warren/controllers/internal/migration"
+	"warren.io/warren/controllers/internal/rollback"
 	"warren.io/warren/runtime/control"
 )
 
@@ -163,6 +164,7 @@ func (d desired) awaitingJobs(tx *control.Tx) desired {
 			if d.history.predatesJob(d.history.hash, jobs.undone) {
 				jobs.undone = ""
 			}
+			jobs.spareHalfMigratedData(tx, d.svc)
 		}
 		jobs.lendVolumes(tx, d.svc, d.refs.exclusive)
 	}
@@ -229,6 +231,19 @@ func (d desired) keepingTemplate(tx *control.Tx) (desired, bool) {
 	}
 	refs.inputs = d.refs.inputs
 	return desired{svc: earlier, refs: refs, history: d.history, trial: trial{all: d.trial.all, undoing: d.trial.undoing}}, true
+}
+
+// spareHalfMigratedData keeps the earlier template from filling the slots if a job has failed without a way back.
+func (w *jobWait) spareHalfMigratedData(tx *control.Tx, svc *v1.Service) {
+	judge := rollback.Judge{Tx: tx}
+	for _, name := range w.awaited {
+		if j, ok := control.Get[v1.Job](tx, name); ok && judge.IsHalfMigrated(svc, j) {
+			w.hasEarlier = false
+			w.why += "; the earlier version does not start, because there is no snapshot from before job " + name +
+				"; to start it on the present data, set update.failureAction: Rollback"
+			return
+		}
+	}
 }
 
 // lendVolumes decides whether the service stops for a job that writes one of its SingleWriter volumes. It stops

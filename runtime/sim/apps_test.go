@@ -139,6 +139,7 @@ func (a app) objects(others map[string]*build) []meta.Object {
 	}
 	if a.hostPath {
 		s.Spec.Mounts = append(s.Spec.Mounts, v1.Mount{HostPath: "/srv/" + a.name, Path: "/files"})
+		s.Spec.Update = &v1.Update{FailureAction: v1.Rollback} // there is no snapshot of it
 	}
 	if a.change != nil {
 		a.change(s)

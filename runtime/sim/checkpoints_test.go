@@ -263,6 +263,14 @@ func TestRollbackWithoutACopyHasToBeAskedFor(t *testing.T) {
 			s.deploy("till:2-broken")
 			s.expect(15*time.Minute, "till:2-broken starts", "till:1 starts")
 		})
+		t.Run("no room for a migration by "+way, func(t *testing.T) {
+			s := newSchemaSite(t, way, nil)
+			s.home().machine.CopiesFail = true
+			s.deploy("till:2", schemaJob("migrate:2-broken"))
+			s.expect(15*time.Minute, "migrate:2-broken finds 1")
+			s.deploy("till:2", schemaJob("migrate:2"))
+			s.expect(2*time.Minute, "migrate:2 finds 2", "till:2 finds 2")
+		})
 		t.Run("no room by "+way, func(t *testing.T) {
 			s := newSchemaSite(t, way, nil)
 			s.home().machine.CopiesFail = true

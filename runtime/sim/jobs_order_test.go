@@ -70,6 +70,7 @@ func (s *migratingShop) release(image string, job *v1.Job) {
 func (s *migratingShop) setImage(image, job string) {
 	s.put(Service("shop", image, 1, func(svc *v1.Service) {
 		svc.Spec.Mounts = shopMounts
+		svc.Spec.Update = &v1.Update{FailureAction: v1.Rollback} // a share has no snapshot
 		svc.Spec.DependsOn = []v1.Dependency{{Job: job}}
 	}))
 }

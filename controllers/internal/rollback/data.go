@@ -55,6 +55,9 @@ func (j *Judge) DataOf(key meta.Key, c Change) Data {
 		}
 	case v1.JobKind.Name: // any job may be a migration
 		job, ok := control.Get[v1.Job](j.Tx, key.Name)
+		if ok && j.hasHalfMigrated(job) {
+			return Irreversible
+		}
 		hasWritten = ok && j.hasWorked(job)
 	case v1.CronJobKind.Name:
 		cronJob, ok := control.Get[v1.CronJob](j.Tx, key.Name)

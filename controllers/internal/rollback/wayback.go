@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/migration"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/policy/provenance"
@@ -12,11 +13,39 @@ import (
 // isIrreversible reports whether a new image of a service has started on data of which no copy was kept, and the user
 // has not asked for rollbacks all the same.
 func (j *Judge) isIrreversible(svc *v1.Service, c Change) bool {
-	isAsked := svc.Spec.Update != nil && svc.Spec.Update.FailureAction == v1.Rollback
-	if isAsked || policy.IsOneShot(svc) { // the earlier version of a migration does not run again
+	if asksForRollbacks(svc) || policy.IsOneShot(svc) { // the earlier version of a migration does not run again
 		return false
 	}
 	return slices.ContainsFunc(j.newWriters(svc, c), j.lacksCopy)
+}
+
+func asksForRollbacks(svc *v1.Service) bool {
+	return svc.Spec.Update != nil && svc.Spec.Update.FailureAction == v1.Rollback
+}
+
+// IsHalfMigrated reports whether a job has failed on a volume for which a service was stopped, and of which no copy was
+// kept. The earlier version then stays away from it, unless the service asks for rollbacks.
+func (j *Judge) IsHalfMigrated(svc *v1.Service, job *v1.Job) bool {
+	if job.Status.Failed == 0 || v1.JobResult(job).Type == v1.ConditionComplete || asksForRollbacks(svc) {
+		return false
+	}
+	for m := range job.Spec.AllMounts() {
+		v, ok := control.Get[v1.Volume](j.Tx, m.Volume)
+		writes, _ := svc.Spec.MountsVolume(m.Volume)
+		takesTurns := ok && writes && !m.ReadOnly && v.Spec.Access == v1.SingleWriter
+		if takesTurns && j.lacksSnapshot(v) {
+			return j.hasWorked(job)
+		}
+	}
+	return false
+}
+
+// hasHalfMigrated applies IsHalfMigrated to the services that wait for a job.
+func (j *Judge) hasHalfMigrated(job *v1.Job) bool {
+	return slices.ContainsFunc(migration.Clients(j.Tx, job.Key()), func(name string) bool {
+		svc, ok := control.Get[v1.Service](j.Tx, name)
+		return ok && j.IsHalfMigrated(svc, job)
+	})
 }
 
 // newWriters returns the templates of a change that have started, and have other images than the version before it.
