@@ -17,6 +17,8 @@ func recoverCommand() *cli.Command {
 	return &cli.Command{Name: "recover", Usage: "recover a whole site or the store of this node from a backup, or check the store", Flags: append(append(dirFlags(), siteFlags()...), volumePoolFlag(),
 		&cli.StringFlag{Name: "from", Usage: "the `URL` or directory of a backup target, or a backup file; without it the store in --data-dir is checked"},
 		&cli.StringFlag{Name: "passphrase-file", Usage: "the first line of this `FILE` is the passphrase (default: the variable " + encryption.PassphraseVariable + ", or the terminal)"},
+		&cli.BoolFlag{Name: "rehearse", Usage: "make a copy that acts on nothing outside this machine, to try a backup while the site runs"},
+		&cli.BoolFlag{Name: "take-over", Usage: "become the site even if its managers work: they give up their state; without --from, for an earlier recovery"},
 		&cli.BoolFlag{Name: "alone", Usage: "make this the only manager, using its own store, when the others are permanently lost"},
 		&cli.BoolFlag{Name: "force", Usage: "replace the existing store and keys; with --alone, proceed even if the other managers are running"},
 		&cli.BoolFlag{Name: "without-disk", Usage: "give up a missing disk; use --from, or what --data-dir has now"},
@@ -31,6 +33,9 @@ func recoverCommand() *cli.Command {
 			}
 			r := membership.Recovery{DataDir: data, RunDir: run, From: c.String("from"), Force: c.Bool("force"), Alone: c.Bool("alone"), StopUnknown: c.Bool("stop-unknown")}
 			r.WithoutDisk, r.AcceptHardware = c.Bool("without-disk"), c.Bool("accept-hardware")
+			if r.Standing, err = readStanding(c); err != nil {
+				return err
+			}
 			site, err := readSiteFlags(c)
 			if err != nil {
 				return err
@@ -60,6 +65,27 @@ func recoverCommand() *cli.Command {
 			}
 			return r.Run(c.Context)
 		}}
+}
+
+// readStanding returns what the user restores a backup for, or "".
+func readStanding(c *cli.Context) (membership.Standing, error) {
+	flag, standing := "take-over", membership.TakesOver
+	others := []string{"alone", "stop-unknown", "accept-hardware"}
+	switch {
+	case c.Bool("rehearse"):
+		flag, standing, others = "rehearse", membership.Rehearsal, append(others, "take-over", "keep-node")
+	case !c.Bool(flag):
+		return "", nil
+	}
+	if c.String("from") == "" {
+		others = append(others, "without-disk")
+	}
+	for _, other := range others {
+		if c.IsSet(other) {
+			return "", usagef("--%s: cannot be used with --%s", flag, other)
+		}
+	}
+	return standing, nil
 }
 
 // siteFlags are those for a recovery from a backup target.

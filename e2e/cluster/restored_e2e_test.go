@@ -3,6 +3,9 @@
 package cluster
 
 import (
+	"context"
+	"math"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -10,11 +13,13 @@ import (
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/testbed"
 	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/pki"
 )
 
-// newRecovery returns a cluster of three managers, and a function that recovers m1 from its backup on another machine, x.
-func newRecovery(t *testing.T) (c *cluster, x, m1, m2, m3 *machine, recovers func()) {
+// newRecovery returns a cluster of three managers, and the command that recovers m1 from its backup on another machine, x.
+func newRecovery(t *testing.T) (c *cluster, x, m1, m2, m3 *machine, recovery []string) {
 	c = newCluster(t)
 	m1, m2, m3, x = c.machine("m1"), c.machine("m2"), c.machine("m3"), c.machine("x")
 	m1.Start("run", "--node-name", "m1", "--listen", "0.0.0.0:7070")
@@ -29,13 +34,37 @@ func newRecovery(t *testing.T) (c *cluster, x, m1, m2, m3 *machine, recovers fun
 		t.Fatal(err)
 	}
 	m1.Ctl("backup", "create", "-o", file, "--passphrase-file", phrase)
-	return c, x, m1, m2, m3, func() {
-		if out, err := x.Warren("recover", "--from", file, "--passphrase-file", phrase).CombinedOutput(); err != nil {
-			t.Fatalf("recover: %v %s", err, out)
+	return c, x, m1, m2, m3, []string{"recover", "--from", file, "--passphrase-file", phrase}
+}
+
+// recoverAndRun runs a recovery on a stopped machine, and marks the store that it serves then.
+func (m *machine) recoverAndRun(args ...string) {
+	m.T.Helper()
+	if out, err := m.Warren(args...).CombinedOutput(); err != nil {
+		m.T.Fatalf("%q: %v %s", args, err, out)
+	}
+	m.Start("run", "--listen", "0.0.0.0:7070")
+	m.AwaitNodes(v1.NodeReady, "m1")
+	m.Ctl("label", "node/m1", "since=recovery", "--overwrite")
+}
+
+// awaitReadyz waits until a line of /readyz has a text.
+func (m *machine) awaitReadyz(want string) {
+	m.T.Helper()
+	m.Await("/readyz says "+want, func() bool {
+		_, body := m.Get("/readyz")
+		return strings.Contains(body, want)
+	})
+}
+
+// checkOriginal checks that managers still have their own store, and a majority.
+func (c *cluster) checkOriginal(all ...*machine) {
+	c.T.Helper()
+	for _, m := range all {
+		m.Ctl("label", "node/m2", "works="+m.Name, "--overwrite")
+		if out := m.Ctl("get", "node/m1", "-o", "yaml"); strings.Contains(out, "since: recovery") {
+			c.T.Fatalf("%s has the store of the backup:\n%s", m.Name, out)
 		}
-		x.Start("run", "--listen", "0.0.0.0:7070")
-		x.AwaitNodes(v1.NodeReady, "m1")
-		x.Ctl("label", "node/m1", "since=recovery")
 	}
 }
 
@@ -59,21 +88,66 @@ func (c *cluster) awaitRecovered(x *machine, all ...*machine) {
 	})
 }
 
-// TestRestoredElsewhere checks that managers that were off during a recovery, and could form a majority without it, are found and follow.
+// TestRestoredBesideTheSite tries a backup while the site works, and then has it take over.
+func TestRestoredBesideTheSite(t *testing.T) {
+	c, x, m1, m2, m3, recovery := newRecovery(t)
+	out, err := x.Warren(recovery...).CombinedOutput()
+	if err == nil || !strings.Contains(string(out), "--rehearse") || !strings.Contains(string(out), "--take-over") {
+		t.Fatalf("recover = %v, want a refusal that names both ways:\n%s", err, out)
+	}
+
+	t.Log("a copy that was cut off finds the site later")
+	x.suffer((*testbed.Host).Cut)
+	x.recoverAndRun(recovery...)
+	x.suffer((*testbed.Host).Heal)
+	x.awaitReadyz("is a rehearsal")
+	c.checkOriginal(m1, m2, m3)
+
+	t.Log("the managers refuse by themselves")
+	admin, err := pki.ClientConfig(filepath.Join(x.DataDir, "keys"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	admin.ServerName = v1.ManagerName
+	dial := func(ctx context.Context) (net.Conn, error) { return x.Dial(ctx, "tcp", m2.APIAddress()) }
+	api, err := client.Dial(m2.APIAddress(), client.Options{TLS: admin, Dial: dial})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer api.Close()
+	c.Await("m2 declines to give way", func() bool {
+		err := api.Membership.Yield(t.Context(), x.APIAddress(), client.StoreID{ID: "copy", Revision: math.MaxInt64})
+		return err != nil && strings.Contains(err.Error(), "while the site works")
+	})
+
+	t.Log("it takes over when it is asked to")
+	x.KillWarren()
+	x.recoverAndRun("recover", "--take-over")
+	c.awaitRecovered(x, m2, m3)
+	m1.awaitOutput("replaced this one", "get", "nodes")
+}
+
+// TestRestoredElsewhere brings managers back that were off during a recovery: a majority keeps its store, and a
+// manager that stays alone follows.
 func TestRestoredElsewhere(t *testing.T) {
-	c, x, m1, m2, m3, recovers := newRecovery(t)
+	c, x, m1, m2, m3, recovery := newRecovery(t)
 	c.killWarren(m1, m2, m3)
-	recovers()
+	x.recoverAndRun(recovery...)
 	m2.Start("run")
 	m3.Start("run")
-	c.awaitRecovered(x, m2, m3)
-	x.AwaitNodes(v1.NodeReady, "m2", "m3")
+	x.awaitReadyz("have run again")
+	c.checkOriginal(m2, m3)
+	c.killWarren(x, m2, m3)
+	x.recoverAndRun(append(recovery, "--force")...)
+	m2.Start("run")
+	c.awaitRecovered(x, m2)
+	x.AwaitNodes(v1.NodeReady, "m2")
 }
 
 // TestRestoredAndMoved starts managers with other addresses than the backup knows. One is told where the recovered one is, and remembers
 // it.
 func TestRestoredAndMoved(t *testing.T) {
-	c, x, m1, m2, m3, recovers := newRecovery(t)
+	c, x, m1, m2, m3, recovery := newRecovery(t)
 	c.killWarren(m1)
 	for m, at := range map[*machine]*machine{m2: m3, m3: m2} {
 		if err := m.ChangeAddress(); err != nil {
@@ -85,7 +159,7 @@ func TestRestoredAndMoved(t *testing.T) {
 			})
 		})
 	}
-	recovers()
+	x.recoverAndRun(append(recovery, "--take-over")...)
 	m2.Ctl("label", "node/m2", "since=never")
 	c.killWarren(x, m2)
 	m2.Start("run", "--managers", x.APIAddress()) // which is still off

@@ -5,6 +5,7 @@ package cluster
 import (
 	"fmt"
 	"net/http"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -164,6 +165,36 @@ func TestSiteRecovery(t *testing.T) {
 	if got, err := os.ReadFile(kept[0]); string(got) != newer {
 		t.Errorf("the survivor's rows = %q, %v, want %q", got, err, newer)
 	}
+}
+
+// TestRehearsal tries the backups of a site that works, on a machine that reaches it and its target.
+func TestRehearsal(t *testing.T) {
+	t.Parallel()
+	target := t.TempDir()
+	s := newDoomedSite(t, backupservers.Server{URL: target})
+	s.recover(false, "--rehearse", "--lost-node", "m", "--lost-node", "a")
+	s.recover(true, "is a rehearsal", "--rehearse")
+	s.x.Start("run", "--listen", s.x.APIAddress(), "--allow-host-path", target)
+	s.x.AwaitNodes(v1.NodeReady, "m")
+	s.x.rows(http.MethodPost, s.serves(s.x, "db", "1"))
+	s.serves(s.x, "till", "1")
+
+	address := s.x.Address.Addr().As4()
+	address[3] = 250
+	floating := netip.AddrFrom4(address).String()
+	s.x.Apply("{apiVersion: warren.io/v1, kind: FloatingAddress, metadata: {name: shop}, spec: {address: " + floating + "}}")
+	s.x.Apply("{apiVersion: warren.io/v1, kind: Cluster, metadata: {name: warren}, spec: {allow: [HostNetwork]}}")
+	s.x.Apply("{apiVersion: warren.io/v1, kind: Service, metadata: {name: scale}, spec: {image: 'warren.io/hello:1', hostNetwork: true}}")
+	s.x.awaitOutput("does not start in a rehearsal", "why", "service/scale")
+	if rules, _, _ := s.x.Run("", "nft", "list", "ruleset"); !strings.Contains(rules, "warren-fences") {
+		t.Errorf("the tasks of the copy have no fence:\n%s", rules)
+	}
+	if held := s.x.Ctl("get", "node/m", "-o", "yaml"); strings.Contains(held, "floatingAddresses") {
+		t.Errorf("the copy competes for a floating address:\n%s", held)
+	}
+	s.recover(false, "try: warren recover with --rehearse", "--dry-run") // a second site on the target would need --site
+	s.serves(s.a, "db", "1")
+	s.m.Ctl("backup", "run", "offsite")
 }
 
 // TestRecoveryOfEarlierImport recovers a service that runs an image whose tag has moved on, also with release 0.2.5.

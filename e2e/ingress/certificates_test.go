@@ -232,6 +232,9 @@ func TestInternalIssuer(t *testing.T) {
 	}
 	m.Ctl("backup", "create", "-o", file, "--passphrase-file", phrase)
 	m.KillWarren()
+	if err := m.Cut(); err != nil {
+		t.Fatal(err)
+	}
 	if out, err := x.Warren("recover", "--from", file, "--passphrase-file", phrase).CombinedOutput(); err != nil {
 		t.Fatalf("recover: %v %s", err, out)
 	}

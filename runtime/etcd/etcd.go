@@ -65,6 +65,8 @@ type Config struct {
 	Peer PeerConfig
 	// Modes, if set, makes members witnesses, or keeps them learners.
 	Modes Modes
+	// Unasked says that this store comes from a backup, and may not end the members of the store before it.
+	Unasked bool
 	// SoleMember says that no other member has this store. Then everything readable of a damaged WAL is used.
 	SoleMember bool
 	// CloseTimeout is how long Close waits for etcd, which asks members that are gone for their version and does not stop before that has

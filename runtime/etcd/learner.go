@@ -110,7 +110,7 @@ func (ms *Members) CheckSuperseded(ctx context.Context) (answered bool, err erro
 	for _, m := range others {
 		if answers[m.URL].name != m.Name {
 			answered = false
-		} else if answers[m.URL].otherStore {
+		} else if answers[m.URL].supersedes {
 			return false, ErrRecovered
 		}
 	}

@@ -123,6 +123,7 @@ type occupant struct {
 	name       string // from its certificate
 	members    []*membership.Member
 	otherStore bool // from before or after a recovery
+	supersedes bool // that store ends this one
 }
 
 // identifyAll asks all URLs at once.
@@ -153,8 +154,8 @@ func (p *peers) identify(ctx context.Context, url string) occupant {
 	if resp.TLS == nil {
 		return occupant{}
 	}
-	o := occupant{name: resp.TLS.PeerCertificates[0].Subject.CommonName, otherStore: resp.StatusCode == http.StatusGone}
-	if o.otherStore {
+	o := occupant{name: resp.TLS.PeerCertificates[0].Subject.CommonName, supersedes: resp.StatusCode == http.StatusGone}
+	if o.otherStore = o.supersedes || resp.StatusCode == otherStoreStatus; o.otherStore {
 		return o
 	}
 	if resp.StatusCode != http.StatusOK || resp.Header.Get(clusterHeader) != p.clusterID() {

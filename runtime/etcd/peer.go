@@ -204,6 +204,9 @@ func (h *peerHandler) authorize(r *http.Request) error {
 	// A manager that is not a member, but takes this one for a member, has the store from before a recovery. The reverse does not happen: a
 	// recovered store begins with one member, and those that join it have left the old store.
 	if from := r.Header.Get(clusterHeader); from != "" && from != h.clusterID() {
+		if h.config.Unasked {
+			return fmt.Errorf("%q: %w", cert.Subject.CommonName, errOtherStore)
+		}
 		return fmt.Errorf("%q: %w", cert.Subject.CommonName, ErrRecovered)
 	}
 	return fmt.Errorf("%q is not a member of this cluster", cert.Subject.CommonName)
@@ -217,10 +220,19 @@ func (h *peerHandler) logRefused(r *http.Request, err error) {
 	}
 }
 
+// errOtherStore refuses a member of an earlier store, and leaves it running.
+var errOtherStore = errors.New("this manager was restored from a backup, and has another store")
+
+// otherStoreStatus is the answer for errOtherStore. etcd would take Forbidden for a removal.
+const otherStoreStatus = http.StatusConflict
+
 // rejectPeer answers a refused call. etcd obeys the status Gone from a server that sends its version: its member ends, even if it is one of
 // a majority.
 func rejectPeer(w http.ResponseWriter, refusal error) {
 	status := http.StatusForbidden
+	if errors.Is(refusal, errOtherStore) {
+		status = otherStoreStatus
+	}
 	if errors.Is(refusal, ErrRecovered) {
 		status = http.StatusGone
 		w.Header().Set("X-Server-Version", version.Version)

@@ -63,6 +63,8 @@ type Identity struct {
 	Hardware Hardware `json:"hardware,omitzero"`
 	// Succession is set if this machine has replaced another.
 	Succession *succession.Notice `json:"succession,omitempty"`
+	// Origin is set if the store of this manager is known to come from a recovery.
+	Origin Origin `json:"origin,omitzero"`
 	// ReplacedAt is the epoch of the machine that has replaced this one.
 	ReplacedAt int64 `json:"replacedAt,omitempty"`
 	// SuccessorRestored is succession.Notice.Restored of that machine.

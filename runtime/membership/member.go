@@ -20,6 +20,7 @@ import (
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/internal/retry"
+	"warren.io/warren/runtime/internal/sites/succession"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 )
@@ -72,7 +73,7 @@ func (m *Member) Open(ctx context.Context) (store.Store, error) {
 	c := m.Config
 	m.modes.self = m.Name
 	m.modes.listed, m.modes.onList = context.WithCancel(context.Background())
-	c.Modes = &m.modes
+	c.Modes, c.Unasked = &m.modes, m.isUnasked()
 	c.DataDir, c.Name, c.Kinds, c.Log, c.Skippable = m.etcdDir(), m.Name, v1.Kinds, m.Log.WithName("etcd"), []string{v1.EventKind.Name}
 	if m.Identity().Listen != "" { // the flags may be others now
 		if err := m.SaveAddress(); err != nil {
@@ -180,9 +181,21 @@ func (m *Member) addSelf(ctx context.Context, p client.AddMemberParams) (client.
 		if err == nil {
 			return added, nil
 		}
+		isRefusal := errors.Is(err, store.ErrForbidden) || errors.Is(err, store.ErrNotFound)
+		if p.Moved && isRefusal && m.isUnaskedAt(ctx, address, as) {
+			err = fmt.Errorf("the manager at %s was restored from a backup", address) // so it does not decide who is a member
+		}
 		all = errors.Join(all, err)
 	}
 	return none, all
+}
+
+// isUnaskedAt reports whether the manager at an address has a store that this one may have to refuse.
+func (m *Member) isUnaskedAt(ctx context.Context, address string, as *pki.Node) bool {
+	claim, err := call(ctx, address, as, func(ctx context.Context, s *client.Store) (succession.Claim, error) {
+		return s.Membership.Claim(ctx)
+	})
+	return err == nil && claim.IsUnasked(m.Etcd.Load().Health().Revision)
 }
 
 // ErrNoAddress means that a worker without an address was to become a manager.

@@ -22,6 +22,7 @@ import (
 	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/internal/backup/site"
+	"warren.io/warren/runtime/internal/sites/succession"
 	"warren.io/warren/runtime/internal/trust/former"
 	"warren.io/warren/runtime/internal/trust/removal"
 	"warren.io/warren/runtime/internal/volume/pool"
@@ -39,6 +40,8 @@ type Recovery struct {
 	Force bool
 	// Alone makes this manager the only one, with what its store has.
 	Alone bool
+	// Standing, if set, is Rehearsal or TakesOver: what the backup is restored for. Without From, it changes that.
+	Standing succession.Standing
 	// StopUnknown lets the next run stop the tasks that the recovered store does not know.
 	StopUnknown bool
 	// WithoutDisk gives up a missing disk. The node starts with the backup, or with what its data directory has now.
@@ -74,6 +77,8 @@ func (r Recovery) Run(ctx context.Context) error {
 		})
 	case r.StopUnknown:
 		err = r.locked(r.releaseHold)
+	case r.From == "" && r.Standing != "":
+		err = r.locked(r.setStanding)
 	case r.From == "":
 		err = r.locked(func() error { return r.check(ctx) })
 	default:
@@ -224,8 +229,12 @@ func (r Recovery) recoverAlone(ctx context.Context) error {
 		return fmt.Errorf("%w; try: warren recover --from BACKUP --force", err)
 	}
 	now := time.Now()
+	if id.IsReplaced() { // its successor is the site
+		id.Origin.Standing = succession.Rehearsal
+	}
 	id.Standbys, id.TakingOver = nil, false
 	id.Epoch, id.Hold, id.Managers, id.Leases = newEpoch(max(rev, id.Epoch, id.ReplacedAt), now, now), true, nil, longestLease(all)
+	id.Origin = id.Origin.continued(id.Epoch)
 	if err := r.restore(ctx, id, all); err != nil {
 		return err
 	}
@@ -237,6 +246,7 @@ func (r Recovery) recoverAlone(ctx context.Context) error {
 		return err
 	}
 	fmt.Printf("node %s is the only manager of cluster %s: %d resources; its store begins at revision %d\n", id.Name, id.Cluster, len(all), id.Epoch)
+	r.printStanding(id)
 	fmt.Fprintf(os.Stderr, "the previous store is kept in %s; remove it when all is well\nmanagers that come back join this one automatically; remove those that do not: warrenctl node rm\nnow: warren run\n", old)
 	return nil
 }
@@ -252,6 +262,9 @@ func (r Recovery) recoverBackup(ctx context.Context) error {
 		return err
 	}
 	return r.locked(func() error {
+		if err := r.checkSiteOfFileLost(ctx, b, all); err != nil {
+			return err
+		}
 		if err := r.install(ctx, b, all, func(Identity) error { return nil }); err != nil {
 			return err
 		}
@@ -311,6 +324,8 @@ func (r Recovery) install(ctx context.Context, b *backup.Backup, all []meta.Obje
 	id.Standbys, id.TakingOver = nil, false
 	id.Role, id.Managers, id.Leases = "", nil, longestLease(all) // other managers have the store from before
 	id.Cluster, id.Epoch, id.Hold = b.Cluster, newEpoch(max(b.Revision, id.Epoch, id.ReplacedAt), b.Created, time.Now()), true
+	id.Origin = r.origin(all, id.Epoch)
+	id.Superseded = id.Superseded || !isNew && r.Standing == succession.Rehearsal
 	if isNew { // warren must not take half a recovery for an empty directory, in which to begin a cluster
 		if err := id.Save(r.DataDir); err != nil {
 			return err
@@ -341,6 +356,7 @@ func (r Recovery) install(ctx context.Context, b *backup.Backup, all []meta.Obje
 	}
 	_, _ = fmt.Fprintf(r.stdout(), "node %s of cluster %s is recovered: %d resources of %s; its store begins at revision %d\n",
 		id.Name, id.Cluster, len(all), b.Created.UTC().Format(time.RFC3339), id.Epoch)
+	r.printStanding(id)
 	if old != "" {
 		_, _ = fmt.Fprintf(r.stderr(), "the previous store is kept in %s; remove it when all is well\n", old)
 	}

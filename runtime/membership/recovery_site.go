@@ -17,6 +17,7 @@ import (
 	"warren.io/warren/runtime/internal/backup/restore"
 	"warren.io/warren/runtime/internal/backup/restore/staging"
 	"warren.io/warren/runtime/internal/backup/target"
+	"warren.io/warren/runtime/internal/sites/succession"
 	"warren.io/warren/runtime/internal/volume/pool"
 )
 
@@ -66,8 +67,11 @@ func (r SiteRecovery) run(ctx context.Context) error {
 		return missing
 	}
 	if r.DryRun && !backup.IsTarget(r.From) {
-		_, _, err := r.planFile()
-		return err
+		b, all, err := r.planFile()
+		if err != nil {
+			return err
+		}
+		return r.checkSiteOfFileLost(ctx, b, all)
 	}
 	source, err := r.open()
 	if err != nil {
@@ -145,10 +149,18 @@ func (r SiteRecovery) review(ctx context.Context, plan *backup.RecoveryPlan, are
 			return err
 		}
 	}
+	if r.Standing == succession.Rehearsal {
+		plan.LeaveNodesAlone(plan.Objects)
+	}
 	if err := plan.Review(ctx, machine, restore.Answers); err != nil {
 		return err
 	}
 	plan.Print(r.stdout(), r.stderr(), time.Now())
+	if !r.Succeed {
+		if err := r.checkSiteLost(ctx, plan.State, plan.Objects, r.KeepNodes); err != nil {
+			return err
+		}
+	}
 	return errors.Join(plan.Check(), area.CheckSpace(plan.Plan))
 }
 

@@ -162,5 +162,6 @@ func (r SiteRecovery) succeed(id Identity) (err error) {
 		return err
 	}
 	id.Succession, id.Listen = &n, s.listen
+	id.Origin = Origin{Standing: succession.TakesOver, Epoch: id.Epoch}
 	return id.Save(r.DataDir)
 }

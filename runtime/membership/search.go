@@ -12,6 +12,7 @@ import (
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/internal/sites/succession"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
@@ -19,7 +20,7 @@ import (
 
 // A cluster that was recovered elsewhere may still have managers that do not know of it: there are enough of them to go on as before, and they do
 // not find the recovered manager if it has another address. So it searches for them where they were last, and they search for it where the
-// operator said that it is.
+// operator said that it is. Whether a manager gives way is decided in follow.
 
 const (
 	// searchInterval is how often missing managers are searched for, searchTimeout how long one may take to answer.
@@ -98,7 +99,7 @@ func (s *Service) LocateMembers(ctx context.Context, sightings func() map[string
 		// Members that find each other must not go on beside one that was recovered without them.
 		for _, address := range m.Members.Locate(ctx, hints) {
 			if err := s.compareStores(ctx, address); err != nil && ctx.Err() == nil {
-				s.Log.Error(err, "a manager has another store; cannot tell which is newer, retrying", "address", address)
+				s.Log.Error(err, "a manager has another store; keeping this one for now", "address", address)
 			}
 		}
 	}
@@ -119,42 +120,79 @@ func (s *Service) missingManagers() []string {
 	return slices.Compact(out)
 }
 
-// compareStores compares the store of the manager at an address with the one here.
-func (s *Service) compareStores(ctx context.Context, address string) error {
+// dialManager connects to a manager that may have another store.
+func (s *Service) dialManager(address string) (_ *client.Store, isAdmin bool, _ error) {
 	// The others know another key of a recovered manager, but the administrator's key is the same.
 	config, err := pki.ClientConfig(s.KeysDir())
-	isAdmin := err == nil
-	if !isAdmin { // managers that start locked have only their own key, so each has to give way by itself
+	if isAdmin = err == nil; !isAdmin { // managers that start locked have only their own key, so each has to give way by itself
 		own, err := pki.OpenNode(s.KeysDir())
 		if err != nil {
-			return err
+			return nil, false, err
 		}
 		config = own.TLS()
 	}
 	config.ServerName = v1.ManagerName // whatever its address is now
 	other, err := client.Dial(address, client.Options{TLS: config})
+	return other, isAdmin, err
+}
+
+// compareStores compares the store of the manager at an address with the one here.
+func (s *Service) compareStores(ctx context.Context, address string) error {
+	if s.IsRehearsal() {
+		return nil
+	}
+	other, isAdmin, err := s.dialManager(address)
 	if err != nil {
 		return err
 	}
 	defer other.Close()
-	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
+	asking, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
-	_, theirs, err := other.Membership.ManagersAndStore(ctx, false)
+	_, theirs, err := other.Membership.ManagersAndStore(asking, false)
 	if err != nil {
 		return err
 	}
 	switch own := storeID(s.Etcd.Load()); {
 	case own.Older(theirs):
-		return s.moveTo(address)
+		return s.follow(asking, address, other)
 	case theirs.Older(own) && !isAdmin:
 		return fmt.Errorf("the manager at %s has an older store, and has not given way yet", address)
 	case theirs.Older(own):
-		s.Log.Info("a manager has an older store than this one; telling it to rejoin this one", "address", address)
-		if err := other.Membership.Yield(ctx, s.Advertise, own); err != nil {
-			return err
+		return s.summon(ctx, address, other)
+	}
+	return s.forget(address)
+}
+
+// forget ends the search at an address.
+func (s *Service) forget(address string) error {
+	return s.Update(func(id *Identity) {
+		id.Sought, id.Origin.Managers = without(id.Sought, address), without(id.Origin.Managers, address)
+	})
+}
+
+// summon tells a manager with an older store to come here, unless it works and no user has asked for that.
+func (s *Service) summon(ctx context.Context, address string, other *client.Store) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*searchTimeout)
+	defer cancel()
+	if s.isUnasked() {
+		reading, cancel := context.WithTimeout(ctx, searchTimeout)
+		defer cancel()
+		if _, err := other.Membership.Managers(reading, true); err == nil {
+			original, err := other.Membership.Claim(ctx)
+			if err != nil {
+				return err
+			}
+			return s.meetOriginal(address, original)
 		}
 	}
-	return s.Update(func(id *Identity) { id.Sought = without(id.Sought, address) })
+	if !s.HasPeers() || s.Claim().Standing == succession.Contested {
+		return nil
+	}
+	if err := other.Membership.Yield(ctx, s.Advertise, storeID(s.Etcd.Load())); err != nil {
+		return err
+	}
+	s.Log.Info("a manager has given up its older store for this one", "address", address)
+	return s.forget(address)
 }
 
 // storeID identifies the store of this manager, also against those that the cluster had before it was recovered.
@@ -171,14 +209,38 @@ func (s *Service) Yield(to string, newer server.StoreID) error {
 	if own := storeID(m); !own.Older(newer) {
 		return fmt.Errorf("%w: the store of %s is not older: it is at revision %d", store.ErrConflict, s.Name, own.Revision)
 	}
-	return s.moveTo(to)
+	other, _, err := s.dialManager(to)
+	if err != nil {
+		return err
+	}
+	defer other.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), searchTimeout)
+	defer cancel()
+	return s.follow(ctx, to, other)
+}
+
+// follow gives up the store here for the newer one of another manager, if that has the right to it.
+func (s *Service) follow(ctx context.Context, address string, other *client.Store) error {
+	claim, err := other.Membership.Claim(ctx)
+	if err != nil {
+		return err
+	}
+	if err := s.checkFollow(claim); err != nil {
+		return fmt.Errorf("%w: %s does not follow %s: %w", store.ErrForbidden, s.Name, address, err)
+	}
+	if claim.Node == s.Name {
+		s.standDown(context.WithoutCancel(ctx), claim.Epoch, 0)
+		return nil
+	}
+	return s.moveTo(address, claim)
 }
 
 // moveTo leaves the store here for that of another manager, where the cluster was recovered.
-func (s *Service) moveTo(address string) error {
+func (s *Service) moveTo(address string, claim succession.Claim) error {
 	err := s.Update(func(id *Identity) {
 		id.Managers = append([]string{address}, without(id.Managers, address)...)
 		id.Sought = without(id.Sought, address)
+		id.Origin = Origin{Standing: claim.Standing, Epoch: claim.Epoch} // the managers that it leaves will call it
 	})
 	if err != nil {
 		return fmt.Errorf("save the address of the recovered cluster: %w", err)

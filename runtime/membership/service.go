@@ -99,6 +99,9 @@ func (s *Service) AddMember(ctx context.Context, name string, p server.AddMember
 	if err != nil {
 		return none, err
 	}
+	if s.IsRehearsal() { // not as a refusal, which the caller would take for its removal
+		return none, fmt.Errorf("%w: %w", store.ErrUnavailable, ErrRehearsal)
+	}
 	o, err := m.Store().Get(ctx, meta.Key{Kind: v1.NodeKind.Name, Name: name})
 	switch {
 	case errors.Is(err, store.ErrNotFound):

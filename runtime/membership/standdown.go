@@ -22,7 +22,10 @@ func (s *Self) OwnNotice() *succession.Notice { return s.Identity().Succession }
 // SuccessorEpoch returns the epoch in which this machine has replaced another, or 0. A later recovery on this machine
 // may be a rehearsal, so it does not count.
 func (s *Self) SuccessorEpoch() int64 {
-	if id := s.Identity(); id.Succession != nil && id.Succession.Epoch == id.Epoch && !id.IsReplaced() {
+	id := s.Identity()
+	hasNotice := id.Succession != nil && id.Succession.Epoch == id.Epoch
+	takesOver := id.Origin.Standing == succession.TakesOver && !id.Origin.Restored.IsZero()
+	if (hasNotice || takesOver) && !id.IsReplaced() {
 		return id.Epoch
 	}
 	return 0
@@ -43,7 +46,12 @@ func (m *Member) StandDown(ctx context.Context, n succession.Notice) {
 	if revision := s.Health().Revision; revision == 0 || !n.Supersedes(max(revision, m.Identity().Epoch)) {
 		return
 	}
-	if err := m.Update(func(id *Identity) { id.ReplacedAt, id.SuccessorRestored = n.Epoch, n.Restored }); err != nil {
+	m.standDown(ctx, n.Epoch, n.Restored)
+}
+
+// standDown records that the machine with an epoch has replaced this one. restored is that of its notice, or 0.
+func (m *Member) standDown(ctx context.Context, epoch, restored int64) {
+	if err := m.Update(func(id *Identity) { id.ReplacedAt, id.SuccessorRestored = epoch, restored }); err != nil {
 		// The next process would start the tasks again. This one hears the notice again, and has another try.
 		m.Log.Error(err, "another machine has replaced this one, which cannot record that; stopping its tasks")
 		m.StopTasks(ctx)

@@ -111,7 +111,7 @@ func (s *Service) commitTakeover(ctx context.Context, m *etcd.Server, plan *take
 	}
 	err = s.Update(func(id *Identity) {
 		id.TakingOver, id.Epoch, id.Leases = true, plan.epoch, longestLease(plan.objects)
-		id.TakeoverEpoch = plan.epoch
+		id.TakeoverEpoch, id.Origin = plan.epoch, id.Origin.continued(plan.epoch)
 	})
 	if err != nil {
 		return errors.Join(err, s.Identity().Save(s.DataDir)) // one of its two files may have been written

@@ -18,6 +18,7 @@ import (
 	"warren.io/warren/runtime/node/internal/sites/enrollment"
 	"warren.io/warren/runtime/node/internal/upgrade/runner"
 	"warren.io/warren/runtime/node/kiosk"
+	"warren.io/warren/runtime/server"
 )
 
 // managerParts returns the parts of a manager, which runs tasks, too.
@@ -25,7 +26,13 @@ func (n *node) managerParts() []part.Part {
 	m := n.controlPlane
 	site := sites.Site{Node: n.id.Name, Log: n.Log, Token: n.RelayToken, Etcd: n.member.Etcd.Load(), Store: n.apiStore,
 		Secrets: n.secrets, Server: n.api.Server, Health: &n.parts.Health}
+	relayLink := []part.Part{part.Loop("relay link", site.FollowRelay), {Name: "relay token", Run: site.ApplyToken}}
+	backups := []part.Part{m.BackupPart()}
+	if n.id.IsRehearsal() {
+		relayLink, backups = nil, nil
+	}
 	parts := slices.Concat([]part.Part{
+		{Name: "original", Start: n.service.LookForOriginal, Run: part.Infallible(n.service.WatchOriginal), Checks: n.checkOrigin},
 		{Name: "listen", Start: n.api.Listen},
 		m.AuditPart(),
 		part.Loop("manager modes", n.member.FollowModes),
@@ -40,26 +47,31 @@ func (n *node) managerParts() []part.Part {
 		n.leases.Part(),
 		part.Loop("nodes", func(ctx context.Context) { n.service.FollowNodes(ctx, n.api.Server) }),
 		part.Loop("authority", n.secrets.Run),
-		part.Loop("relay link", site.FollowRelay),
-		{Name: "relay token", Run: site.ApplyToken},
 		part.Loop("unapplied files", func(ctx context.Context) { enrollment.FollowUnapplied(ctx, n.apiStore) }),
-	}, n.agentParts(m.UnknownTasks()), []part.Part{
+	}, relayLink, n.agentParts(m.UnknownTasks()), []part.Part{
 		{Name: "leader", Run: n.leader.Run},
 		part.Loop("heartbeat", func(ctx context.Context) { n.heartbeat.Run(ctx, m.Beat) }),
 		part.Loop("image copies", n.images.Copies.Run),
 		part.Loop("relay", n.service.Heartbeats.Relay),
 		part.Loop("certificate", n.member.RenewCertificate),
 		part.Loop("identity", func(ctx context.Context) { n.member.RegisterKey(ctx, n.link.Store) }),
-		m.BackupPart(),
 		part.Loop("conditions", m.WriteConditions),
 		part.Loop("store space", m.WatchStoreSpace),
-	})
+	}, backups)
 	if n.BundlesDir != "" {
 		parts = append(parts, m.BundlesPart(n.BundlesDir))
 	}
 	manifests := kiosk.Directory{Path: n.ManifestsDir, OnFailure: n.ManifestsOnFailure, HealthTimeout: n.ManifestsHealthTimeout,
 		Decryption: n.ManifestsDecryption, FollowsImages: n.ImagesDir != ""}
 	return append(parts, m.ManifestsParts(manifests, n.images.Dir)...)
+}
+
+// checkOrigin has a line in /readyz only while a restored manager is not simply the site.
+func (n *node) checkOrigin(context.Context) []server.Check {
+	if warnings := n.id.OriginWarnings(); len(warnings) > 0 {
+		return []server.Check{part.Warned("original", warnings)}
+	}
+	return nil
 }
 
 // workerParts returns the parts of a worker: the agent, over the store of the managers.

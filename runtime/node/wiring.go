@@ -164,7 +164,7 @@ func (n *node) newServer(ownLog *nodelog.Log) *server.Server {
 		Hosts: &n.hosts, Logs: n.logs, Volumes: n.volumes, CheckManager: func() error { return n.link.CheckManager() },
 		Health: n.parts.Checks, Info: n.api.Info, Stop: n.api.StopNode, Metrics: n.metrics.Handler(), Debug: debug.Report, Why: why.Explain,
 		Graph:      func() []string { return control.Graph(registry.Contracts()) },
-		Membership: n.service.API(), Nodes: &n.service.Conns.Nodes, SuccessorEpoch: n.id.SuccessorEpoch,
+		Membership: n.service.API(), Nodes: &n.service.Conns.Nodes, SuccessorEpoch: n.id.SuccessorEpoch, Claim: n.id.Claim,
 		Bundles: m, Backup: m.SendBackup, Audit: m.ReadAudit, RecordCall: m.RecordCall, GitHook: m.GitHook,
 		BackupObjects: n.siteBackups.Objects(), Restores: n.restores.On, Scrapers: n.scraperOf,
 		Peers: server.Peers{Match: etcd.IsPeerRequest, ConnContext: etcd.ConnContext, Handler: func() http.Handler {
@@ -231,7 +231,7 @@ func (n *node) agentConfig(unknown *agent.UnknownTasks) agent.Config {
 		RollbackImages: n.hosts.Repositories.Needed, ServeAPI: n.api.ForTasks(n.link), ServeUsers: n.api.ServeUsers,
 		ServeDocker: n.api.ForDockerSockets(n.link),
 	}
-	config.Successor = n.id.SuccessorEpoch() > 0
+	config.Successor, config.Rehearsal = n.id.SuccessorEpoch() > 0, n.id.IsRehearsal()
 	if n.id.IsWorker() {
 		config.OnStranger = n.link.Uplink.NoteStranger
 	}

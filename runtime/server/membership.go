@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"encoding/json"
 	"net"
 	"slices"
 	"strconv"
@@ -11,6 +12,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/access"
 	"warren.io/warren/runtime/internal/sites/succession"
 	"warren.io/warren/runtime/policy/projects"
@@ -125,6 +127,10 @@ func (m membershipServer) Whoami(ctx context.Context, _ *rpc.WhoamiRequest) (*rp
 	if who.IsNode() && m.config.SuccessorEpoch != nil {
 		// Without the trailer, this manager counts as no successor.
 		_ = grpc.SetTrailer(ctx, metadata.Pairs(succession.EpochTrailer, strconv.FormatInt(m.config.SuccessorEpoch(), 10)))
+	}
+	if m.config.Claim != nil && (who.IsNode() || who.Role == v1.RoleAdmin) {
+		text, _ := json.Marshal(m.config.Claim())                                       // it has only plain values
+		_ = grpc.SetTrailer(ctx, metadata.Pairs(succession.ClaimTrailer, string(text))) // it fails only outside a call
 	}
 	if who.Role.IsLimited() {
 		_ = grpc.SetTrailer(ctx, metadata.Pairs(projects.Trailer, who.Project)) // it fails only outside a call

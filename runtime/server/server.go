@@ -25,6 +25,7 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/access"
+	"warren.io/warren/runtime/internal/sites/succession"
 	"warren.io/warren/runtime/server/internal/auditing"
 	"warren.io/warren/runtime/server/internal/dockerapi"
 	"warren.io/warren/runtime/store"
@@ -62,6 +63,8 @@ type Config struct {
 	Nodes      *access.Nodes
 	// SuccessorEpoch returns the epoch in which this manager has replaced another machine, or 0. It may be nil.
 	SuccessorEpoch func() int64
+	// Claim returns what this manager says of its store. It may be nil.
+	Claim func() succession.Claim
 	// CheckManager returns an error on a worker. It may be nil.
 	CheckManager func() error
 	// Peers serves what managers send each other to keep the store.

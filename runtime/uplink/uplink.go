@@ -52,6 +52,7 @@ type Uplink struct {
 	proved     bool          // it has carried an answer
 	isCurrent  bool          // it has carried a list that was not outdated
 	proposed   []string      // the managers that it has named before that
+	worked     time.Time     // when a manager whose list this node has taken has last answered
 	outdated   string        // the address of the last manager that was left for its list
 	way, avoid proxy.Way     // that of conn, and of an earlier one that carried no answer
 	failures   int           // managers that were tried since the last answer
@@ -260,9 +261,12 @@ func (u *Uplink) answered(managers []string, interval time.Duration) net.Conn {
 		return nil
 	}
 	u.proved, u.failures = true, 0
+	if u.isCurrent {
+		u.worked = time.Now()
+	}
 	switch {
 	case len(managers) == 0:
-	case u.isOnlySighted():
+	case u.isUnproven():
 		u.proposed = managers
 	default:
 		u.setManagers(managers)
@@ -270,31 +274,34 @@ func (u *Uplink) answered(managers []string, interval time.Duration) net.Conn {
 	return u.conn
 }
 
+// isUnproven reports whether the manager may still turn out to be one that this node must not follow.
+func (u *Uplink) isUnproven() bool { return u.Seen != nil && !u.isCurrent }
+
 // isOnlySighted reports whether the manager may be one that was replaced. This node must not forget the successor for it.
 func (u *Uplink) isOnlySighted() bool {
-	return u.Seen != nil && !u.isCurrent && !slices.Contains(u.saved, u.managers[u.next%len(u.managers)])
+	return u.isUnproven() && !slices.Contains(u.saved, u.managers[u.next%len(u.managers)])
 }
 
 // wasOutdated reports whether the manager was left before, and has not shown a current list since.
 func (u *Uplink) wasOutdated() bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	return u.isOnlySighted() && u.managers[u.next%len(u.managers)] == u.outdated
+	return u.isUnproven() && u.managers[u.next%len(u.managers)] == u.outdated
 }
 
-// listed takes or leaves a manager that was only sighted, by the revision of its list.
+// listed takes a manager, or leaves one that was only sighted, by the revision of its list.
 func (u *Uplink) listed(rev store.Revision) {
 	isOutdated := u.Seen != nil && rev < u.Seen()
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	switch {
-	case u.conn == nil || !u.isOnlySighted():
-	case isOutdated:
+	case u.conn == nil || !u.isUnproven():
+	case isOutdated && u.isOnlySighted():
 		u.outdated = u.managers[u.next%len(u.managers)]
 		_ = u.conn.Close()
 		u.advance()
 	default:
-		if u.isCurrent = true; u.proposed != nil {
+		if u.isCurrent, u.worked = true, time.Now(); u.proposed != nil {
 			u.setManagers(u.proposed)
 		}
 	}
@@ -337,6 +344,9 @@ func (m remoteStore) List(ctx context.Context) ([]meta.Object, store.Revision, e
 func (m remoteStore) Relist(ctx context.Context, held []meta.Object) ([]meta.Object, store.Revision, error) {
 	all, rev, err := delta.Relist(ctx, m.Store, held)
 	if err == nil {
+		if err := m.uplink.checkRecovered(ctx, rev); err != nil {
+			return nil, 0, err
+		}
 		m.uplink.listed(rev)
 	}
 	if errors.Is(err, store.ErrUnavailable) && ctx.Err() == nil {

@@ -19,6 +19,7 @@ import (
 	"warren.io/warren/runtime/access"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/internal/sites/succession"
 	"warren.io/warren/runtime/membership"
 	keys "warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/server"
@@ -34,6 +35,7 @@ type boss struct {
 	epoch   atomic.Int64 // as a successor
 	mu      sync.Mutex
 	told    []string
+	claim   succession.Claim
 	useless error
 	stuck   bool
 	conns   []net.Conn
@@ -156,7 +158,11 @@ func managersOf(t *testing.T, dir string, count int) (all []*boss) {
 func newManager(t *testing.T, authority string, s store.Store) *boss {
 	t.Helper()
 	m := &boss{}
-	api := server.New(server.Config{Store: memstore.New(), Kinds: v1.Kinds, Membership: m, SuccessorEpoch: m.epoch.Load,
+	claim := func() (c succession.Claim) {
+		m.set(func() { c = m.claim })
+		return c
+	}
+	api := server.New(server.Config{Store: memstore.New(), Kinds: v1.Kinds, Membership: m, SuccessorEpoch: m.epoch.Load, Claim: claim,
 		Nodes: &access.Nodes{Store: s, IsManager: func(string) bool { return false }}, Log: logr.Discard()})
 	m.api = api
 	c, err := keys.ServerConfig(authority, "m", "127.0.0.1")

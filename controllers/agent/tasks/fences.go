@@ -20,12 +20,16 @@ type fences struct {
 	all      []*v1.Task
 	wanted   map[string]fence.Fence // by the task that owns the network namespace; nil if nothing was asked
 	failed   map[string]error       // likewise
+	isolated *fence.Isolated        // set in a rehearsal
 	isSilent bool                   // nothing is reported, as while a manager does not know status.fence
 }
 
 // setFences gives the machine the fence of every network namespace.
 func (c *Controller) setFences(ctx context.Context, tx *control.Tx, all []*v1.Task) *fences {
 	f := &fences{all: all}
+	if isolated, ok := c.Fences.(fence.Isolated); ok {
+		f.isolated = &isolated
+	}
 	f.isSilent = c.Fences == nil || v1.ManagerLacking(control.List[v1.Node](tx), v1.FeatureFences, c.Node) != nil
 	cluster, ok := control.Get[v1.Cluster](tx, v1.ClusterName)
 	if c.Fences == nil || !ok { // without the Cluster, every closed range would seem to be open
@@ -97,7 +101,9 @@ func (f *fences) admit(t *v1.Task, s *host.State, d *decision) {
 	why := ""
 	if field := fence.Own(t).Obstacle(&t.Spec.TaskTemplate); field != "" {
 		why = "does not start, since its template has " + field + ", with which its fence cannot be enforced"
-	} else if owner := networkOwner(t, f.all); f.failure(owner) != nil && !f.wanted[owner].IsZero() {
+	} else if f.isolated != nil && f.isolated.Leak(t) != "" {
+		why = "does not start in a rehearsal, since it would reach the real site through " + f.isolated.Leak(t)
+	} else if owner := networkOwner(t, f.all); f.failure(owner) != nil && (f.isolated != nil || !f.wanted[owner].IsZero()) {
 		why = "waits until its node can enforce its fence: " + f.failure(owner).Error()
 	}
 	d.forbidden = d.forbidden || why != ""

@@ -114,6 +114,8 @@ type Config struct {
 	// Successor and OnStranger are those of wireguard.Config.
 	Successor  bool
 	OnStranger func(netip.Addr)
+	// Rehearsal is set on a copy of a site, which must act on nothing outside its machine.
+	Rehearsal bool
 	// FetchVolume connects to the node that has the data of a volume.
 	FetchVolume func(ctx context.Context, volume string) (io.ReadWriteCloser, error)
 	// DialStandby connects a volume's node and its standby, and ConfirmWriter asks the managers for the lease of a writer.
@@ -248,7 +250,9 @@ func (a *Agent) Start(ctx context.Context) (err error) {
 	a.guardDisk(ctx)
 	a.watchConnections(ctx)
 	a.followSettings(ctx)
-	a.engine.Controllers = c.Controllers()
+	if a.engine.Controllers = c.Controllers(); a.Rehearsal {
+		a.rehearse()
+	}
 	if a.StartRebooter != nil {
 		a.StartRebooter(ctx, a.enqueue(reboot.Name))
 	}

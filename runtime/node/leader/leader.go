@@ -143,6 +143,9 @@ func (l *Leader) control(ctx context.Context, s store.Store, lockChange <-chan s
 		Secrets: secrets.Controller{Seal: encryption.SealForNode, Intact: encryption.Intact}, WritersFrom: l.WritersFrom,
 		Webhooks: sender{l.hasQuorum}, FailureLines: l.FailureLines, Balancer: &scheduler.BalancerMemory{}}
 	all.IssuerKeys, all.ACME = issuers.Keys{Open: m.Secrets.PrepareKeyring, Now: pki.Now}, &issuers.ACME{}
+	if m.IsRehearsal() {
+		all.Webhooks, all.ACME = offline{}, offline{}
+	}
 	all.UnlockBackups = sitebackups.Unlock
 	all.Epoch = m.Identity().BackupEpoch()
 	l.balancer.Store(all.Balancer)

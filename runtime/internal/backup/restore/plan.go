@@ -58,6 +58,7 @@ type Plan struct {
 	objects []meta.Object
 	// isSuccession leaves each volume on its node, unless that is known to be lost.
 	isSuccession bool
+	isRehearsal  bool
 	awaited      []string // the nodes that volumes wait for
 	losses       []loss
 }

@@ -169,7 +169,7 @@ func TestPlan(t *testing.T) {
 		"another manager lives": {func(s *shop) { s.more, s.alive = []meta.Object{manager}, "n5" }, "needs no recovery", "n2"},
 		"kept manager": {func(s *shop) {
 			s.more, s.alive, s.KeepNodes = []meta.Object{manager}, "n5", []string{"n5"}
-		}, "give up its state", "n1"},
+		}, "was on node n2", "n1"},
 		"image in use is lacking": {func(s *shop) {
 			s.more, s.backups = []meta.Object{image, undone}, append(s.backups, images("1", 4))
 		}, "image docker.io/library/web@0 is not restored", "n1"},

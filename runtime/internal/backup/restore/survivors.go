@@ -12,12 +12,13 @@ import (
 	"syscall"
 	"time"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 )
 
 // CheckSurvivors fails if a machine answers at the address of a node that the plan replaces. A node runs its tasks
 // without managers, so it would be a second writer, with newer data. Silence proves nothing: see CheckLosses.
-// The same goes for all managers, which would give up their state for the older one.
+// The same goes for all managers, whose state is newer.
 func (p *Plan) CheckSurvivors(ctx context.Context, answers func(ctx context.Context, address string) bool) error {
 	replaced := p.replaced()
 	var probes sync.WaitGroup
@@ -25,9 +26,6 @@ func (p *Plan) CheckSurvivors(ctx context.Context, answers func(ctx context.Cont
 	names := append([]string{p.machine.Node}, replaced...)
 	managers := p.otherManagers()
 	for _, name := range managers {
-		if !slices.Contains(p.options.LostNodes, name) {
-			p.warn("if manager %s has survived, it will give up its state for this older one", name)
-		}
 		if !slices.Contains(names, name) && !slices.Contains(p.options.KeepNodes, name) {
 			names = append(names, name)
 		}
@@ -59,11 +57,19 @@ func (p *Plan) CheckSurvivors(ctx context.Context, answers func(ctx context.Cont
 		problems = append(problems, fmt.Errorf("a machine answers at %s, so node %s may still run with newer data\n"+
 			"try: %s--lost-node %[2]s if that is another machine, or switch it off", address, name, keep))
 	}
-	if len(replaced) > 0 {
+	if len(replaced) > 0 && !p.isRehearsal {
 		p.warn("the volumes of %s come to this machine; a node that has survived keeps its data, but runs its tasks "+
 			"until it reaches this manager", strings.Join(replaced, ", "))
 	}
 	return errors.Join(append(problems, ctx.Err())...)
+}
+
+// LeaveNodesAlone makes the plan of a rehearsal. It takes all volumes from the backups, and nothing from any node.
+func (p *Plan) LeaveNodesAlone(objects []meta.Object) {
+	p.isRehearsal, p.options.KeepNodes, p.options.LostNodes = true, nil, nil
+	for _, n := range objectsOf[*v1.Node](objects) {
+		p.options.LostNodes = append(p.options.LostNodes, n.Metadata.Name)
+	}
 }
 
 func (p *Plan) otherManagers() (names []string) {

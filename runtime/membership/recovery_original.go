@@ -1,0 +1,154 @@
+package membership
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/backup"
+	"warren.io/warren/runtime/internal/backup/restore"
+	"warren.io/warren/runtime/internal/sites/succession"
+	"warren.io/warren/runtime/pki"
+)
+
+// Standing is what a backup is restored for.
+type Standing = succession.Standing
+
+// The standings that a user can ask for.
+const (
+	Rehearsal = succession.Rehearsal
+	TakesOver = succession.TakesOver
+)
+
+// ErrSiteRuns means that a recovery has stopped because managers of the backup still run.
+var ErrSiteRuns = errors.New("the site of this backup still runs, with a newer state; nothing was restored")
+
+// listeningManagers returns the managers of a state that other machines can reach.
+func listeningManagers(all []meta.Object) []*v1.Node {
+	return slices.DeleteFunc(objectsIn[*v1.Node](all), func(n *v1.Node) bool {
+		return n.Status.Role != v1.RoleManager || n.Status.Address == ""
+	})
+}
+
+// origin returns the record of a recovery from a backup with some objects.
+func (r Recovery) origin(all []meta.Object, epoch int64) Origin {
+	o := Origin{Standing: cmp.Or(r.Standing, succession.Restored), Epoch: epoch, Restored: time.Now().UTC()}
+	for _, n := range listeningManagers(all) {
+		o.Managers = append(o.Managers, n.Status.Address)
+	}
+	return o
+}
+
+// checkSiteLost fails if managers of a backup answer, unless the user has said what the copy is for. A minority may
+// run if all of it is among the kept nodes. Silence proves nothing, so the live nodes have a check of their own.
+func (r Recovery) checkSiteLost(ctx context.Context, b *backup.Backup, all []meta.Object, kept []string) error {
+	if r.Standing != "" {
+		return nil
+	}
+	managers := listeningManagers(all)
+	answers := make([]bool, len(managers))
+	var probes sync.WaitGroup
+	for i, n := range managers {
+		probes.Go(func() { answers[i] = isManagerOf(ctx, b, n.Status.Address) })
+	}
+	probes.Wait()
+	var running []string
+	voters, runningVoters, areKept := 0, 0, true
+	for i, n := range managers {
+		if n.Spec.ManagerMode != v1.ManagerStandby {
+			voters++
+			if answers[i] {
+				runningVoters++
+			}
+		}
+		if answers[i] {
+			running = append(running, n.Metadata.Name+" at "+n.Status.Address)
+			areKept = areKept && slices.Contains(kept, n.Metadata.Name)
+		}
+	}
+	hasMajority := 2*runningVoters > voters
+	if areKept && !hasMajority {
+		return ctx.Err()
+	}
+	keep := ""
+	if !hasMajority {
+		keep = "try: warrenctl cluster takeover on a manager that answers, which needs no backup\n"
+	}
+	return fmt.Errorf("%w\nthese managers answer: %s\n%s%s", ErrSiteRuns, strings.Join(running, ", "), keep, chooseStanding)
+}
+
+const chooseStanding = "try: warren recover with --rehearse, to try the backup on this machine and leave the site alone\n" +
+	"try: warren recover with --take-over, to replace the state of the site with that of the backup"
+
+// checkSiteOfFileLost also looks for a manager without a port, as the plan for a backup target does.
+func (r Recovery) checkSiteOfFileLost(ctx context.Context, b *backup.Backup, all []meta.Object) error {
+	for _, n := range objectsIn[*v1.Node](all) {
+		if r.Standing != "" || n.Metadata.Name != b.Node || n.Status.Address != "" {
+			continue
+		}
+		for _, address := range n.Status.Endpoints {
+			if restore.Answers(ctx, address) {
+				return fmt.Errorf("a machine answers at %s, so node %s may still run; nothing was restored\ntry: switch it off\n%s",
+					hostOf(address), b.Node, chooseStanding)
+			}
+		}
+	}
+	return r.checkSiteLost(ctx, b, all, nil)
+}
+
+// isManagerOf reports whether a manager with the authority of a backup is at an address.
+func isManagerOf(ctx context.Context, b *backup.Backup, address string) bool {
+	authorities := x509.NewCertPool()
+	for _, f := range b.Files {
+		if f.Name == "ca.crt" {
+			authorities.AppendCertsFromPEM(f.Data)
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, lostTimeout)
+	defer cancel()
+	dialer := tls.Dialer{Config: &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: authorities, ServerName: v1.ManagerName, Time: pki.Now}}
+	conn, err := dialer.DialContext(ctx, "tcp", address)
+	if err == nil {
+		_ = conn.Close() // nothing was sent
+	}
+	return err == nil
+}
+
+// setStanding says what a store is for that this machine has restored earlier.
+func (r Recovery) setStanding() error {
+	id, err := ReadIdentity(r.DataDir)
+	if err != nil {
+		return err
+	}
+	if id.IsWorker() || id.Origin.Restored.IsZero() && id.Origin.Standing != succession.Rehearsal {
+		return fmt.Errorf("node %s was not restored from a backup; try: the same command with --from BACKUP", id.Name)
+	}
+	if r.Standing == succession.Rehearsal && len(id.Managers)+len(id.Standbys) > 0 {
+		return fmt.Errorf("other managers have joined node %s, and a rehearsal has only one machine; try: warrenctl node rm", id.Name)
+	}
+	id.Superseded = id.Superseded || r.Standing == succession.Rehearsal
+	id.Origin.Standing = r.Standing
+	if err := id.Save(r.DataDir); err != nil {
+		return err
+	}
+	r.printStanding(id)
+	return nil
+}
+
+func (r Recovery) printStanding(id Identity) {
+	switch {
+	case id.Origin.Standing == succession.Rehearsal:
+		_, _ = fmt.Fprintf(r.stdout(), "node %s is a rehearsal, which acts on nothing outside this machine\n", id.Name)
+	case r.Standing == succession.TakesOver:
+		_, _ = fmt.Fprintf(r.stdout(), "node %s takes over the site when it runs: the other managers give up their state\n", id.Name)
+	}
+}

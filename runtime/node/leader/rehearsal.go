@@ -1,0 +1,28 @@
+package leader
+
+import (
+	"context"
+
+	"warren.io/warren/controllers/certificates"
+	"warren.io/warren/controllers/notifications"
+	"warren.io/warren/runtime/membership"
+)
+
+// offline stands in for the servers that a rehearsal must not call. Its alerts and heartbeats would pass for those of
+// the real site, and its orders would count against that site's limits.
+type offline struct{}
+
+// Send implements notifications.Sender.
+func (offline) Send(context.Context, notifications.Webhook, notifications.Message) error {
+	return membership.ErrRehearsal
+}
+
+// Order implements certificates.ACME.
+func (offline) Order(context.Context, certificates.Account, string) (certificates.Order, error) {
+	return certificates.Order{}, membership.ErrRehearsal
+}
+
+// Complete implements certificates.ACME.
+func (offline) Complete(context.Context, certificates.Account, string, certificates.Order) ([]byte, error) {
+	return nil, membership.ErrRehearsal
+}

@@ -1,0 +1,52 @@
+package uplink
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/go-logr/logr"
+
+	"warren.io/warren/runtime/internal/sites/succession"
+	"warren.io/warren/runtime/store"
+)
+
+// A recovered manager has taken the address of a real one.
+func TestWorkerOfAWorkingSiteFollowsNoBackup(t *testing.T) {
+	const seen, epoch, other = 100, 5_000_000, "127.0.0.1:1"
+	dir := t.TempDir()
+	m := managersOf(t, dir, 1)[0]
+	for _, c := range []struct {
+		name     string
+		standing succession.Standing
+		epoch    int64
+		silence  time.Duration // of the node's own managers; the recovered one has run for a minute
+		want     error
+	}{
+		{"a backup beside a working site", succession.Restored, epoch, time.Second, succession.ErrSiteWorks},
+		{"a backup of a lost site", succession.Restored, epoch, time.Hour, nil},
+		{"a rehearsal", succession.Rehearsal, epoch, time.Hour, succession.ErrRehearsal},
+		{"a backup that has met its original", succession.Contested, epoch, time.Hour, succession.ErrRehearsal},
+		{"a takeover", succession.TakesOver, epoch, time.Second, nil},
+		{"the node's own store", succession.Contested, seen, time.Second, nil},
+	} {
+		m.set(func() { m.claim = succession.Claim{Standing: c.standing, Epoch: c.epoch, Uptime: time.Minute} })
+		u, err := Open([]string{m.address, other}, dir+"/keys", "", func([]string) error { return nil }, logr.Discard())
+		if err != nil {
+			t.Fatal(err)
+		}
+		u.Seen, u.worked = func() store.Revision { return seen }, time.Now().Add(-c.silence)
+		if _, err := u.Conn.Membership.Whoami(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		u.answered([]string{m.address}, 0) // its heartbeat names only itself
+		if err := u.checkRecovered(t.Context(), epoch); !errors.Is(err, c.want) {
+			t.Errorf("%s: error = %v, want %v", c.name, err, c.want)
+		}
+		if !slices.Contains(u.Managers(), other) {
+			t.Errorf("%s: the other manager is forgotten before a list was taken", c.name)
+		}
+		_ = u.Close()
+	}
+}
