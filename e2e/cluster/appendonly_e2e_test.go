@@ -80,7 +80,7 @@ func TestAppendOnlyTarget(t *testing.T) {
 	backUp("earlier", "volume/db: 2 backups")
 
 	values := maps.Clone(b.Site.Credentials)
-	values["passphrase"] = []byte(newPhrase)
+	values["passphrase"], values["previous"] = []byte(newPhrase), []byte(oldPhrase)
 	s.applyTarget("s3", url, fields, values)
 	backUp("later", "2 foreign backups")
 	past := url + "&versionAt=" + time.Now().UTC().Format(time.RFC3339Nano)

@@ -40,7 +40,7 @@ func newClosedShop(t *testing.T, spareBinDir string, workers ...string) closedSh
 	url, s.alerts = s.serveWebhook()
 	shop.Apply(strings.Replace(failuresToOffice, "URL", url, 1))
 	shop.Ctl("backup", "run", "offsite")
-	shop.Ctl("patch", "secret/vault", "-p", `{"spec":{"stringData":{"pass":"staple in the battery"}}}`)
+	shop.Ctl("patch", "secret/vault", "-p", `{"spec":{"stringData":{"pass":"staple in the battery","previous":"correct horse battery"}}}`)
 	s.Await("all parts have the new passphrase", func() bool {
 		_, _, err := shop.Try("backup", "run", "offsite")
 		hasOnlyOne := func(x v1.BackupSeries) bool { return x.Status.Found.Foreign == 0 || x.Status.Found.Backups == 0 }

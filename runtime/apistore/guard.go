@@ -62,6 +62,9 @@ func (g Guard) Commit(ctx context.Context, ops ...store.Op) (store.Revision, err
 	if err := g.checkDeletedImages(ctx, ops); err != nil {
 		return 0, err
 	}
+	if err := g.checkPassphrases(ctx, ops); err != nil {
+		return 0, err
+	}
 	ops, err := g.keepLimits(ctx, ops)
 	if err != nil {
 		return 0, err
