@@ -139,8 +139,10 @@ func TestSingleSignOn(t *testing.T) {
 	t.Log("no command makes a session last, and a repeated login keeps what the first has begun")
 	name := ida.name()
 	ida.fails("the groups decide", "user", "set-role", name, "admin")
-	job = job.with("WARREN_CREDENTIAL=" + ida.token("token", "create", "--role", "admin", "--program", "first"))
-	second := job.with("WARREN_CREDENTIAL=" + job.token("token", "create", "--role", "viewer", "--program", "second"))
+	ida.fails("would outlast", "token", "create", "--role", "admin", "--program", "first", "--ttl", "8760h")
+	job = job.with("WARREN_CREDENTIAL=" + ida.token("token", "create", "--role", "admin", "--program", "first", "--ttl", "1h"))
+	job.fails("would outlast", "token", "create", "--role", "viewer", "--program", "second")
+	second := job.with("WARREN_CREDENTIAL=" + job.token("token", "create", "--role", "viewer", "--program", "second", "--ttl", "1h"))
 	invitation := ida.token("token", "create", "--role", "admin", "--user", "friend")
 	if list := root.Ctl("token", "list"); strings.Contains(list, "never") {
 		t.Errorf("a credential outlasts the session:\n%s", list)
@@ -280,7 +282,7 @@ func TestSingleSignOnAndAnEarlierManager(t *testing.T) {
 	root, login := c.manager("sso-group=it=admin")
 	ida, friend := c.employee("ida", "ida"), c.laptop("friend")
 	ida.Ctl(append(login, "--context", "lab")...)
-	job := c.laptop("job").with("WARREN_CREDENTIAL=" + ida.token("token", "create", "--role", "admin", "--program", "ci"))
+	job := c.laptop("job").with("WARREN_CREDENTIAL=" + ida.token("token", "create", "--role", "admin", "--program", "ci", "--ttl", "1h"))
 	invitation := ida.token("token", "create", "--role", "admin", "--user", "friend")
 	job.Ctl("get", "nodes")
 

@@ -70,7 +70,7 @@ func (a *Admission) CreateToken(ctx context.Context, p server.TokenParams) (serv
 		return server.IssuedToken{}, err
 	}
 	spec := v1.TokenSpec{User: p.User, Role: v1.Role(p.Role), Project: p.Project, Uses: p.Uses}
-	author, ttl, err := a.authorAndTTL(ctx, p.TTL)
+	author, ttl, err := a.authorAndTTL(ctx, p)
 	if err != nil {
 		return server.IssuedToken{}, err
 	}
@@ -102,7 +102,7 @@ func (a *Admission) createCredential(ctx context.Context, p server.TokenParams) 
 	if err := a.checkSupported(ctx, asked); err != nil {
 		return server.IssuedToken{}, err
 	}
-	author, ttl, err := a.authorAndTTL(ctx, p.TTL)
+	author, ttl, err := a.authorAndTTL(ctx, p)
 	if err != nil {
 		return server.IssuedToken{}, err
 	}
@@ -126,6 +126,9 @@ func (a *Admission) Join(ctx context.Context, p server.JoinParams) (server.JoinR
 	issuer, err := a.issuer()
 	if err != nil {
 		return server.JoinResult{}, err
+	}
+	if a.IsRehearsal() { // another node would not know that it is in one
+		return server.JoinResult{}, fmt.Errorf("%w: %w", store.ErrForbidden, ErrRehearsal)
 	}
 	if applicant := (&v1.Node{Status: v1.NodeStatus{Version: p.Release}}); !v1.Supports(applicant, v1.FeatureFences) {
 		issuer.CheckManager = func() error { return apistore.CheckEarlierManager(ctx, a.store, p.Name) }

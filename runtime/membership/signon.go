@@ -51,10 +51,11 @@ func (a *Admission) Logout(ctx context.Context) error {
 	return pki.Logout(ctx, a.audited, caller.Name, caller.Key)
 }
 
-// authorAndTTL returns the author of a new token, and its lifetime; 0 is for ever. What an admin creates during a
-// single sign-on ends with that session, and so does what such a credential creates.
-func (a *Admission) authorAndTTL(ctx context.Context, ttl time.Duration) (pki.Author, time.Duration, error) {
-	caller := access.CallerOf(ctx)
+// authorAndTTL returns the author of a new token, and its lifetime. What an admin creates during a single sign-on
+// cannot outlast that session, and neither can what such a credential creates. A lifetime of 0 is for ever in a
+// credential, and the rest of the session in another token.
+func (a *Admission) authorAndTTL(ctx context.Context, p server.TokenParams) (pki.Author, time.Duration, error) {
+	ttl, caller := p.TTL, access.CallerOf(ctx)
 	author := authorOf(caller)
 	person := author
 	if caller.Credential != "" {
@@ -81,8 +82,11 @@ func (a *Admission) authorAndTTL(ctx context.Context, ttl time.Duration) (pki.Au
 	if u == nil || !pki.HasKey(u, person.Key, now.Add(time.Minute)) {
 		return author, 0, fmt.Errorf("%w: the session of %s is about to end\ntry: warrenctl login", store.ErrForbidden, person.Name)
 	}
-	if left := cmp.Or(u.Status.SessionEnd(person.Key), u.Status.SignOn.Expires).Sub(now); ttl == 0 || ttl > left {
-		ttl = left
+	left := cmp.Or(u.Status.SessionEnd(person.Key), u.Status.SignOn.Expires).Sub(now)
+	if isEndless := ttl == 0 && p.Program != ""; isEndless || ttl > left {
+		return author, 0, fmt.Errorf("%w: this token would outlast the single sign-on of %s, and has to end with it\n"+
+			"try: the same as an admin who has logged in with a token, or on a manager; or --ttl %dm at most",
+			store.ErrForbidden, person.Name, max(left/time.Minute-1, 1)) // it takes a moment to type that
 	}
-	return person, ttl, nil
+	return person, cmp.Or(ttl, left), nil
 }

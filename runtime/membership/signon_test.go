@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/rsa"
 	"crypto/sha256"
+	"crypto/x509"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -48,7 +49,8 @@ func unboundIDToken(t *testing.T) (issuer, token string) {
 	return provider.URL, signed + "." + encode(signature)
 }
 
-func TestUnboundIDTokenIsRefusedThroughARelay(t *testing.T) {
+// managerWithSignOn returns a manager, and the login of an admin by single sign-on.
+func managerWithSignOn(t *testing.T) (*Admission, server.LoginParams) {
 	issuer, token := unboundIDToken(t)
 	cluster := meta.New[v1.Cluster](v1.ClusterName)
 	cluster.Spec.SingleSignOn = &v1.SingleSignOn{
@@ -69,9 +71,40 @@ func TestUnboundIDTokenIsRefusedThroughARelay(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	params := server.LoginParams{IDToken: token, CSR: csr}
+	return manager, server.LoginParams{IDToken: token, CSR: csr}
+}
 
-	_, err = manager.Login(access.Caller{Relayed: true}.Context(t.Context()), params)
+func TestTokenOfASignOnHasItsLifetimeOrIsRefused(t *testing.T) {
+	manager, login := managerWithSignOn(t)
+	in, err := manager.Login(t.Context(), login)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cert, err := x509.ParseCertificate(in.Certificate)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx := access.Caller{Name: in.User, User: true, Cert: cert}.Context(t.Context())
+	for _, c := range []struct {
+		asked server.TokenParams
+		want  time.Duration // 0 for a refusal
+	}{
+		{server.TokenParams{Program: "ci", TTL: 365 * 24 * time.Hour}, 0},
+		{server.TokenParams{Program: "ci"}, 0},
+		{server.TokenParams{Program: "ci", TTL: time.Hour}, time.Hour},
+		{server.TokenParams{TTL: 9 * time.Hour}, 0},
+		{server.TokenParams{}, 8 * time.Hour},
+	} {
+		_, got, err := manager.authorAndTTL(ctx, c.asked)
+		if got.Round(time.Hour) != c.want || errors.Is(err, store.ErrForbidden) != (c.want == 0) {
+			t.Errorf("%+v: lifetime = %s, %v, want %s", c.asked, got, err, c.want)
+		}
+	}
+}
+
+func TestUnboundIDTokenIsRefusedThroughARelay(t *testing.T) {
+	manager, params := managerWithSignOn(t)
+	_, err := manager.Login(access.Caller{Relayed: true}.Context(t.Context()), params)
 	if !errors.Is(err, store.ErrForbidden) || !strings.Contains(err.Error(), "left the nonce out") {
 		t.Errorf("through a relay: error = %v, want a refusal for the missing nonce", err)
 	}

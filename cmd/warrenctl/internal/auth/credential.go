@@ -77,7 +77,7 @@ func createCredential(p *ctl.Program, c *cli.Context) error {
 	}
 	p.Printf("%s\n", credential.Encode())
 	until := "it is revoked"
-	if !issued.Expires.Equal(v1.NoExpiry()) { // single sign-on sets a limit, too
+	if !issued.Expires.Equal(v1.NoExpiry()) {
 		until = issued.Expires.Format(time.RFC3339)
 	}
 	p.Note("token %s: valid as %s until %s; put it into %s, or send it as a bearer token",

@@ -31,7 +31,7 @@ func TokenCommand(p *ctl.Program) *cli.Command {
 					"which use it without a login; it expires only with --ttl"},
 				&cli.BoolFlag{Name: "link", Usage: "print a link with which --user logs in a browser at the published page, and keeps other logins"},
 				projectFlag(),
-				&cli.DurationFlag{Name: "ttl", Value: 24 * time.Hour, Usage: "how long the token is valid"},
+				&cli.DurationFlag{Name: "ttl", Value: 24 * time.Hour, Usage: "how long the token is valid; the default ends with a single sign-on at the latest"},
 				&cli.IntFlag{Name: "uses", Value: 1, Usage: "how many times it can be used"},
 			}},
 			{Name: "list", Aliases: []string{"ls"}, Usage: "list tokens, including recently used and expired ones",
@@ -82,7 +82,7 @@ func createToken(p *ctl.Program, c *cli.Context) error {
 	if c.Bool("link") {
 		return createLink(p, c, s, params, was)
 	}
-	t, err := s.Membership.CreateToken(c.Context, params)
+	t, err := issueToken(c, s, params)
 	if err != nil {
 		return err
 	}
@@ -105,6 +105,21 @@ func createToken(p *ctl.Program, c *cli.Context) error {
 	p.Note("token %s: valid for %d machine(s) until %s:\n  warren join %s --token TOKEN%s", t.ID, c.Int("uses"),
 		t.Expires.Format(time.RFC3339), cmp.Or(t.Address, "HOST:PORT"), ctl.When(role != v1.RoleWorker, " --listen 0.0.0.0:7070"))
 	return nil
+}
+
+// issueToken creates a token for a user or a machine. Without --ttl, one that lasts for the rest of a single sign-on will do.
+func issueToken(c *cli.Context, s *client.Store, params client.TokenParams) (client.IssuedToken, error) {
+	if params.TTL == 0 {
+		return client.IssuedToken{}, ctl.Usagef("--ttl must be 1m or more")
+	}
+	t, err := s.Membership.CreateToken(c.Context, params)
+	if errors.Is(err, store.ErrForbidden) && !c.IsSet("ttl") {
+		params.TTL = 0
+		if shorter, err := s.Membership.CreateToken(c.Context, params); err == nil {
+			return shorter, nil
+		}
+	}
+	return t, err
 }
 
 // userSpec returns the spec of a user, which is empty if there is no such user.

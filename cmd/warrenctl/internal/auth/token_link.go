@@ -28,7 +28,7 @@ func createLink(p *ctl.Program, c *cli.Context, s *client.Store, params client.T
 	if err != nil {
 		return err
 	}
-	t, err := s.Membership.CreateToken(c.Context, params)
+	t, err := issueToken(c, s, params)
 	if err != nil {
 		return err
 	}
