@@ -219,7 +219,7 @@ func readRegistry(c *cli.Context) (registry.Config, error) {
 func imageFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{Name: "images", Usage: "import the image archives in this `DIR` before the manifests are applied, and new ones as they appear"},
-		&cli.IntFlag{Name: "image-gc-high", Value: 85, Usage: "remove unused images when more than this `PERCENT` of the disk is in use; 100: never"},
+		&cli.IntFlag{Name: "image-gc-high", Value: 85, Usage: "remove unused images that a registry has when more than this `PERCENT` of the disk is in use; 100: never"},
 		&cli.IntFlag{Name: "image-gc-low", Value: 75, Usage: "stop removing images when no more than this `PERCENT` of the disk is in use"},
 		&cli.DurationFlag{Name: "image-gc-min-age", Value: 10 * time.Minute, Usage: "keep an image for this `TIME` after it arrived or was last used"},
 		&cli.IntFlag{Name: "image-gc-keep",

@@ -49,12 +49,18 @@ func TestOldVersionsMakeRoom(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for version := 2; version <= 8; version++ {
-		push(version)
+	push(2)
+	push(3)
+	archive, _ := largeImage(t, random, 60<<20)
+	ci.refused("Insufficient Storage", "skopeo", "copy", "--dest-compress-level", "1", "docker-archive:"+archive, at+":4")
+	if got := tags(); !strings.Contains(got, `["1","2","3"]`) {
+		t.Errorf("want all versions after a push that has no room: %s", got)
 	}
-	if got := tags(); !strings.Contains(got, `["1",`) || strings.Contains(got, `"2"`) || !strings.Contains(got, `"7","8"]`) {
-		t.Errorf("want the version that runs and the newest ones: %s", got)
+	if err := unix.Mount("", m.DataDir, "", unix.MS_REMOUNT, "size=1g"); err != nil {
+		t.Fatal(err)
 	}
+	push(7)
+	push(8)
 
 	viewer.refused("requires the role operator", "skopeo", "delete", at+":8")
 	ci.refused("needed by Service/web", "skopeo", "delete", at+":1")

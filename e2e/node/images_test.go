@@ -87,7 +87,7 @@ func TestOldImportsGo(t *testing.T) {
 	}
 }
 
-// TestImageCollection checks that a full disk costs only images that nobody needs, and none that a service can return to.
+// TestImageCollection checks that a full disk costs no import, and no image that a service can return to.
 func TestImageCollection(t *testing.T) {
 	t.Parallel()
 	w := newTestNode(t)
@@ -110,21 +110,22 @@ func TestImageCollection(t *testing.T) {
 	}
 	bring("warren.io/pinned:1", "--pin")
 	bring("warren.io/idle:1")
-	if _, ok := w.images()["warren.io/idle:1"]; !ok {
+	registry := newRegistry(w)
+	registry.push("pulled:1", largeImage(t, "pulled", 10<<20))
+	pulled := registry.address + "/pulled:1"
+	w.Ctl("image", "pull", pulled)
+	if _, ok := w.images()[pulled]; !ok {
 		t.Fatal("it was collected though there is room")
 	}
 	task := w.awaitTask("web", "runs", ready)
 	ballast := w.fill(140 << 20)
 	bring("warren.io/last:1") // the next collection has run
-	w.Await("the idle images are gone", func() bool {
-		list := w.Ctl("image", "list")
-		return !strings.Contains(list, "warren.io/idle:1") && !strings.Contains(list, "warren.io/last:1")
-	})
+	w.Await("the image that a registry has is gone", func() bool { return !strings.Contains(w.Ctl("image", "list"), pulled) })
 	list := w.Ctl("image", "list")
 	for _, digest := range append([]string{web.Status.Image.Digest}, web.Status.PreviousImages...) {
 		contains(t, "images", list, digest[:19])
 	}
-	contains(t, "images", list, "warren.io/pinned:1", "warren.io/web:1")
+	contains(t, "images", list, "warren.io/pinned:1", "warren.io/web:1", "warren.io/idle:1", "warren.io/last:1")
 	w.Await("the event", func() bool { return len(w.events("Node/n1", "ImagesRemoved")) > 0 })
 	w.Await("the warning", func() bool {
 		ok, message := w.check("images")
@@ -145,6 +146,7 @@ func TestImageCollection(t *testing.T) {
 	if got := w.awaitTask("web", "runs", ready).Status.ImageDigest; got != web.Status.PreviousImages[1] {
 		t.Errorf("runs %s", got)
 	}
+	w.Ctl("image", "rm", "warren.io/idle:1", "warren.io/last:1")
 	bring("warren.io/again:1")
 	w.Await("no warning", func() bool { _, message := w.check("images"); return message == "" })
 }

@@ -35,7 +35,7 @@
 # Import the image archives in this directory.
 #images: /var/lib/warren-images
 
-# Remove unused images of a minimum age when the disk is fuller than the first percentage, down to the second.
+# Remove unused pulled images of a minimum age when the disk is fuller than the first percentage, down to the second.
 #image-gc-high: 85
 #image-gc-low: 75
 #image-gc-min-age: 10m

@@ -118,6 +118,12 @@ type ImageRetainer interface {
 	Protect(ctx context.Context, images []string) error
 }
 
+// ImportKeeper is an ImageRetainer that removes images when its disk fills up.
+type ImportKeeper interface {
+	// KeepImports replaces the digests of the images that no registry has. Lack of space removes none of them.
+	KeepImports(digests []string)
+}
+
 // Downloads are what a machine receives from registries.
 type Downloads interface {
 	// Downloading reports whether it receives something now, at a limited rate.

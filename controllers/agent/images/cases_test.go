@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/go-logr/logr"
 
@@ -51,6 +52,27 @@ func TestImagesChanged(t *testing.T) {
 	}
 	if len(serviceChanged(nil, a)) != 1 || len(serviceChanged(a, nil)) != 1 {
 		t.Error("a service that comes or goes counts")
+	}
+}
+
+// importKeeper notes the last imports that it is told.
+type importKeeper struct {
+	recorder
+	imports []string
+}
+
+// KeepImports implements host.ImportKeeper.
+func (k *importKeeper) KeepImports(digests []string) { k.imports = digests }
+
+func TestImportsAreKept(t *testing.T) {
+	own, pulled := meta.New[v1.ImageCopy]("own"), meta.New[v1.ImageCopy]("pulled")
+	own.Spec, pulled.Spec = v1.ImageCopySpec{Digest: "sha256:a", Imported: true}, v1.ImageCopySpec{Digest: "sha256:b", Pulled: true}
+	k := &importKeeper{}
+	c := Controller{Host: k}
+	contract := c.Contract()
+	tx := control.NewTx(control.NewSnapshot(v1.Kinds, []meta.Object{own, pulled}, 1), &contract, time.Time{})
+	if _, err := c.Reconcile(t.Context(), tx, ""); err != nil || len(k.imports) != 1 || k.imports[0] != own.Spec.Digest {
+		t.Errorf("kept imports = %q, %v, want only %s", k.imports, err, own.Spec.Digest)
 	}
 }
 

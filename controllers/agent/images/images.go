@@ -81,12 +81,25 @@ func (c Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (co
 	setUsers[v1.Service](tx, s, services, func(o meta.Object) []string { return imagesOf(o.(*v1.Service)) })
 	setUsers[v1.ImageCopy](tx, s, copies, pinnedImage)
 	s.set(meta.Key{Kind: v1.TaskKind.Name}, earlierImports(tx))
+	if keeper, ok := c.Host.(host.ImportKeeper); ok && (len(copies) > 0 || !knownToo) { // before the first Protect
+		keeper.KeepImports(imports(tx))
+	}
 	if s.cursor = tx.Cursor(); s.told {
 		return control.Result{}, nil
 	}
 	err := c.Host.Protect(ctx, append([]string{}, meta.SortedKeys(s.users)...))
 	s.told = err == nil
 	return control.Result{}, err
+}
+
+// imports returns the digests of the imported images. The copy on any manager may be the last.
+func imports(tx *control.Tx) (digests []string) {
+	for _, c := range control.List[v1.ImageCopy](tx) {
+		if c.Spec.Imported {
+			digests = append(digests, c.Spec.Digest)
+		}
+	}
+	return digests
 }
 
 // earlierImports returns the images that a manager has copied for its backups. After a few failed updates, only tasks

@@ -92,6 +92,19 @@ func (w *harness) importRandom(tag string, o host.ImportOptions) string {
 	return list[0].Digest
 }
 
+// asPulled makes imported images look like ones from a registry.
+func (w *harness) asPulled(tags ...string) {
+	w.t.Helper()
+	const label = "warren.io/source"
+	for _, tag := range tags {
+		img, err := w.host.client.ImageService().Get(w.host.ctx, "docker.io/library/"+tag)
+		must(w.t, err)
+		img.Labels[label] = host.FromRegistry
+		_, err = w.host.client.ImageService().Update(w.host.ctx, img, "labels."+label)
+		must(w.t, err)
+	}
+}
+
 // names are those of all images, in short.
 func (w *harness) names() (out []string) {
 	list, err := w.host.ListImages(bg())
@@ -134,13 +147,17 @@ func TestCollect(t *testing.T) {
 	w.importRandom("named:1", host.ImportOptions{})
 	w.importRandom("run:1", host.ImportOptions{})
 	w.importRandom("dir:1", host.ImportOptions{Archive: host.Archive{Name: "a.tar", Version: "1"}})
+	w.importRandom("own:1", host.ImportOptions{})
+	copied := w.importRandom("copied:1", host.ImportOptions{})
 	w.importRandom("old:1", host.ImportOptions{})
 	w.importRandom("new:1", host.ImportOptions{})
+	w.asPulled("pinned:1", "served:1", "named:1", "run:1", "dir:1", "copied:1", "old:1", "new:1")
 	run := task("run", "sleep")
 	run.Template.Image = "run:1"
 	before, percent := diskUse(t, w.data)
 
 	w.reopen(images.GC{High: percent - 1, Low: percent - 2})
+	w.host.KeepImports([]string{copied})
 	if err := w.host.Collect(bg()); !errors.Is(err, images.ErrBusy) {
 		t.Errorf("collects before it knows what is needed: %v", err)
 	}
@@ -164,27 +181,31 @@ func TestCollect(t *testing.T) {
 
 	// What all are needed for is told, once.
 	w.reopen(images.GC{High: 1, Low: 0})
+	w.host.KeepImports([]string{copied})
 	w.set(run)
 	w.protect(served, "named:1")
 	w.until("nothing is left to remove", func() bool { return len(w.host.Warnings()) == 1 })
-	want := []string{"docker.io/library/dir:1", "docker.io/library/named:1", "docker.io/library/pinned:1", "docker.io/library/run:1", "docker.io/library/served:1"}
+	want := []string{"docker.io/library/copied:1", "docker.io/library/dir:1", "docker.io/library/named:1", "docker.io/library/own:1",
+		"docker.io/library/pinned:1", "docker.io/library/run:1", "docker.io/library/served:1"}
 	if got := w.names(); !slices.Equal(got, want) {
 		t.Errorf("left are %q, want %q", got, want)
 	}
 	w.until("that is told", func() bool { return len(w.events.of(host.ReasonDiskFull)) > 0 })
 	_ = w.host.Collect(bg())
-	if text := fmt.Sprint(w.events.of(host.ReasonDiskFull)); !strings.HasSuffix(text, "no image can be removed: 1 in use by tasks, 2 of services, 1 pinned, 1 from the images directory]") {
+	if text := fmt.Sprint(w.events.of(host.ReasonDiskFull)); !strings.HasSuffix(text, "no image can be removed: 1 in use by tasks, 2 of services, 1 pinned, 1 from the images directory, "+
+		"2 imported or pushed, which only warrenctl image rm deletes]") {
 		t.Error(text)
 	}
 
 	// What is no longer needed goes, when that is said.
 	w.set()
 	w.awaitNone()
+	w.host.KeepImports(nil)
 	w.protect()
 	if err := errors.Join(w.host.PinImage(bg(), pinned, false), w.host.SetArchives(bg(), []string{"b.tar"})); err != nil {
 		t.Fatal(err)
 	}
-	w.until("all are gone", func() bool { return len(w.names()) == 0 })
+	w.until("only the import is left", func() bool { return slices.Equal(w.names(), []string{"docker.io/library/own:1"}) })
 }
 
 // reopen opens the host anew with other marks.
@@ -261,6 +282,7 @@ func TestPullMakesRoom(t *testing.T) {
 	}
 	w.importRandom("idle:1", host.ImportOptions{})
 	w.importRandom("idle:2", host.ImportOptions{})
+	w.asPulled("idle:1", "idle:2")
 	if n := w.names(); len(n) != 2 {
 		t.Fatalf("there is room for both: %q", n)
 	}

@@ -202,6 +202,7 @@ func TestUnusedImagesMakeRoomBeforeThePull(t *testing.T) {
 	unused, _, _ := withLayer(t, zeros(t, 20<<20))
 	_, err := w.host.ImportImage(bg(), bytes.NewReader(archiveOf(t, "unused:1", unused)), host.ImportOptions{})
 	must(t, err)
+	w.asPulled("unused:1")
 	img, layer, size := withLayer(t, zeros(t, 21<<20))
 	w.registry.push("app:1", img)
 	w.set(w.registry.task("a", "app:1", "sleep"))

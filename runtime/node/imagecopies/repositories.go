@@ -27,9 +27,7 @@ type Repositories struct {
 	Release func(ctx context.Context, digest string)
 	// SetObjects returns the objects of all revisions that a set may apply or return to.
 	SetObjects func(context.Context, *v1.Set) ([]meta.Object, error)
-	// Spare returns how many bytes the disk of this manager can take.
-	Spare   func() int64
-	OnEvent func(host.Event)
+	OnEvent    func(host.Event)
 
 	mu sync.Mutex // held while images get names or lose them, so that a deletion does not take what was just pushed
 }

@@ -58,7 +58,7 @@ func newRepositories(t *testing.T, keep int) *repositories {
 			}
 			return r.inSet, nil
 		},
-		Spare: func() int64 { return 1 << 30 }, OnEvent: func(host.Event) {}, Release: r.ReleaseImage,
+		OnEvent: func(host.Event) {}, Release: r.ReleaseImage,
 	}
 	cluster := meta.New[v1.Cluster](v1.ClusterName)
 	if keep > 0 {
@@ -290,46 +290,4 @@ func TestDelete(t *testing.T) {
 		t.Errorf("while a manager does not answer: %v", err)
 	}
 	r.check("db:2 web:1")
-}
-
-// A push takes the space of as many old versions as it needs, the oldest first, but never of the newest one of a repository.
-func TestPushMakesRoom(t *testing.T) {
-	for _, x := range []struct {
-		keep, room int // in images
-		left       string
-	}{
-		{10, 3, "db:0 web:2 web:3"},
-		{10, 2, "db:0 web:3"},
-		{10, 1, "db:0 web:1 web:2 web:3"}, // all old ones together are too small
-		{0, 3, "db:0 web:1 web:2 web:3"},
-	} {
-		r := newRepositories(t, x.keep)
-		r.push("db:0", "web:1", "web:2", "web:3")
-		r.Spare = func() int64 { return int64(x.room-len(r.disks["m1"].all)/2) + 1 }
-		u, err := r.Registry(r).OpenUpload(t.Context(), "shop", "")
-		if err == nil {
-			_, err = u.Write([]byte{0})
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		r.check(x.left)
-	}
-}
-
-// Versions are not deleted for space if this manager does not have them, nor further ones when that has freed nothing.
-func TestPushSparesWhatDoesNotHelp(t *testing.T) {
-	r := newRepositories(t, 10)
-	r.push("web:1", "web:2", "web:3", "web:4")
-	had := slices.Clone(r.disks["m1"].all[:2])
-	r.disks["m1"].all, r.Spare = r.disks["m1"].all[2:], func() int64 { return 0 }
-	u, err := r.Registry(r).OpenUpload(t.Context(), "shop", "")
-	if err == nil {
-		_, err = u.Write([]byte{0})
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.disks["m1"].all = append(r.disks["m1"].all, had...)
-	r.check("web:1 web:3 web:4")
 }

@@ -3,12 +3,10 @@ package imagecopies
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -63,18 +61,19 @@ func versionsOf(records []*v1.ImageCopy) (all []*version) {
 type sweep struct {
 	*Repositories
 	store    store.Store
-	managers []listing  // one that does not answer keeps its copies until it needs the space
+	managers []listing  // one that does not answer keeps its copies
 	old      []*version // that nobody needs, the oldest first
 	removed  []string
 }
 
-// prune offers to act the versions for which due returns true and that nobody needs. due is also given the number of versions to keep; if that is 0,
-// nothing is deleted. A failure only delays this until the next push. The caller holds the lock.
-func (r *Repositories) prune(ctx context.Context, why string, due func(v *version, keep int) bool, act func(*sweep) error) {
+// prune deletes the versions of a repository beyond keepImageVersions that nobody needs. A failure only delays this
+// until the next push. The caller holds the lock.
+func (r *Repositories) prune(ctx context.Context, repository string) {
+	const why = "there are more versions than keepImageVersions of the cluster"
 	w := &sweep{Repositories: r, store: r.Records.Store()}
-	err := w.find(ctx, due)
+	err := w.find(ctx, repository)
 	if err == nil {
-		err = act(w)
+		err = w.removeAll(ctx)
 	}
 	removed := w.removed
 	if len(removed) > 0 {
@@ -89,7 +88,7 @@ func (r *Repositories) prune(ctx context.Context, why string, due func(v *versio
 	}
 }
 
-func (w *sweep) find(ctx context.Context, due func(v *version, keep int) bool) error {
+func (w *sweep) find(ctx context.Context, repository string) error {
 	if w.store == nil {
 		return nil
 	}
@@ -99,7 +98,7 @@ func (w *sweep) find(ctx context.Context, due func(v *version, keep int) bool) e
 	}
 	keep := cluster.(*v1.Cluster).Spec.KeptImageVersions()
 	records, _, err := listwatch.List[*v1.ImageCopy](ctx, w.store, v1.ImageCopyKind.Name)
-	old := slices.DeleteFunc(versionsOf(records), func(v *version) bool { return v.newer == 0 || !due(v, keep) })
+	old := slices.DeleteFunc(versionsOf(records), func(v *version) bool { return v.repository != repository || v.newer < keep })
 	if err != nil || keep == 0 || len(old) == 0 {
 		return err
 	}
@@ -143,40 +142,6 @@ func (w *sweep) removeAll(ctx context.Context) error {
 	return nil
 }
 
-// makeRoom deletes versions that this manager has until its disk can take some bytes. It spares them where that would not help, since
-// something else fills the disk.
-func (w *sweep) makeRoom(ctx context.Context, bytes int64) error {
-	sizes := map[string]int64{} // by digest
-	for _, m := range w.managers {
-		for _, i := range m.images {
-			if m.name == w.Records.Node() {
-				sizes[i.Digest] = i.Size
-			}
-		}
-	}
-	here := slices.DeleteFunc(w.old, func(v *version) bool { return sizes[v.records[0].Spec.Digest] == 0 })
-	spare, atMost := w.Spare(), int64(0)
-	for _, v := range here {
-		atMost += sizes[v.records[0].Spec.Digest]
-	}
-	if spare+atMost < bytes {
-		return nil
-	}
-	for _, v := range here {
-		if spare >= bytes {
-			break
-		}
-		if err := w.removeVersion(ctx, v); err != nil {
-			return err
-		}
-		before := spare
-		if spare = w.Spare(); spare <= before {
-			break
-		}
-	}
-	return nil
-}
-
 // Registry returns the registry of this manager, with pushes that are recorded and that displace old versions.
 func (r *Repositories) Registry(local host.ImageRegistry) host.ImageRegistry { return pushes{local, r} }
 
@@ -208,46 +173,7 @@ func (p pushes) PutManifest(ctx context.Context, m host.PushedManifest) ([]host.
 	}
 	repository := repositoryOf(m.Repository)
 	if p.all.Records.pushed(ctx, repository, images) {
-		p.all.prune(ctx, "there are more versions than keepImageVersions of the cluster", func(v *version, keep int) bool {
-			return v.repository == repository && v.newer >= keep
-		}, func(w *sweep) error { return w.removeAll(ctx) })
+		p.all.prune(ctx, repository)
 	}
 	return images, nil
-}
-
-// OpenUpload implements host.ImageRegistry.
-func (p pushes) OpenUpload(ctx context.Context, repository, id string) (host.Upload, error) {
-	u, err := p.ImageRegistry.OpenUpload(ctx, repository, id)
-	if err != nil {
-		return nil, err
-	}
-	if repository == host.ArchiveRepository { // an archive deletes no pushed versions, least of all before it is checked
-		return u, nil
-	}
-	return &upload{Upload: u, ctx: ctx, all: p.all}, nil
-}
-
-// upload makes room before the disk is full: afterwards, not even a deletion could be written.
-type upload struct {
-	host.Upload
-	ctx       context.Context //nolint:containedctx // of the request
-	all       *Repositories
-	exhausted bool // no more can be deleted
-}
-
-// Write implements io.Writer.
-func (u *upload) Write(b []byte) (int, error) {
-	lacksRoom := func() bool { return u.all.Spare() < int64(len(b)) }
-	if !u.exhausted && lacksRoom() {
-		u.all.mu.Lock()
-		u.all.prune(u.ctx, "a push needs the space", func(*version, int) bool { return true },
-			func(w *sweep) error { return w.makeRoom(u.ctx, int64(len(b))) })
-		u.all.mu.Unlock()
-		u.exhausted = lacksRoom()
-	}
-	n, err := u.Upload.Write(b)
-	if errors.Is(err, syscall.ENOSPC) {
-		err = fmt.Errorf("the disk of this manager is full; delete images, and see \"Old versions\" in warrenctl help images: %w", err)
-	}
-	return n, err
 }

@@ -17,7 +17,9 @@ type candidate struct {
 	names  []string
 	used   time.Time // last
 	needed string    // by whom; empty if nobody needs it
-	// requested says that it is not only here because a task ran it: it may be the only copy.
+	// imported says that no registry has it, so this may be the last copy.
+	imported bool
+	// requested says that it is not only here because a task ran it.
 	requested bool
 	serial    int // the highest of its names
 }
@@ -29,6 +31,7 @@ const (
 	byPin     = "pinned"
 	byArchive = "from the images directory"
 	byPull    = "being fetched"
+	byImport  = "imported or pushed, which only warrenctl image rm deletes"
 	byAge     = "used a moment ago"
 )
 
@@ -39,6 +42,8 @@ func leastRecentlyUsed(all []candidate, now time.Time, age time.Duration) (victi
 		switch {
 		case c.needed != "":
 			counts[c.needed]++
+		case c.imported:
+			counts[byImport]++
 		case now.Sub(c.used).Abs() < age: // a time far in the future is from a clock that was wrong
 			counts[byAge]++
 		case victim == nil || c.used.Before(victim.used):
@@ -46,7 +51,7 @@ func leastRecentlyUsed(all []candidate, now time.Time, age time.Duration) (victi
 		}
 	}
 	var parts []string
-	for _, reason := range []string{byTask, byService, byPin, byArchive, byPull, byAge} {
+	for _, reason := range []string{byTask, byService, byPin, byArchive, byPull, byAge, byImport} {
 		if counts[reason] > 0 {
 			parts = append(parts, fmt.Sprintf("%d %s", counts[reason], reason))
 		}
@@ -83,6 +88,7 @@ func (c *collector) candidates(ctx context.Context) (all []candidate, err error)
 		last.names = append(last.names, img.Name)
 		last.used = latest(last.used, img.CreatedAt, usedLabel(img))
 		last.requested = last.requested || !isCached(img)
+		last.imported = last.imported || c.isImport(ctx, img)
 		last.serial = max(last.serial, serialOf(img))
 		last.needed = cmp.Or(last.needed, c.neededBy(img, used, wanted))
 	}

@@ -6,11 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/containerd/containerd/v2/core/images"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -23,7 +26,7 @@ import (
 // GC says when images that nobody needs are removed. The zero value means never.
 type GC struct {
 	// High and Low are percentages of the file system of DATA_DIR, as df counts. When more than High is in use, the least recently used images go,
-	// until no more than Low is. High 0 or 100 means never.
+	// until no more than Low is. Imported and pushed images stay. High 0 or 100 means never.
 	High, Low int
 	// MinAge is how long an image stays after it came or was used last.
 	MinAge time.Duration
@@ -43,6 +46,7 @@ type collector struct {
 
 	mu        sync.Mutex
 	protected map[string]bool // digests and full names; nil until Protect is called
+	imports   []string        // digests; see KeepImports
 	blocked   string          // why too little could be removed
 }
 
@@ -72,6 +76,24 @@ func (s *Store) Protect(ctx context.Context, refs []string) error {
 	}
 	s.gc.trigger()
 	return nil
+}
+
+var _ host.ImportKeeper = (*Store)(nil)
+
+// KeepImports implements host.ImportKeeper.
+func (s *Store) KeepImports(digests []string) {
+	s.gc.mu.Lock()
+	defer s.gc.mu.Unlock()
+	s.gc.imports = slices.Sorted(slices.Values(digests))
+}
+
+// isImport reports whether an image has a name that no registry could give back. The name that an import keeps only
+// while it is in use, after a later one has taken its tag, does not count.
+func (c *collector) isImport(ctx context.Context, img images.Image) bool {
+	c.mu.Lock()
+	_, isRecorded := slices.BinarySearch(c.imports, img.Target.Digest.String())
+	c.mu.Unlock()
+	return isRecorded || img.Labels[labelRetained] == "" && c.store.imported(ctx, img)
 }
 
 // protects reports whether any of these names or digests is protected. known is false until Protect is called.

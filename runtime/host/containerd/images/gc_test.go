@@ -21,6 +21,7 @@ func TestOldest(t *testing.T) {
 		"not what needs": {[]candidate{image("a", 9*time.Hour, byTask), image("b", 8*time.Hour, byService), image("c", time.Hour, "")}, "c", "1 in use by tasks, 1 of services"},
 		"not the young":  {[]candidate{image("a", time.Minute, ""), image("b", time.Hour, byPin)}, "", "1 pinned, 1 used a moment ago"},
 		"a wrong clock":  {[]candidate{image("a", -time.Hour, ""), image("b", -time.Minute, "")}, "a", "1 used a moment ago"},
+		"not an import":  {[]candidate{{digest: "a", imported: true}, image("b", time.Hour, "")}, "b", "1 " + byImport},
 		"never used":     {[]candidate{{digest: "a"}, image("b", time.Hour, "")}, "a", "there is none"},
 	} {
 		victim, left := leastRecentlyUsed(c.all, now, 10*time.Minute)

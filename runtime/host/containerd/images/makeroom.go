@@ -23,7 +23,7 @@ const (
 )
 
 // makeRoom removes what nobody needs until an arrival fits. If even all unused images are not enough, it removes none:
-// they may be the only copies.
+// their registries may be out of reach.
 func (c *collector) makeRoom(ctx context.Context, a *arrival, need room.Size) error {
 	if !c.isOn() || a.disk.Claim(need) == nil {
 		return nil
@@ -72,7 +72,9 @@ func (c *collector) removeFor(ctx context.Context, a *arrival, need room.Size) e
 	}
 	now := time.Now()
 	unused := slices.DeleteFunc(all, func(i candidate) bool {
-		return i.needed != "" || now.Sub(i.used).Abs() < c.store.cfg.GC.MinAge || i.digest == a.digest.String()
+		isRecent := now.Sub(i.used).Abs() < c.store.cfg.GC.MinAge
+		stays := i.needed != "" || i.imported || isRecent
+		return stays || i.digest == a.digest.String()
 	})
 	if len(unused) == 0 {
 		return nil

@@ -50,7 +50,7 @@ func (x *Exchange) Connect(disk *diskspace.Monitor, sets func() sets.Store) {
 		return x.Link.Store
 	}}
 	x.Hosts.Repositories = &imagecopies.Repositories{Records: x.Hosts.ImageRecords, Images: x.Hosts.ImagesOf,
-		Spare: disk.Spare, OnEvent: x.Events.Enqueue,
+		OnEvent: x.Events.Enqueue,
 		Release: func(ctx context.Context, digest string) {
 			if h, err := x.Hosts.Local(); err == nil {
 				h.ImageRegistry().ReleaseImage(ctx, digest)
