@@ -14,8 +14,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 )
 
-// TestOldVersionsMakeRoom has a CI job push more than the disk of a manager holds, and then delete images with skopeo.
-func TestOldVersionsMakeRoom(t *testing.T) {
+// TestPushesOnAFullDisk has a CI job push more than the disk of a manager holds, and then delete images with skopeo.
+func TestPushesOnAFullDisk(t *testing.T) {
 	t.Parallel()
 	installClients(t)
 	c := newCluster(t)
