@@ -48,6 +48,8 @@ var proven = map[string]string{
 	"recover --without-disk":       "e2e/node/datadisk_test.go:TestBootWithoutVolumesDisk",
 	"recover --accept-hardware":    "e2e/node/cloned_test.go:TestImageForManySites",
 	"recover --alone":              "e2e/cluster/five_e2e_test.go:alonefrom",
+	"recover --rehearse":           "e2e/cluster/siterecovery_e2e_test.go:TestRehearsal",
+	"recover --take-over":          "e2e/cluster/restored_e2e_test.go:TestRestoredBesideTheSite",
 	"recover --accept-loss":        "e2e/cluster/siterecovery_e2e_test.go:recoverAll",
 	"recover --keep-node":          "e2e/cluster/siterecovery_e2e_test.go:TestSiteRecovery",
 	"stop --tasks":                 "e2e/node/stop_test.go:TestStopTasks",

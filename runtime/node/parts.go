@@ -18,7 +18,6 @@ import (
 	"warren.io/warren/runtime/node/internal/sites/enrollment"
 	"warren.io/warren/runtime/node/internal/upgrade/runner"
 	"warren.io/warren/runtime/node/kiosk"
-	"warren.io/warren/runtime/server"
 )
 
 // managerParts returns the parts of a manager, which runs tasks, too.
@@ -32,7 +31,7 @@ func (n *node) managerParts() []part.Part {
 		relayLink, backups = nil, nil
 	}
 	parts := slices.Concat([]part.Part{
-		{Name: "original", Start: n.service.LookForOriginal, Run: part.Infallible(n.service.WatchOriginal), Checks: n.checkOrigin},
+		{Name: "original", Start: n.service.LookForOriginal, Run: part.Infallible(n.service.WatchOriginal), Checks: m.CheckOrigin},
 		{Name: "listen", Start: n.api.Listen},
 		m.AuditPart(),
 		part.Loop("manager modes", n.member.FollowModes),
@@ -64,14 +63,6 @@ func (n *node) managerParts() []part.Part {
 	manifests := kiosk.Directory{Path: n.ManifestsDir, OnFailure: n.ManifestsOnFailure, HealthTimeout: n.ManifestsHealthTimeout,
 		Decryption: n.ManifestsDecryption, FollowsImages: n.ImagesDir != ""}
 	return append(parts, m.ManifestsParts(manifests, n.images.Dir)...)
-}
-
-// checkOrigin has a line in /readyz only while a restored manager is not simply the site.
-func (n *node) checkOrigin(context.Context) []server.Check {
-	if warnings := n.id.OriginWarnings(); len(warnings) > 0 {
-		return []server.Check{part.Warned("original", warnings)}
-	}
-	return nil
 }
 
 // workerParts returns the parts of a worker: the agent, over the store of the managers.
