@@ -24,7 +24,8 @@ apiVersion: warren.io/v1
 kind: Secret
 metadata: {name: offsite}
 spec:
-  stringData: {accessKeyID: "${BUCKET_USER}", secretAccessKey: "${BUCKET_KEY}", passphrase: "${PASSPHRASE}"}
+  stringData: {accessKeyID: "${BUCKET_USER}", secretAccessKey: "${BUCKET_KEY}", passphrase: "${PASSPHRASE}",
+    previous: "${OLD_PASSPHRASE}"}
 `
 
 // TestListAfterTheFirstDay rotates the keys of two shops and prunes their backups. Then a box is stolen.
