@@ -86,6 +86,8 @@ type StandbyCopy struct {
 	Within meta.Duration `json:"within,omitempty"`
 	// Time is set otherwise: the copy has all that was written before it. Without both there is no copy. Since 0.2.2.
 	Time time.Time `json:"time,omitzero"`
+	// Set is the same number for volumes whose copies are from one instant, or 0. Since 0.2.7.
+	Set int64 `json:"set,omitempty"`
 	// Outdated means that the volume's node has told the standby that it writes beyond maxLoss. Since 0.2.2.
 	Outdated bool `json:"outdated,omitempty"`
 	// Message is why the last copy has failed. Since 0.2.2.

@@ -1,12 +1,14 @@
 package volumes
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/mobility"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/policy/ties"
 )
 
 var actions = map[v1.VolumeOperationType]v1.VolumeAction{
@@ -64,6 +66,7 @@ func (r *run) refusal(v *v1.Volume, op *v1.VolumeOperation) string {
 	target, hasTarget := control.Get[v1.Node](r.tx, to)
 	home, hasHome := control.Get[v1.Node](r.tx, at)
 	lost := !hasHome || v1.DataMissing(v) && home.Status.State == v1.NodeReady
+	isNewPromotion := op.Spec.Type == v1.OperationPromote && at != to && op.Status.Phase == ""
 	switch {
 	case !v.Metadata.Deleted.IsZero():
 		return fmt.Sprintf("volume %s is being deleted", name)
@@ -79,6 +82,8 @@ func (r *run) refusal(v *v1.Volume, op *v1.VolumeOperation) string {
 		return fmt.Sprintf("node %s cannot take a volume: %s", to, diskFault(target))
 	case op.Spec.Type == v1.OperationPromote && at != to && v.Status.Standby.Node != to:
 		return fmt.Sprintf("volume %s has no standby on node %s", name, to)
+	case isNewPromotion && r.tornCopies(v) != "":
+		return fmt.Sprintf("volume %s cannot fail over: %s; see warrenctl help standby", name, r.tornCopies(v))
 	case !needsStep(op):
 		return ""
 	case target.Status.State != v1.NodeReady && !outlastsSilence(op, target):
@@ -96,6 +101,10 @@ func (r *run) refusal(v *v1.Volume, op *v1.VolumeOperation) string {
 		return fmt.Sprintf("volume %s is moving to node %s; wait for that, or cancel it: warrenctl volume move %s --to %s", name, v.Status.Move.To, name, at)
 	}
 	return ""
+}
+
+func (r *run) tornCopies(v *v1.Volume) string {
+	return ties.TornCopies(v, ties.Among(control.List[v1.Volume](r.tx)), control.List[v1.Node](r.tx))
 }
 
 // diskFault returns why a node could not serve a volume, or "".
@@ -119,7 +128,7 @@ func (r *run) followMove(v *v1.Volume, op *v1.VolumeOperation) bool {
 	case why != "":
 		r.fail(op, "%s", why)
 	case op.Spec.Type == v1.OperationPromote && !r.wakeAt(op.Status.Updated.Add(promoteTimeout)):
-		r.fail(op, "node %s has not taken over within %s: %s", to, promoteTimeout, promotionProblem(v))
+		r.fail(op, "node %s has not taken over within %s: %s", to, promoteTimeout, cmp.Or(r.tornCopies(v), promotionProblem(v)))
 	default:
 		return true
 	}

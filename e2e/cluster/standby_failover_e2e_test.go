@@ -27,6 +27,7 @@ const (
 type failoverSite struct {
 	*cluster
 	active, standby, witness *machine
+	volumes                  []string
 	clerk                    *postgres.Clerk
 	lost                     map[int]bool // rows that earlier failovers have accounted for
 }
@@ -64,6 +65,12 @@ var nodeFaults = []nodeFault{
 // startFailoverSite takes the releases of the machines that do not run this build.
 func startFailoverSite(t *testing.T, released map[string]string) *failoverSite {
 	t.Helper()
+	return startFailoverSiteWith(t, released, func(a *machine) { a.startDatabase("a") }, "notes-db")
+}
+
+// startFailoverSiteWith takes a function that starts the database on the node a, and the volumes of that.
+func startFailoverSiteWith(t *testing.T, released map[string]string, start func(a *machine), volumes ...string) *failoverSite {
+	t.Helper()
 	root, c := postgres.UnpackImage(t), newCluster(t)
 	w, a, b := c.machine("w"), c.machine("a"), c.machine("b")
 	for _, m := range c.machines {
@@ -79,14 +86,18 @@ func startFailoverSite(t *testing.T, released map[string]string) *failoverSite {
 	a.AwaitNodes(v1.NodeReady, "a", "b", "w")
 	a.Ctl("patch", "node/w", "-p", `{"spec": {"managerMode": "Witness"}}`)
 	a.Ctl("image", "import", postgres.Image)
-	a.startDatabase("a")
-	a.Ctl("patch", "volume/notes-db", "-p",
-		fmt.Sprintf(`{"spec": {"standby": {"every": "10s", "failover": "Automatic", "maxLoss": %q}}}`, failoverMaxLoss))
-	s := &failoverSite{cluster: c, active: a, standby: b, witness: w, lost: map[int]bool{}}
+	start(a)
+	for _, name := range volumes {
+		a.Ctl("patch", "volume/"+name, "-p",
+			fmt.Sprintf(`{"spec": {"standby": {"every": "10s", "failover": "Automatic", "maxLoss": %q}}}`, failoverMaxLoss))
+	}
+	s := &failoverSite{cluster: c, active: a, standby: b, witness: w, volumes: volumes, lost: map[int]bool{}}
 	s.clerk = postgres.StartClerk(t, w.Host, root)
 	t.Cleanup(func() {
-		if t.Failed() {
-			t.Logf("status of the volume: %+v", s.status())
+		for _, name := range volumes {
+			if t.Failed() {
+				t.Logf("status of volume %s: %+v", name, w.volumeStatus(name))
+			}
 		}
 	})
 	s.awaitRows()
@@ -126,10 +137,12 @@ func (s *failoverSite) awaitRows() {
 
 func (s *failoverSite) awaitArmed() {
 	s.T.Helper()
-	s.await(s.standby.Name+" can take over", func() bool {
-		st := s.status()
-		return st.Standby.Node == s.standby.Name && st.Standby.OnTime() && health.CanFailOver(&v1.Volume{Status: st})
-	})
+	for _, name := range s.volumes {
+		s.await(s.standby.Name+" can take over "+name, func() bool {
+			st := s.witness.volumeStatus(name)
+			return st.Standby.Node == s.standby.Name && st.Standby.OnTime() && health.CanFailOver(&v1.Volume{Status: st})
+		})
+	}
 	s.awaitQuorum(s.witness, s.machines...)
 	s.awaitRows()
 }
@@ -165,11 +178,13 @@ func (s *failoverSite) failOver(fault nodeFault) time.Time {
 		t.Fatal(err)
 	}
 	s.awaitArmed()
-	kept := v1.DataID("notes-db-diverged", s.status().Standby.Failover.Turn)
-	s.await(kept+" is kept, and can be deleted", func() bool {
-		_, _, err := s.witness.Try("volume", "rm", "--kept", kept)
-		return err == nil
-	})
+	for _, name := range s.volumes {
+		kept := v1.DataID(name+"-diverged", s.witness.volumeStatus(name).Standby.Failover.Turn)
+		s.await(kept+" is kept, and can be deleted", func() bool {
+			_, _, err := s.witness.Try("volume", "rm", "--kept", kept)
+			return err == nil
+		})
+	}
 	return began
 }
 

@@ -119,7 +119,7 @@ func (n *Nodes) checkWorkerWrite(node string, old, new meta.Object, find func(me
 		}
 	case *v1.Volume:
 		if old != nil {
-			restoreStandby(old.(*v1.Volume), new)
+			restoreStandby(node, old.(*v1.Volume), new)
 			if err := checkMove(node, old.(*v1.Volume), new); err != nil {
 				return err
 			}
@@ -155,7 +155,7 @@ func checkNodeStatus(old, new *v1.Node) error {
 }
 
 // restoreStandby puts back the fields that a node of an earlier release drops. No node may clear them.
-func restoreStandby(old, new *v1.Volume) {
+func restoreStandby(node string, old, new *v1.Volume) {
 	if new.Spec.Standby == (v1.VolumeStandby{}) {
 		new.Spec.Standby = old.Spec.Standby
 	}
@@ -164,6 +164,10 @@ func restoreStandby(old, new *v1.Volume) {
 		new.Status.Standby = old.Status.Standby
 	}
 	new.Status.Standby.Former = old.Status.Standby.Former
+	was, is := &old.Status.Standby, &new.Status.Standby
+	if isOfOther := was.Node != node && is.Copy.Turn != 0; isOfOther && is.Copy.Set == 0 {
+		is.Copy.Set = was.Copy.Set
+	}
 }
 
 // checkMove keeps a node from reporting on the data of a volume in place of the node that has it, or the one that gets it.

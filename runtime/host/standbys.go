@@ -18,6 +18,8 @@ type Standby struct {
 	AwaitsLeases bool
 	// Here means that this node is the standby.
 	Here bool
+	// Set is the same text for the volumes that are written together, and so are copied at one instant, or "".
+	Set string
 	// MayRollBack means that this node can still return to its earlier release, which has to read the copy's notes.
 	MayRollBack bool
 	// Failover is the turn of the last move that went without the old node. Data from before it has to be kept.

@@ -113,6 +113,9 @@ func (s *shopWithStandby) wrote(n *node, volume string, found int64) int64 {
 	rows := s.rows[volume]
 	last := int64(len(rows) - 1)
 	s.rows[volume] = append(rows, ledgerRow{found, s.w.now, n})
+	if data := s.rows["data"]; volume == "log" && data[len(data)-1].previous != found { // each write goes to both, in this order
+		s.w.fail("a task on %s finds row %d of the data, and row %d of the log", n.name, data[len(data)-1].previous, found)
+	}
 	if found == last {
 		return last + 1
 	}

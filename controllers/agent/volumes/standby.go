@@ -2,17 +2,34 @@ package volumes
 
 import (
 	"slices"
+	"strings"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/policy/ties"
 )
 
-// sameStandbyReports tells when reports have to be repeated: a recovery drops them.
+// sameStandbyReports tells when reports have to be repeated: a recovery drops them, and another set changes them.
 func sameStandbyReports(a, b *v1.Volume) bool {
 	x, y := &a.Status.Standby, &b.Status.Standby
 	sameWriter := x.Writer.Turn == y.Writer.Turn && x.Writer.Behind == y.Writer.Behind && x.Writer.Lost == y.Writer.Lost
-	return sameWriter && x.Writer.Delegation == y.Writer.Delegation && x.Copy == y.Copy
+	sameSet := a.Metadata.Annotations[ties.AnnotationWrittenWith] == b.Metadata.Annotations[ties.AnnotationWrittenWith]
+	return sameWriter && sameSet && x.Writer.Delegation == y.Writer.Delegation && x.Copy == y.Copy
+}
+
+// setOf returns host.Standby.Set: the names of the volumes that are copied at one instant with v, if there are any.
+func setOf(tx *control.Tx, v *v1.Volume) string {
+	var names []string
+	for _, x := range ties.Together(v, func(name string) (*v1.Volume, bool) { return control.Get[v1.Volume](tx, name) }) {
+		if x.Status.Standby.Node == v.Status.Standby.Node {
+			names = append(names, x.Metadata.Name)
+		}
+	}
+	if len(names) < 2 {
+		return ""
+	}
+	return strings.Join(names, ",")
 }
 
 // mayDelegate reports whether the managers keep a delegation of leases. The answer must be the same for the primary and
@@ -21,12 +38,13 @@ func mayDelegate(tx *control.Tx) bool {
 	return v1.ManagerLacking(control.List[v1.Node](tx), v1.FeatureLeaseDelegation) == nil
 }
 
-// managerChanged triggers a run if mayDelegate may have changed.
+// managerChanged triggers a run if mayDelegate may have changed, or what the managers keep of a report.
 func managerChanged(old, new *v1.Node) []string {
-	objects := func(n *v1.Node) bool {
-		return n != nil && n.Status.Role == v1.RoleManager && v1.Lacks(n, v1.FeatureLeaseDelegation)
+	changes := func(f v1.Feature) bool {
+		objects := func(n *v1.Node) bool { return n != nil && n.Status.Role == v1.RoleManager && v1.Lacks(n, f) }
+		return objects(old) != objects(new)
 	}
-	if objects(old) != objects(new) {
+	if changes(v1.FeatureLeaseDelegation) || changes(v1.FeatureStandbySets) {
 		return control.One(old, new)
 	}
 	return nil
@@ -48,7 +66,9 @@ func (c Controller) reportStandby(tx *control.Tx, v *v1.Volume, s *host.StandbyS
 		st := &v.Status.Standby
 		switch c.Node {
 		case st.Node:
-			st.Copy = s.Copy
+			if st.Copy = s.Copy; v1.ManagerLacking(nodes, v1.FeatureStandbySets, c.Node) != nil {
+				st.Copy.Set = 0
+			}
 		case v.Status.Node:
 			st.Writer = s.Writer
 			st.Writer.Unleased = slices.Clone(s.Writer.Unleased)

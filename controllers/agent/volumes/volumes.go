@@ -151,6 +151,7 @@ func (c Controller) requests(tx *control.Tx, all []*v1.Volume) []host.Volume {
 				s.MayRollBack = v1.Lacks(n, v1.FeatureAutomaticPool) // of the release that has changed the notes
 			}
 			s.Every = cmp.Or(time.Duration(v.Spec.Standby.Every), pollInterval) // the standby may outlast its spec
+			s.Set = setOf(tx, v)
 			s.WriterTurn, s.Behind, s.Lost = st.Writer.Turn, st.Writer.Behind, st.Writer.Lost
 			if st.MaxLoss != 0 && mayDelegate(tx) {
 				s.Lease, s.Delegation = cmp.Or(time.Duration(v.Spec.Standby.LeaseDuration), v1.StandbyLease), st.Writer.Delegation

@@ -210,7 +210,7 @@ func (m *Machine) Tick() {
 		case due(d.passEnds):
 			m.endPass(d)
 		case due(d.wakeAt):
-			m.follow(d.view, d)
+			m.follow(d)
 		default:
 			continue
 		}

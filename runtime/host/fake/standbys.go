@@ -2,6 +2,7 @@ package fake
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"slices"
 	"time"
@@ -23,6 +24,7 @@ type replication struct {
 	follower *standby.Follower
 	view     host.Volume
 	round    *standby.Round
+	partners []*volumeData // all that take part in the round, by their IDs
 	began    time.Time     // the round
 	sentAt   time.Duration // by the clock of the primary
 	wakeAt   time.Time
@@ -146,75 +148,169 @@ func (m *Machine) peer(name string) *Machine {
 	return nil
 }
 
-// follow does the part of a standby.
-func (s *disks) follow(v host.Volume, d *volumeData) host.VolumeState {
-	m := s.machine
-	if d.follower == nil {
-		h := s.scan(v.ID())
-		d.follower = &standby.Follower{Time: h.Label.Time, Sealed: h.Sealed(), Outdated: d.outdated,
-			Save: func(is bool) error { d.outdated = is; return nil }}
-		d.follower.Succeed(d.asPrimary())
+// updateFollowers gives the volumes whose standby the machine is their followers and views, and ends the others.
+func (s *disks) updateFollowers(all []host.Volume) {
+	isHere := map[string]bool{}
+	for _, v := range all {
+		if isHere[v.ID()] = v.Standby.Here; custody.GoalOf(v) != custody.Follow {
+			continue
+		}
+		d := s.volume(v.ID())
+		if d.view = v; d.follower == nil {
+			h := s.scan(v.ID())
+			d.follower = &standby.Follower{Time: h.Label.Time, Set: h.Label.Set, Sealed: h.Sealed(), Outdated: d.outdated,
+				Save: func(is bool) error { d.outdated = is; return nil }}
+			d.follower.Succeed(d.asPrimary())
+		}
 	}
-	d.view = v
-	if round, _ := d.follower.Next(v, m.uptime()); round != nil {
-		s.beginRound(round, d)
-	}
-	state := d.follower.State(m.uptime())
-	d.wakeAt = time.Time{}
-	if again := state.Standby.Again; again > 0 {
-		d.wakeAt = m.Now().Add(again)
-	}
-	return state
-}
-
-func (s *disks) beginRound(round *standby.Round, d *volumeData) {
-	m, v := s.machine, round.Volume
-	r := s.run(custody.Follow, v)
-	d.round, d.began, d.passEnds, d.failure = round, m.Now(), m.after(0), r.Err
-	if r.Err != nil || !round.Fetch {
-		return
-	}
-	d.follower.Found(r.Label.Time)
-	d.failure = errNoAnswer
-	if other := m.peer(v.From); other != nil && other.volume(v.ID()).terms.Turn == v.Standby.Turn {
-		data, made := other.VolumeData(v.ID())
-		d.found, d.sentAt = data, other.uptime()
-		if made {
-			d.failure = nil
+	for id, d := range s.volumes {
+		if d.follower != nil && !isHere[id] {
+			d.follower, d.round, d.passEnds, d.wakeAt = nil, nil, time.Time{}, time.Time{}
 		}
 	}
 }
 
-func (s *disks) endRound(d *volumeData) {
-	m, round := s.machine, d.round
-	v := round.Volume
-	d.round, d.passEnds = nil, time.Time{}
-	result := standby.Result{Err: d.failure}
-	if result.Err == nil && round.Fetch {
-		result = s.receiveCopy(v, d)
+// follow starts the rounds that are due in the set of a volume, and returns the state of its standby.
+func (s *disks) follow(d *volumeData) host.VolumeState {
+	m := s.machine
+	var set, fetching []*volumeData
+	var members []standby.Member
+	for _, id := range s.VolumeIDs() {
+		if x := s.volumes[id]; x.follower != nil && standby.InOneSet(d.view, x.view) {
+			set, members = append(set, x), append(members, standby.Member{Follower: x.follower, View: x.view})
+		}
 	}
-	if result.Err == nil && round.Seal {
-		result.Err = s.run(custody.Seal, v).Err
+	for i, step := range standby.Next(members, m.uptime()) {
+		if step.Start == nil {
+			continue
+		}
+		if set[i].round = step.Start; step.Start.Fetch {
+			fetching = append(fetching, set[i])
+		} else {
+			s.beginRound(set[i : i+1])
+		}
 	}
-	if result.Err == nil && round.Seal {
-		d.asPrimary().Received(*round, m.uptime())
+	if len(fetching) > 0 {
+		s.beginRound(fetching)
 	}
-	h := s.scan(v.ID())
-	result.Time, result.Sealed = h.Label.Time, h.Sealed()
-	d.follower.End(result, m.uptime())
-	s.follow(d.view, d)
+	for _, x := range set {
+		x.wakeAt = time.Time{}
+		if again := x.follower.State(m.uptime()).Standby.Again; again > 0 {
+			x.wakeAt = m.Now().Add(again)
+		}
+	}
+	return d.follower.State(m.uptime())
 }
 
-// receiveCopy stores what a round has found, and acknowledges it.
-func (s *disks) receiveCopy(v host.Volume, d *volumeData) standby.Result {
+// beginRound finds what the primary has of some volumes at this instant.
+func (s *disks) beginRound(parts []*volumeData) {
 	m := s.machine
-	other := m.peer(v.From)
-	if other == nil || m.CopiesFail {
-		return standby.Result{Err: errNoAnswer}
+	var failure error
+	ends, hasKeptCopy := m.after(0), false
+	for _, d := range parts {
+		d.partners, d.began, d.passEnds = parts, m.Now(), ends
+		if failure == nil {
+			r := s.run(custody.Follow, d.round.Volume)
+			failure, hasKeptCopy = r.Err, hasKeptCopy || r.HasKeptCopy()
+		}
 	}
-	err := s.writeCopy(v.ID(), d.found, custody.Label{Whole: true, Turn: v.Standby.Turn, Time: d.began})
-	if err != nil || s.isDead {
-		return standby.Result{Err: cmp.Or(err, errKilled)}
+	for _, d := range parts {
+		if failure == nil && hasKeptCopy {
+			failure = s.run(custody.KeepCopy, d.round.Volume).Err
+		}
+		if label := s.scan(d.round.Volume.ID()).Label; failure == nil && d.round.Fetch {
+			d.follower.Found(label.Time)
+			d.follower.Set = label.Set
+		}
+	}
+	for _, d := range parts {
+		if failure == nil && d.round.Fetch {
+			failure = s.capture(d)
+		}
+	}
+	for _, d := range parts {
+		d.failure = failure
+	}
+}
+
+func (s *disks) capture(d *volumeData) error {
+	v := d.round.Volume
+	other := s.machine.peer(v.From)
+	if other == nil || other.volume(v.ID()).terms.Turn != v.Standby.Turn {
+		return errNoAnswer
+	}
+	data, made := other.VolumeData(v.ID())
+	if d.found, d.sentAt = data, other.uptime(); !made {
+		return errNoAnswer
+	}
+	return nil
+}
+
+// endRound ends the round of a volume and of its partners.
+func (s *disks) endRound(first *volumeData) {
+	m, failure := s.machine, first.failure
+	hasLeft := func(d *volumeData) bool { return d.round == nil || !slices.Equal(d.partners, first.partners) }
+	parts := slices.DeleteFunc(slices.Clone(first.partners), hasLeft)
+	if len(parts) < len(first.partners) {
+		failure = context.Canceled
+	}
+	if failure == nil && first.round.Fetch {
+		failure = s.receiveCopies(parts)
+	}
+	for _, d := range parts {
+		round, result := d.round, standby.Result{Err: failure}
+		if failure == nil && round.Fetch {
+			result = s.acknowledge(d)
+		}
+		d.round, d.passEnds = nil, time.Time{}
+		if result.Err == nil && round.Seal {
+			result.Err = s.run(custody.Seal, round.Volume).Err
+		}
+		if result.Err == nil && round.Seal {
+			d.asPrimary().Received(*round, m.uptime())
+		}
+		h := s.scan(round.Volume.ID())
+		result.Time, result.Set, result.Sealed = h.Label.Time, h.Label.Set, h.Sealed()
+		d.follower.End(result, m.uptime())
+	}
+	for _, d := range parts {
+		s.follow(d)
+	}
+}
+
+// receiveCopies stores what a round has found, all or nothing.
+func (s *disks) receiveCopies(parts []*volumeData) error {
+	m, first := s.machine, parts[0]
+	if m.peer(first.round.Volume.From) == nil || m.CopiesFail {
+		return errNoAnswer
+	}
+	var ids []string
+	var labels []custody.Label
+	for _, d := range parts {
+		id := d.round.Volume.ID()
+		ids, labels = append(ids, id), append(labels, s.scan(id).Label)
+	}
+	first.tokens++
+	set, members := custody.NextSet(ids, labels, first.began.UnixMilli()<<8+first.tokens%256)
+	err := s.perform(custody.Action{Verb: custody.Fill, At: custody.Place{Kind: custody.Copy, ID: ids[0]}}, func() (err error) {
+		for i, d := range parts {
+			label := custody.Label{Whole: true, Turn: d.round.Volume.Standby.Turn, Time: d.began, Set: set, Members: members}
+			err = cmp.Or(err, s.storeCopy(ids[i], d.found, label))
+		}
+		return err
+	})
+	if s.isDead {
+		return cmp.Or(err, errKilled)
+	}
+	return err
+}
+
+// acknowledge tells the primary of a copy that has been stored.
+func (s *disks) acknowledge(d *volumeData) standby.Result {
+	m, v := s.machine, d.round.Volume
+	other := m.peer(v.From)
+	if other == nil {
+		return standby.Result{Err: errNoAnswer}
 	}
 	primary := other.volume(v.ID()).asPrimary()
 	d.follower.Offered(primary.Delegation(other.uptime()))

@@ -134,6 +134,7 @@ func (s *disks) ReconcileVolumes(_ context.Context, all []host.Volume) []host.Vo
 	for _, v := range all {
 		s.claimed[v.ID()] = true
 	}
+	s.updateFollowers(all)
 	out := make([]host.VolumeState, len(all))
 	for i, v := range all {
 		out[i] = s.reconcile(v)
@@ -143,9 +144,6 @@ func (s *disks) ReconcileVolumes(_ context.Context, all []host.Volume) []host.Vo
 
 func (s *disks) reconcile(v host.Volume) (state host.VolumeState) {
 	d, goal := s.volume(v.ID()), custody.GoalOf(v)
-	if d.follower != nil && !v.Standby.Here {
-		d.follower, d.round, d.passEnds, d.wakeAt = nil, nil, time.Time{}, time.Time{}
-	}
 	if goal != custody.Receive && d.passes.Stop() {
 		s.cancelPass(d)
 	}
@@ -153,7 +151,7 @@ func (s *disks) reconcile(v host.Volume) (state host.VolumeState) {
 	case custody.Retire:
 		return s.run(goal, v).State
 	case custody.Follow:
-		return d.withPutAside(s.follow(v, d))
+		return d.withPutAside(s.follow(d))
 	case custody.Clear:
 		return d.withPutAside(s.run(goal, v).State)
 	case custody.Receive:
@@ -250,18 +248,20 @@ func (s *disks) endPass(d *volumeData) {
 	d.passes.End(err, s.machine.Now())
 }
 
-// writeCopy commits a pass or a round, which a replica does at once.
+// writeCopy commits a pass, which a replica does at once.
 func (s *disks) writeCopy(id string, data int64, l custody.Label) error {
 	at := custody.Place{Kind: custody.Copy, ID: id}
-	return s.perform(custody.Action{Verb: custody.Fill, At: at}, func() error {
-		d := s.dirs[at]
-		if d == nil || d.mark != nil {
-			s.machine.expect(false, "the copy of "+id+" is written although it is sealed or gone")
-			return host.ErrNotFound
-		}
-		d.data, d.label = data, l
-		return nil
-	})
+	return s.perform(custody.Action{Verb: custody.Fill, At: at}, func() error { return s.storeCopy(id, data, l) })
+}
+
+func (s *disks) storeCopy(id string, data int64, l custody.Label) error {
+	d := s.dirs[custody.Place{Kind: custody.Copy, ID: id}]
+	if d == nil || d.mark != nil {
+		s.machine.expect(false, "the copy of "+id+" is written although it is sealed or gone")
+		return host.ErrNotFound
+	}
+	d.data, d.label = data, l
+	return nil
 }
 
 // VolumeIDs returns the sorted IDs of the volumes of which there is anything here.

@@ -104,7 +104,7 @@ func TestDamageOfTheCopyIsAnEvent(t *testing.T) {
 			near, far := net.Pipe()
 			defer near.Close()
 			go new(blocks.Sender).Send(t.Context(), far, blocks.Tree{Dir: k.env.path("db-7")}.Capture)
-			if _, err := k.env.receiveCopy(t.Context(), host.Volume{Name: "db", UID: 7}, near, &memory); err != nil {
+			if _, err := k.env.receiveCopy(t.Context(), host.Volume{Name: "db", UID: 7}, near, &memory, setRound{}); err != nil {
 				t.Fatal(err)
 			}
 		}

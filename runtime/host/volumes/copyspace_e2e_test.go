@@ -78,8 +78,7 @@ func (p *tightPair) round() error {
 		p.follower = n1.standbys.newFollower(p.v.ID(), n1.standbys.peers.Load())
 	}
 	n1.ok(n1.custodian.run(n1.t.Context(), custody.Follow, p.v, nil).Err)
-	_, _, err := p.follower.fetch(n1.t.Context(), p.v)
-	return err
+	return p.follower.fetchAlone(n1.t.Context(), p.v)
 }
 
 func (p *tightPair) wantCopy() {

@@ -4,6 +4,7 @@ package volumes
 
 import (
 	"bytes"
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -23,6 +24,7 @@ import (
 	"warren.io/warren/runtime/internal/volume/blocks"
 	"warren.io/warren/runtime/internal/volume/custody"
 	"warren.io/warren/runtime/internal/volume/fshealth"
+	"warren.io/warren/runtime/internal/volume/standby"
 )
 
 // lostOrder is a file whose inode is far from those that Warren needs.
@@ -58,8 +60,11 @@ func (c *card) copyFor(v host.Volume) error {
 	f := c.standbys.newFollower(v.ID(), c.standbys.peers.Load())
 	defer f.stop()
 	c.ok(c.custodian.run(c.t.Context(), custody.Follow, v, nil).Err)
-	_, _, err := f.fetch(c.t.Context(), v)
-	return err
+	return f.fetchAlone(c.t.Context(), v)
+}
+
+func (f *follower) fetchAlone(ctx context.Context, v host.Volume) error {
+	return f.node.fetch(ctx, round{{follower: f, Round: standby.Round{Volume: v, Fetch: true}}})
 }
 
 // whileDetached changes the image of the pool or of the disk while the node is off.

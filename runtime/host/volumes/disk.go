@@ -164,7 +164,7 @@ func (d *disk) WriteLabel(at custody.Place, l custody.Label) error {
 	if !l.Whole {
 		return d.replica(at.ID).Forget()
 	}
-	return d.replica(at.ID).Adopt(context.WithoutCancel(d.ctx), labelText(l.Turn, l.Time))
+	return d.replica(at.ID).Adopt(context.WithoutCancel(d.ctx), labelText(l, 0))
 }
 
 // Rename implements custody.Disk.

@@ -3,10 +3,10 @@ package volumes
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net"
-	"sync"
+	"slices"
+	"strings"
 	"time"
 
 	"warren.io/warren/runtime/durable"
@@ -26,9 +26,9 @@ type follower struct {
 	ctx   context.Context
 	stop  context.CancelFunc
 
-	mu          sync.Mutex
+	// The node's lock following guards these.
 	rules       standby.Follower
-	view        host.Volume
+	view        host.Volume // zero until updateFollowers has set it
 	reported    host.VolumeState
 	cancelRound context.CancelFunc
 	timer       *time.Timer
@@ -38,7 +38,7 @@ type follower struct {
 	memory blocks.Memory
 	turn   int64 // of the volume, when the memory was new
 	kept   int64 // the last message.Keep that was carried out
-	reused bool  // the copy has taken what it can from the kept data
+	reused bool  // the copy has had its chance to share blocks with the kept data
 
 	shortage shortage
 }
@@ -52,22 +52,14 @@ type peerConn struct {
 
 // follow does the part of a standby, and returns its state.
 func (k *standbys) follow(v host.Volume) host.VolumeState {
-	peers := k.peers.Load()
-	if peers == nil {
-		return host.VolumeState{}
-	}
 	f := k.followers.get(v.ID()).Load()
 	if f == nil {
-		p := k.primaries.get(v.ID())
-		p.stopSending(nil)
-		p.upToDate.Store(true)
-		f = k.newFollower(v.ID(), peers)
-		k.followers.get(v.ID()).Store(f)
+		return host.VolumeState{}
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.view = v
-	f.reported = f.advance()
+	k.following.Lock()
+	defer k.following.Unlock()
+	f.advance()
+	f.reported = f.rules.State(leases.BootTime())
 	state, report := f.reported, *f.reported.Standby
 	if f.rules.Sealed > v.Turn {
 		report.Copy.Time = cmp.Or(report.Copy.Time, readMark(k.find(v.ID())).Made)
@@ -79,8 +71,9 @@ func (k *standbys) follow(v host.Volume) host.VolumeState {
 	return state
 }
 
-// stopFollowing ends the copies of all volumes whose standby this node no longer is.
-func (k *standbys) stopFollowing() {
+// updateFollowers gives each volume whose standby this node is a follower, and ends the others. All get their views at
+// once, so that no member of a set begins a round alone.
+func (k *standbys) updateFollowers(all []host.Volume) {
 	for id, follower := range k.followers.all() {
 		if k.views.get(id).Standby.Here {
 			continue
@@ -89,13 +82,37 @@ func (k *standbys) stopFollowing() {
 			f.stop()
 		}
 	}
+	peers := k.peers.Load()
+	if peers == nil {
+		return
+	}
+	views := map[*follower]host.Volume{}
+	for _, v := range all {
+		if custody.GoalOf(v) != custody.Follow {
+			continue
+		}
+		slot := k.followers.get(v.ID())
+		if slot.Load() == nil {
+			p := k.primaries.get(v.ID())
+			p.stopSending(nil)
+			p.upToDate.Store(true)
+			slot.Store(k.newFollower(v.ID(), peers))
+		}
+		views[slot.Load()] = v
+	}
+	k.following.Lock()
+	defer k.following.Unlock()
+	for f, v := range views {
+		f.view = v
+	}
 }
 
 func (k *standbys) newFollower(id string, peers *peers) *follower {
 	f := &follower{node: k, peers: peers}
 	f.ctx, f.stop = context.WithCancel(peers.ctx)
 	outdated := k.outdatedFile(id)
-	f.rules.Time, f.rules.Sealed = k.copyOnDisk(id)
+	onDisk := k.copyOnDisk(id)
+	f.rules.Time, f.rules.Set, f.rules.Sealed = onDisk.Time, onDisk.Set, onDisk.Sealed
 	f.rules.Outdated = mayExist(outdated)
 	_ = k.withPrimary(id, f.rules.Succeed) // without terms, it has sent no copy
 	f.rules.Save = func(is bool) error {
@@ -107,43 +124,95 @@ func (k *standbys) newFollower(id string, peers *peers) *follower {
 	return f
 }
 
-// advance starts the round that is due, and returns the state. The caller holds the lock.
-func (f *follower) advance() host.VolumeState {
-	now := leases.BootTime()
-	round, cancel := f.rules.Next(f.view, now)
-	if cancel {
-		f.cancelRound()
+// set returns the followers that copy at one instant with f, including that, by their IDs. The caller holds the lock.
+func (f *follower) set() []*follower {
+	set := []*follower{f}
+	if f.view.Standby.Set == "" {
+		return set
 	}
-	if round != nil {
-		ctx, cancel := context.WithCancel(f.ctx)
-		f.cancelRound = cancel
-		go func() {
-			defer cancel()
-			result := f.run(ctx, *round)
-			f.update(func() { f.rules.End(result, leases.BootTime()) })
-		}()
+	for _, slot := range f.node.followers.all() {
+		other := slot.Load()
+		if isOther := other != nil && other != f; isOther && standby.InOneSet(f.view, other.view) {
+			set = append(set, other)
+		}
 	}
-	state := f.rules.State(now)
+	slices.SortFunc(set, func(a, b *follower) int { return strings.Compare(a.view.ID(), b.view.ID()) })
+	return set
+}
+
+// advance starts the rounds that are due in the set of f, and reports whether a member has news. The caller holds the lock.
+func (f *follower) advance() (hasNews bool) {
+	now, set := leases.BootTime(), f.set()
+	members := make([]standby.Member, len(set))
+	for i, m := range set {
+		members[i] = standby.Member{Follower: &m.rules, View: m.view}
+	}
+	var fetching round
+	for i, step := range standby.Next(members, now) {
+		switch m := set[i]; {
+		case step.Cancel:
+			m.cancelRound()
+		case step.Start == nil:
+		case step.Start.Fetch:
+			fetching = append(fetching, &part{follower: m, Round: *step.Start})
+		default:
+			f.node.start(round{{follower: m, Round: *step.Start}})
+		}
+	}
+	if len(fetching) > 0 {
+		f.node.start(fetching)
+	}
+	for _, m := range set {
+		was, is := m.reported, m.rules.State(now)
+		m.wakeAfter(is.Standby.Again)
+		sameMove := is.Near == was.Near && is.Done == was.Done && is.Problem == was.Problem
+		hasNews = hasNews || was.Standby == nil || !sameMove || is.Standby.Copy != was.Standby.Copy
+	}
+	return hasNews
+}
+
+// wakeAfter sets the timer, or with 0 stops it.
+func (f *follower) wakeAfter(d time.Duration) {
 	if f.timer != nil {
 		f.timer.Stop()
 	}
-	if again := state.Standby.Again; again > 0 {
-		f.timer = time.AfterFunc(again, func() { f.update(func() {}) })
+	if d > 0 {
+		f.timer = time.AfterFunc(d, func() { f.update(func() {}) })
 	}
-	return state
+}
+
+// start carries out a round in the background. It ends for all parts when it does for one. The caller holds the lock.
+func (k *standbys) start(r round) {
+	ctx, cancel := context.WithCancel(r[0].ctx)
+	var releases []func() bool
+	for _, p := range r {
+		p.cancelRound = cancel
+		releases = append(releases, context.AfterFunc(p.ctx, cancel))
+	}
+	go func() {
+		defer cancel()
+		k.run(ctx, r)
+		k.following.Lock()
+		for i, p := range r {
+			releases[i]()
+			p.rules.End(p.result, leases.BootTime())
+		}
+		k.following.Unlock()
+		for _, p := range r {
+			p.update(func() {})
+		}
+	}()
 }
 
 // update changes the state, and tells the agent if there is something to report.
 func (f *follower) update(change func()) {
-	f.mu.Lock()
+	f.node.following.Lock()
 	news := false
-	if f.ctx.Err() == nil && f.reported.Standby != nil {
+	if f.ctx.Err() == nil && f.view.Standby.Here {
 		change()
-		was, is := f.reported, f.advance()
-		sameMove := is.Near == was.Near && is.Done == was.Done && is.Problem == was.Problem
-		news = !sameMove || is.Standby.Copy != was.Standby.Copy
+		news = f.advance()
 	}
-	f.mu.Unlock()
+	f.node.following.Unlock()
 	if news {
 		f.node.notify()
 	}
@@ -169,126 +238,27 @@ func (k *standbys) grantLease(node, id string, r standby.Request) (verdict stand
 	return verdict
 }
 
-// run carries out a round.
-func (f *follower) run(ctx context.Context, r standby.Round) (result standby.Result) {
-	k, v := f.node, r.Volume
-	x := k.custodian.volumes.get(v.ID())
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	var copied time.Time
-	err := ctx.Err() // this node may have got the volume while the round waited for the lock
-	if err == nil {
-		err = k.custodian.run(ctx, custody.Follow, v, nil).Err
-	}
-	if err == nil && r.Fetch {
-		f.reportCopyOnDisk(v)
-		copied, result.CaughtUp, err = f.fetch(ctx, v)
-	}
-	if err == nil && r.Seal {
-		err = k.custodian.run(ctx, custody.Seal, v, nil).Err
-	}
-	if err == nil {
-		_ = k.withPrimary(v.ID(), func(p *standby.Primary) { p.Received(r, leases.BootTime()) }) // or else it is behind at first
-	}
-	result.Err, result.TooBusy = err, errors.As(err, new(*blocks.PauseError))
-	result.Time, result.Sealed = k.copyOnDisk(v.ID())
-	if err == nil && r.Fetch {
-		result.Time, result.Age = copied, time.Since(copied)
-	}
-	return result
-}
-
-// reportCopyOnDisk does not leave that to the end of a round: a failover needs it, and a dead primary delays the end.
-func (f *follower) reportCopyOnDisk(v host.Volume) {
-	at, _ := f.node.copyOnDisk(v.ID())
-	f.update(func() { f.rules.Found(at) })
-}
-
-// keepLostData turns the copy into kept data, since the primary has restored an older state in place of lost data.
-func (f *follower) keepLostData(ctx context.Context, v host.Volume) error {
-	if _, err := f.node.replica(v.ID()).State(); err != nil { // it may be whole
-		return err
-	}
-	r := f.node.custodian.run(ctx, custody.KeepCopy, v, nil)
-	if r.PutAside() != "" {
-		f.memory, f.reused = blocks.Memory{}, false
-		f.reportCopyOnDisk(v)
-	}
-	return r.Err
-}
-
-// fetch gets the changes from the primary. Its errors stay the same while their cause does, since they are reported.
-func (f *follower) fetch(ctx context.Context, v host.Volume) (at time.Time, caughtUp bool, err error) {
-	if v.Damage != "" { // a primary that has just rebooted may not know
-		return at, false, damagedError(v.ID())
-	}
-	if f.turn != v.Turn { // a switchover does not wait because an earlier round has found no room
-		f.turn, f.memory = v.Turn, blocks.Memory{}
-	}
-	at, reply, err := f.exchangeCopy(ctx, v)
-	if err != nil || v.Standby.Every > maxIdle {
-		f.hangUp()
-	}
-	if err == nil {
-		f.shortage = shortage{}
-		f.node.dropRestores(v.Name) // only lost data can be restored on the standby
-		return at, reply.CaughtUp, nil
-	}
-	if isFull(err) && ctx.Err() == nil {
-		err = f.shortage.makeRoom(f.node.custodian, v, err)
-	}
-	if err == nil {
-		f.memory = blocks.Memory{}
-		f.node.notify()
-		return f.fetch(ctx, v)
-	}
-	f.node.log.V(1).Info("a copy for the standby has failed", "volume", v.Name, "cause", err.Error())
-	if ctx.Err() != nil || isBrokenConnection(err) {
-		return at, false, fmt.Errorf("node %s does not answer on TCP port %d inside the mesh", v.From, host.ImagePort)
-	}
-	return at, false, fmt.Errorf("copy from node %s: %w", v.From, err)
-}
-
-func (f *follower) exchangeCopy(ctx context.Context, v host.Volume) (at time.Time, reply message, err error) {
+// request asks the primary for a copy, and returns its offer.
+func (f *follower) request(ctx context.Context, v host.Volume, m message) (offer message, err error) {
 	if f.conn == nil || f.conn.node != v.From {
 		f.hangUp()
 		conn, err := f.peers.Dial(ctx, v.From)
 		if err != nil {
-			return at, reply, err
+			return offer, err
 		}
 		f.conn = &peerConn{conn, v.From, context.AfterFunc(f.ctx, func() { _ = conn.Close() })}
 	}
-	conn := f.conn
-	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	request := message{Verb: verbCopy, Data: v.ID(), Request: standby.Request{Turn: v.Standby.Turn}}
-	offer, err := exchange(conn, request)
-	if err != nil {
-		return at, reply, err
+	defer f.conn.closeWith(ctx)()
+	m.Verb, m.Data, m.Request = verbCopy, v.ID(), standby.Request{Turn: v.Standby.Turn}
+	if offer, err = exchange(f.conn, m); err == nil {
+		f.update(func() { f.rules.Offered(offer.Delegation) })
 	}
-	f.update(func() { f.rules.Offered(offer.Delegation) })
-	isAsked := offer.Keep != 0 && offer.Keep != f.kept
-	if isAsked || f.node.labelOf(v.ID()).MayHaveLostData(v.Standby) {
-		f.hangUp() // it may take long
-		if err := f.keepLostData(ctx, v); err != nil {
-			return at, reply, err
-		}
-		f.kept = offer.Keep
-		return f.exchangeCopy(ctx, v)
-	}
-	if !f.reused && f.node.custodian.staysCrowdedOut(v) {
-		f.hangUp() // it may take long
-		err := f.node.custodian.shareKept(ctx, v)
-		f.reused, f.memory = ctx.Err() == nil, blocks.Memory{}
-		if err != nil {
-			return at, reply, err
-		}
-		return f.exchangeCopy(ctx, v)
-	}
-	if at, err = f.node.receiveCopy(ctx, v, conn, &f.memory); err != nil {
-		return at, reply, err
-	}
-	reply, err = exchange(conn, message{})
-	return at, reply, err
+	return offer, err
+}
+
+// closeWith closes the connection if a context ends before stop is called.
+func (c *peerConn) closeWith(ctx context.Context) (stop func() bool) {
+	return context.AfterFunc(ctx, func() { _ = c.Close() })
 }
 
 func (f *follower) hangUp() {

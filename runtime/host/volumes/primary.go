@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -60,10 +61,13 @@ func (k *standbys) withPrimary(id string, use func(*standby.Primary)) error {
 	return nil
 }
 
+// newToken returns a positive number that is exact in JSON, and that no earlier call has returned.
+func newToken() int64 { return 1 + rand.Int64N(1<<52) }
+
 func (k *standbys) readTerms(id string) (*standby.Primary, error) {
 	file := k.termsFile(id)
 	rules := &standby.Primary{
-		Token: func() int64 { return 1 + rand.Int64N(1<<52) }, // exact as a number in JSON
+		Token: newToken,
 		Save: func(t standby.Terms) error {
 			text, err := json.Marshal(t)
 			if err != nil {
@@ -180,7 +184,7 @@ func (k *standbys) checkStandby(node, id string, turn int64) error {
 }
 
 // sendCopy brings the standby's copy up to date.
-func (k *standbys) sendCopy(ctx context.Context, node string, m message, conn net.Conn) error {
+func (k *standbys) sendCopy(ctx context.Context, node string, m message, conn net.Conn) (err error) {
 	if err := k.checkStandby(node, m.Data, m.Request.Turn); err != nil {
 		return message{Error: err.Error()}.writeTo(conn)
 	}
@@ -192,11 +196,16 @@ func (k *standbys) sendCopy(ctx context.Context, node string, m message, conn ne
 	p.sending.Lock()
 	defer p.sending.Unlock()
 	began, start := leases.BootTime(), time.Now()
-	offer := k.offerCopy(m.Data)
+	offer, capture := k.offerCopy(m.Data), k.captureOf(m.Data)
+	if i := slices.Index(m.Set, m.Data); i >= 0 {
+		meeting, leave := k.meetings.join(node, m, k.snapshots.Load())
+		defer func() { leave(err) }()
+		offer.Round, capture = m.Round, meeting.Source(i)
+	}
 	if err := offer.writeTo(conn); err != nil || offer.Error != "" {
 		return err
 	}
-	sent, err := p.sender.Send(ctx, conn, k.damage.undamaged(m.Data, k.sourceOf(m.Data)))
+	sent, err := p.sender.Send(ctx, conn, k.damage.undamaged(m.Data, k.sourceOf(m.Data, capture)))
 	if err != nil {
 		return err
 	}
@@ -232,13 +241,19 @@ func (k *standbys) offerCopy(id string) (reply message) {
 	return reply
 }
 
+func (k *standbys) captureOf(id string) blocks.Source {
+	return func(ctx context.Context, o blocks.Options) (blocks.Result, error) {
+		return k.snapshots.Load().Capture(ctx, id, o)
+	}
+}
+
 // sourceOf returns the data of a volume for its standby. Writers are paused for a fifth of the interval at most.
-func (k *standbys) sourceOf(id string) blocks.Source {
-	snapshots, every := k.snapshots.Load(), k.views.get(id).Standby.Every
+func (k *standbys) sourceOf(id string, capture blocks.Source) blocks.Source {
+	every := k.views.get(id).Standby.Every
 	return func(ctx context.Context, o blocks.Options) (blocks.Result, error) {
 		o.Urgent = k.views.get(id).Move == host.MoveFreeze
 		o.MaxPause = min(every/5, blocks.DefaultMaxPause)
-		return snapshots.Capture(ctx, id, o)
+		return capture(ctx, o)
 	}
 }
 

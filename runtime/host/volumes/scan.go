@@ -108,15 +108,28 @@ func (e *env) labelOf(id string) custody.Label {
 	if err != nil || !state.Whole {
 		return custody.Label{}
 	}
-	var turn, seconds int64
-	if _, err := fmt.Sscan(state.Label, &turn, &seconds); err != nil {
-		return custody.Label{Undated: true}
-	}
-	return custody.Label{Whole: true, Turn: turn, Time: time.Unix(seconds, 0)}
+	label, _ := parseLabel(state.Label)
+	return label
 }
 
-// labelText returns a label as the notes have it.
-func labelText(turn int64, at time.Time) string { return fmt.Sprintf("%d %d", turn, at.Unix()) }
+// labelText returns a label as the notes have it. round is that of a set, or 0. Release 0.2.6 reads the first two numbers.
+func labelText(l custody.Label, round int64) string {
+	text := fmt.Sprintf("%d %d", l.Turn, l.Time.Unix())
+	if l.Set == 0 && round == 0 {
+		return text
+	}
+	return strings.TrimSpace(fmt.Sprintf("%s %d %d %s", text, l.Set, round, l.Members))
+}
+
+// parseLabel is the reverse of labelText.
+func parseLabel(text string) (l custody.Label, round int64) {
+	var seconds int64
+	if n, _ := fmt.Sscan(text, &l.Turn, &seconds, &l.Set, &round, &l.Members); n < 2 { // the others are optional
+		return custody.Label{Undated: true}, 0
+	}
+	l.Whole, l.Time = true, time.Unix(seconds, 0)
+	return l, round
+}
 
 func (f folders) readFreeze(id string) custody.Freeze {
 	at := f.frozenFile(id)

@@ -1,17 +1,21 @@
 package volumes
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/volume/blocks"
+	"warren.io/warren/runtime/internal/volume/custody"
 	"warren.io/warren/runtime/internal/volume/fsxattr"
+	"warren.io/warren/runtime/internal/volume/standby"
 	"warren.io/warren/runtime/mirror"
 )
 
@@ -22,7 +26,7 @@ func (k *env) replica(id string) blocks.Replica {
 	top := k.copyDir(id)
 	return blocks.Replica{
 		Dir: filepath.Join(top, contentDir), Notes: filepath.Join(top, notesDir),
-		Room: func() int64 { return RoomToGrow(top) },
+		Room: func() int64 { return RoomToGrow(top) }, IsCommitted: k.isCommitted,
 		Reserve: func(n int64) error {
 			if err := k.checkSpaceFreeing(n, top); !errors.Is(err, host.ErrNoSpace) {
 				return err
@@ -32,10 +36,24 @@ func (k *env) replica(id string) blocks.Replica {
 	}
 }
 
-// copyOnDisk returns the fields Time and Sealed of a standby.Follower.
-func (k *env) copyOnDisk(id string) (at time.Time, sealed int64) {
+// isCommitted reports whether any copy of a set has committed the round that a label is of.
+func (k *env) isCommitted(text string) (bool, error) {
+	label, round := parseLabel(text)
+	var unknown error
+	for id := range strings.SplitSeq(label.Members, ",") {
+		state, err := k.replica(id).State()
+		if _, last := parseLabel(state.Label); last == round && round != 0 {
+			return true, nil
+		}
+		unknown = cmp.Or(unknown, err)
+	}
+	return false, unknown
+}
+
+// copyOnDisk returns what a standby.Follower has on disk.
+func (k *env) copyOnDisk(id string) standby.Result {
 	h := k.scan(id)
-	return h.Label.Time, h.Sealed()
+	return standby.Result{Time: h.Label.Time, Set: h.Label.Set, Sealed: h.Sealed()}
 }
 
 // seedCopy starts a copy from similar data on this node, which saves the link most of the volume.
@@ -65,14 +83,26 @@ func limitCopyOnWrite(dir string) {
 	}
 }
 
+// setRound is what the copies of a set share in one round. It is zero for a copy that is fetched alone.
+type setRound struct {
+	number    int64
+	set       int64  // as in custody.Label
+	members   string // the same
+	agreement *blocks.Agreement
+}
+
 // receiveCopy applies the changes that the primary sends, and returns the time of the copy.
-func (k *env) receiveCopy(ctx context.Context, v host.Volume, conn io.ReadWriter, memory *blocks.Memory) (time.Time, error) {
+func (k *env) receiveCopy(ctx context.Context, v host.Volume, conn io.ReadWriter, memory *blocks.Memory, with setRound) (time.Time, error) {
 	replica, began := k.replica(v.ID()), time.Now()
 	replica.Memory = memory
 	replica.MayRollBack = v.Standby.MayRollBack
 	round, err := replica.Receive(ctx, conn, blocks.ReceiveOptions{
 		Background: v.Move != host.MoveFinish,
-		Label:      func(at time.Time) string { return labelText(v.Standby.Turn, at) },
+		Agreement:  with.agreement,
+		Relabel:    with.agreement != nil && with.set != k.labelOf(v.ID()).Set,
+		Label: func(at time.Time) string {
+			return labelText(custody.Label{Turn: v.Standby.Turn, Time: at, Set: with.set, Members: with.members}, with.number)
+		},
 	})
 	if err == nil {
 		k.log.V(1).Info("copied a volume", "volume", v.Name, "read", round.Read, "sent", round.Sent,

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -16,7 +17,8 @@ import (
 )
 
 // A primary and its standby exchange messages, each a length and JSON. A lease takes one request and its reply. A copy
-// takes a request and its reply, a round of package blocks, and an acknowledgement and its reply.
+// takes a request and its reply, a round of package blocks, and an acknowledgement and its reply. The volumes of a set
+// each have their own connection, and name the same round in their requests.
 
 // Peers is what a store needs from the rest of its node for standbys.
 type Peers struct {
@@ -32,7 +34,7 @@ type Peers struct {
 }
 
 // standbys does the parts of a node in the standbys of volumes: as the primary (primary.go, lease.go, outdate.go), and
-// as the standby (follower.go). Package standby has their rules.
+// as the standby (follower.go, rounds.go). Package standby has their rules.
 type standbys struct {
 	*env
 	custodian *custodian
@@ -42,6 +44,8 @@ type standbys struct {
 	peers     atomic.Pointer[peers]
 	primaries byVolume[primary]
 	followers byVolume[atomic.Pointer[follower]] // set while this node is the standby
+	following sync.Mutex                         // guards the rules of all followers, since those of a set decide together
+	meetings  meetings
 }
 
 type peers struct {
@@ -60,6 +64,10 @@ type message struct {
 	Verb    verb            `json:"verb,omitempty"`
 	Data    string          `json:"data,omitempty"` // the ID of the volume
 	Request standby.Request `json:"request,omitzero"`
+	// Set has the IDs of the volumes that are to be captured in one pause, and Round is another number each time.
+	// The offer repeats Round, unless its release captures each volume alone.
+	Set   []string `json:"set,omitempty"`
+	Round int64    `json:"round,omitempty"`
 
 	Verdict  standby.Verdict `json:"verdict,omitempty"`
 	CaughtUp bool            `json:"caughtUp,omitempty"`

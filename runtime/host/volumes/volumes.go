@@ -112,7 +112,7 @@ func (k *Store) ReconcileVolumes(_ context.Context, all []host.Volume) []host.Vo
 	before := k.env.views.byID.Load()
 	k.env.views.set(all)
 	k.env.dropRestoresOfDeparted(before)
-	k.standbys.stopFollowing()
+	k.standbys.updateFollowers(all)
 	k.converter.stopUnwanted()
 	k.keeper.promiseSizes(all)
 	k.damage.noteRepairs() // also without a volume, or the next one to arrive would count as damaged

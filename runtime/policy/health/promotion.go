@@ -6,6 +6,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/policy/ties"
 )
 
 // PromotionStep is the way of one volume to the node that takes over.
@@ -15,6 +16,8 @@ type PromotionStep struct {
 	Operation v1.VolumeOperationType
 	// Problem is why it cannot move.
 	Problem string
+	// Torn is why it must not be promoted, as ties.TornCopies says.
+	Torn string
 	// HasCopy is set if that node has the data as of Copied.
 	HasCopy bool
 	Copied  time.Time
@@ -22,15 +25,21 @@ type PromotionStep struct {
 
 // PlanPromotion decides which volumes go to the standby of x, and how: without a loss if there is such a way.
 func PlanPromotion(v Input, x *v1.Volume) (steps []PromotionStep) {
+	volumes := ties.Among(ObjectsOf[v1.Volume](&v))
 	for _, member := range v.mountedWith(x) {
 		step, st := PromotionStep{Volume: member, Problem: DataUnavailable(v, member)}, &member.Status.Standby
+		for _, other := range ties.Together(member, volumes) { // its present data would not match the copy of the other
+			if step.Problem == "" && DataUnavailable(v, other) != "" {
+				step.Problem = "volume " + other.Metadata.Name + " takes it along"
+			}
+		}
 		if st.Node == x.Status.Standby.Node {
 			step.Copied, step.HasCopy = st.CopyTime(v.Now)
 		}
 		if step.Problem == "" {
 			step.Operation = v1.OperationMove
 		} else if step.HasCopy {
-			step.Operation = v1.OperationPromote
+			step.Operation, step.Torn = v1.OperationPromote, ties.TornCopies(member, volumes, ObjectsOf[v1.Node](&v))
 		}
 		steps = append(steps, step)
 	}
@@ -40,6 +49,15 @@ func PlanPromotion(v Input, x *v1.Volume) (steps []PromotionStep) {
 // mountedWith returns a volume and those on its node that services tie to it, directly or through other volumes.
 func (v *Input) mountedWith(x *v1.Volume) []*v1.Volume {
 	var mounts [][]string
+	volumes := ObjectsOf[v1.Volume](v)
+	lookUp := ties.Among(volumes)
+	for _, one := range volumes { // these also hold for a service that is gone
+		var names []string
+		for _, other := range ties.Belonging(one, lookUp) {
+			names = append(names, other.Metadata.Name)
+		}
+		mounts = append(mounts, names)
+	}
 	for _, svc := range ObjectsOf[v1.Service](v) {
 		mounts = append(mounts, meta.SortedKeys(svc.Spec.Volumes()))
 	}

@@ -140,6 +140,9 @@ func (x *promotion) add(step health.PromotionStep, now time.Time) error {
 	name, moves := v.Metadata.Name, step.Operation == v1.OperationMove
 	x.losesData = x.losesData || !moves
 	switch {
+	case step.Torn != "":
+		return ctl.WithHint(fmt.Errorf("volume %s cannot fail over: %s; nothing was changed", name, step.Torn),
+			"warrenctl help standby   # under: A service with several volumes")
 	case moves && v.Spec.Node != x.to && specHolds(v, x.to):
 		return ctl.WithHint(fmt.Errorf("volume %s has to move, but its spec.node names node %s", name, v.Spec.Node),
 			"warrenctl volume move %s --to %s", name, x.to)

@@ -48,7 +48,9 @@ func (p *planner) failoverPhase(v *Volume) (v1.VolumeMovePhase, string) {
 	switch {
 	case p.nodeNamed(to) == nil || v.Status.Step.Turn != 0:
 		return "", ""
-	case v.promoted == to:
+	case p.tornCopies(v) != "":
+		return "", ""
+	case slices.ContainsFunc(p.setOf(v), func(x *Volume) bool { return x.promoted == to }):
 		return v1.MovePromoting, "as requested"
 	}
 	if cause := p.failoverCause(v); cause != "" {
@@ -90,6 +92,11 @@ func (p *planner) canSwitch(v *Volume) bool {
 
 // hasArrived reports whether the standby is ready to take over all volumes that are on their way there with v.
 func (p *planner) hasArrived(v *Volume) bool {
+	for _, x := range p.setOf(v) {
+		if phase, _ := p.failoverPhase(x); phase == "" || phase != x.Status.Move.Phase { // it would stay behind
+			return false
+		}
+	}
 	for _, x := range p.companions(v) {
 		m := &x.Status.Move
 		goesAlong := m.Forced() || v.Status.Move.Phase == v1.MoveFailingOver

@@ -30,17 +30,23 @@ func (p *planner) usersOf(v *Volume) (all []*v1.Task) {
 	return all
 }
 
-// groupOf returns the volumes that have to be on one node with v, since tasks mount them together, and those tasks.
-// The volumes include v, and are sorted by name.
+// groupOf returns the volumes that have to be on one node with v, since tasks mount them together or have written
+// them together, and those tasks. The volumes include v, and are sorted by name.
 func (p *planner) groupOf(v *Volume) (group []*Volume, tasks []*v1.Task) {
 	group = []*Volume{v}
+	add := func(other *Volume) {
+		if other != nil && other.Status.Node != "" && !slices.Contains(group, other) {
+			group = append(group, other)
+		}
+	}
 	for i := 0; i < len(group); i++ {
+		for _, other := range ties.Belonging(group[i].Volume, p.lookUp) {
+			add(p.volumes[other.Metadata.Name])
+		}
 		for _, t := range p.usersOf(group[i]) {
 			tasks = append(tasks, t)
 			for _, name := range meta.SortedKeys(t.Spec.Volumes()) {
-				if other := p.volumes[name]; other != nil && other.Status.Node != "" && !slices.Contains(group, other) {
-					group = append(group, other)
-				}
+				add(p.volumes[name])
 			}
 		}
 	}
@@ -53,6 +59,24 @@ func (p *planner) companions(v *Volume) []*Volume {
 	group, _ := p.groupOf(v)
 	return slices.DeleteFunc(group, func(other *Volume) bool { return other.Status.Node != v.Status.Node })
 }
+
+func (p *planner) lookUp(name string) (*v1.Volume, bool) {
+	if v := p.volumes[name]; v != nil {
+		return v.Volume, true
+	}
+	return nil, false
+}
+
+// setOf returns v and the volumes on its node that are written with it. They change their node in one commit.
+func (p *planner) setOf(v *Volume) (set []*Volume) {
+	for _, x := range ties.Together(v.Volume, p.lookUp) {
+		set = append(set, p.volumes[x.Metadata.Name])
+	}
+	return set
+}
+
+// tornCopies returns why the standby of a volume has no copy of its set from one instant, or "".
+func (p *planner) tornCopies(v *Volume) string { return ties.TornCopies(v.Volume, p.lookUp, p.nodes) }
 
 // whyUnfit is like a Filter for all tasks of a volume's group.
 func (p *planner) whyUnfit(v *Volume, n *v1.Node) (why string, lasting bool) {

@@ -28,17 +28,30 @@ func (p *planner) planMove(v *Volume, wanted string, next *step) {
 		next.node, next.isDue = wanted, true
 	case at == "": // its first task binds it
 	case wanted == "" || !v.Metadata.Deleted.IsZero(): // cancels a move that is under way
-		p.advanceMove(v.Volume, at, next)
+		p.advanceMove(v.Volume, at, p.progressOf(v), next)
 	default:
-		p.advanceMove(v.Volume, wanted, next)
+		p.advanceMove(v.Volume, wanted, p.progressOf(v), next)
 	}
 }
 
+// progress is how far all volumes of a set have come that move to one node. Their tasks stop once, for all of them.
+type progress struct{ isNear, isCopied bool }
+
+func (p *planner) progressOf(v *Volume) progress {
+	all := progress{isNear: true, isCopied: true}
+	for _, x := range p.setOf(v) {
+		if m := &x.Status.Move; m.To == v.Status.Move.To {
+			all.isNear = all.isNear && m.Near == m.Turn
+			all.isCopied = all.isCopied && m.Arrived == m.Turn && m.Still == m.Turn
+		}
+	}
+	return all
+}
+
 // advanceMove takes the data of a bound volume one step towards a node, which may be its own.
-func (p *planner) advanceMove(v *v1.Volume, to string, next *step) {
+func (p *planner) advanceMove(v *v1.Volume, to string, set progress, next *step) {
 	at, m := v.Status.Node, &next.move
-	isNear := m.Near == m.Turn
-	isCopied := m.To == to && m.Arrived == m.Turn && m.Still == m.Turn
+	isNear, isCopied := set.isNear, m.To == to && set.isCopied
 	mayStopTasks := m.Phase == v1.MoveCopying && isNear
 	hasCopies := m.To != "" || len(m.Leftovers) > 0
 	// The store was restored from a backup. The node keeps its freeze until a later turn, even if it is asked for another.
@@ -100,7 +113,7 @@ func (p *planner) canClear(node string) bool {
 }
 
 // destination returns the wanted node of a volume with a standby. It switches over to that although nobody has
-// named it, if its own node is drained or another volume of its tasks has gone ahead.
+// named it, if its own node is drained or another volume of its tasks is going there or has gone ahead.
 func (p *planner) destination(v *Volume) string {
 	st, own := &v.Status.Standby, p.nodeNamed(v.Status.Node)
 	isWantedElsewhere := v.wanted != "" && v.wanted != v.Status.Node
@@ -109,7 +122,8 @@ func (p *planner) destination(v *Volume) string {
 	}
 	group, _ := p.groupOf(v)
 	hasGoneAhead := func(x *Volume) bool { return x.Status.Node == st.Node && x.Status.Standby.Turn > st.Turn }
-	mustLeave := own.Spec.Drain != "" || slices.ContainsFunc(group, hasGoneAhead)
+	isGoing := func(x *Volume) bool { return x.wanted == st.Node }
+	mustLeave := own.Spec.Drain != "" || slices.ContainsFunc(group, hasGoneAhead) || slices.ContainsFunc(p.setOf(v), isGoing)
 	if mustLeave && p.canSwitch(v) {
 		return st.Node
 	}

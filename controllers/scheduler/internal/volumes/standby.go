@@ -125,6 +125,13 @@ func (p *planner) setTerms(v *Volume, is *v1.VolumeStandbyStatus) {
 		is.Images = images
 	}
 	is.Obstacle = cmp.Or(is.Obstacle, p.switchObstacle(v, is.Node))
+	lacksCopy := func(x *Volume) bool {
+		_, hasCopy := x.Status.Standby.CopyTime(p.tx.Now())
+		return !hasCopy
+	}
+	if !slices.ContainsFunc(p.setOf(v), lacksCopy) { // a missing copy shows on its own volume, and is often just late
+		is.Obstacle = cmp.Or(is.Obstacle, p.tornCopies(v))
+	}
 	if v.Spec.Standby.Failover != v1.FailoverAutomatic {
 		return
 	}

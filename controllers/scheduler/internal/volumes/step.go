@@ -22,20 +22,33 @@ type planner struct {
 	chosen  map[string]string                // the standbys that this run has picked, by volume
 }
 
-// Place takes the next step for each volume, as far as they fit into one commit.
+// Place takes the next step for each volume, as far as they fit into one commit. Those of a set share a commit.
 func (all Index) Place(tx *control.Tx, nodes []*v1.Node, filter Filter) {
 	p := &planner{tx: tx, volumes: all, nodes: nodes, filter: filter,
 		users: map[string]map[string][]*v1.Task{}, chosen: map[string]string{}}
+	isPlanned, isFirst := map[*Volume]bool{}, true
 	for _, name := range meta.SortedKeys(all) {
-		next := p.nextStep(all[name])
-		if !next.isDue {
-			continue
+		var due []meta.Object
+		steps := map[string]step{}
+		for _, v := range p.setOf(all[name]) {
+			if isPlanned[v] {
+				continue
+			}
+			isPlanned[v] = true
+			if next := p.nextStep(v); next.isDue {
+				due, steps[v.Metadata.Name] = append(due, v.Volume), next
+			}
 		}
-		if tx.Room() == 0 {
-			tx.Requeue()
-			return
+		fitsBetterLater := !isFirst && len(due) > 1 && tx.RoomFor(due) < len(due)
+		for _, name := range meta.SortedKeys(steps) {
+			if fitsBetterLater || tx.Room() == 0 {
+				tx.Requeue()
+				return
+			}
+			next := steps[name]
+			next.write(tx, all[name])
+			isFirst = false
 		}
-		next.write(tx, all[name])
 	}
 	all.bindForCronJobs(tx)
 }

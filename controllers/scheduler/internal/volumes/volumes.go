@@ -15,6 +15,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/mobility"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/policy/ties"
 )
 
 // Index has all volumes by name.
@@ -65,7 +66,8 @@ func Same(a, b *v1.Volume) bool {
 	sameSpec := a.Spec == b.Spec && a.Metadata.Deleted.Equal(b.Metadata.Deleted)
 	sameData := x.Made == y.Made && x.StepResult == y.StepResult && v1.DataMissing(a) == v1.DataMissing(b)
 	sameMove := x.Node == y.Node && v1.SameMove(a, b) && sameReports(&x.Move, &y.Move)
-	return sameSpec && sameData && sameMove && sameStandby(a, b)
+	sameSet := a.Metadata.Annotations[ties.AnnotationWrittenWith] == b.Metadata.Annotations[ties.AnnotationWrittenWith]
+	return sameSpec && sameData && sameMove && sameSet && sameStandby(a, b)
 }
 
 func sameReports(x, y *v1.VolumeMove) bool {

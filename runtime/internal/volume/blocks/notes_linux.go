@@ -34,6 +34,9 @@ type notes struct {
 	Batch    int   `json:"batch,omitempty"`
 	Applied  int   `json:"applied,omitempty"`
 	Released int64 `json:"released,omitempty"`
+
+	// Next are the notes of a round that waits for those of other replicas; see Agreement.
+	Next *notes `json:"next,omitempty"`
 }
 
 // indexLog says where an index is stored. Anything behind Length was not committed.

@@ -18,6 +18,10 @@ import (
 type ReceiveOptions struct {
 	// Label, if set, returns what to store with a copy of that time. A round without changes stores nothing.
 	Label func(at time.Time) string
+	// Relabel stores the label even so.
+	Relabel bool
+	// Agreement, if set, makes the round count only together with those of other replicas. Label has to identify it.
+	Agreement *Agreement
 	// Live asks for one pass without a freeze, as a basis for a later round. The copy is not whole after it.
 	Live bool
 	// Background says that no stopped task waits for the round, which then yields the disk to tasks. Live implies it.
@@ -335,10 +339,7 @@ func (c *receiver) result(ctx context.Context, m *mirror.Reader) error {
 	}
 	var err error
 	if digest == c.notes.Index.Digest {
-		err = errors.Join(c.closeFiles(), os.RemoveAll(string(c.stage)))
-		if err == nil && next.Whole && !c.notes.Whole {
-			err = c.writeNotes(next)
-		}
+		err = c.confirm(ctx, next)
 	} else {
 		err = c.commit(ctx, next, digest)
 	}
@@ -346,6 +347,20 @@ func (c *receiver) result(ctx context.Context, m *mirror.Reader) error {
 		c.round = round
 	}
 	return err
+}
+
+// confirm ends a round without changes. It writes only if the copy has become whole, or needs its new label.
+func (c *receiver) confirm(ctx context.Context, next notes) error {
+	if hasNews := next.Whole && (!c.notes.Whole || c.Relabel); !hasNews {
+		next = c.notes
+	}
+	if err := errors.Join(c.closeFiles(), os.RemoveAll(string(c.stage))); err != nil {
+		return err
+	}
+	if err := c.agree(ctx, next); err != nil || next == c.notes {
+		return err
+	}
+	return c.writeNotes(next)
 }
 
 // commit reads the new index, makes the round durable and applies it.
@@ -382,6 +397,9 @@ func (c *receiver) commit(ctx context.Context, next notes, digest Hash) error {
 	}
 	next.Batch, err = c.reserveForJournal(index, need)
 	if err := errors.Join(err, ctx.Err()); err != nil {
+		return err
+	}
+	if err := c.agree(ctx, next); err != nil {
 		return err
 	}
 	c.notes = next // even a failed write may have committed it

@@ -27,6 +27,9 @@ type Replica struct {
 	Memory *Memory
 	// MayRollBack keeps the notes such that release 0.2.2 can go on from them. Each round then hashes the whole index.
 	MayRollBack bool
+	// IsCommitted reports whether another replica of an Agreement has committed the round that a label is of.
+	// If it is nil, none has.
+	IsCommitted func(label string) (bool, error)
 
 	// interrupt lets tests end a call between any two changes to the disk.
 	interrupt func() error
@@ -78,7 +81,7 @@ func (r Replica) Forget() error {
 }
 
 func (r Replica) recover(ctx context.Context) (notes, error) {
-	n, err := r.readNotes()
+	n, err := r.settle()
 	if err != nil || n == (notes{}) {
 		return n, err
 	}

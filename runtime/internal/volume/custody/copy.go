@@ -3,6 +3,7 @@ package custody
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
@@ -165,11 +166,28 @@ func labelCopy(s *state) Step {
 	case s.Label.Whole:
 	case s.didRecycle() || wasFrozen:
 		label.Label = Label{Whole: true, Turn: s.v.Standby.Turn, Time: cmp.Or(s.Frozen.Since, s.Copy.Mark.Made)}
+		if s.v.Standby.Set != "" { // nothing has written the data of any volume here since it was handed over
+			label.Label.Set = s.v.Standby.Turn
+		}
 		return s.once(label)
 	case s.Label.Undated:
 		return s.once(label)
 	}
 	return Step{}
+}
+
+// NextSet returns the Set and the Members of copies after a round that commits them together, given their IDs and present
+// labels. The number stays while the members do, so that the status need not change. Otherwise it is fresh.
+func NextSet(ids []string, labels []Label, fresh int64) (set int64, members string) {
+	if len(ids) < 2 {
+		return 0, ""
+	}
+	set, members = labels[0].Set, strings.Join(ids, ",")
+	differs := func(l Label) bool { return l.Set != set || l.Members != members }
+	if set == 0 || slices.ContainsFunc(labels, differs) {
+		return fresh, members
+	}
+	return set, members
 }
 
 // unseal removes the mark of a copy that is about to be written, so that it is not installed half changed.

@@ -101,6 +101,9 @@ type Label struct {
 	Time  time.Time
 	// Undated means that a pass of a move has completed it, which tells nothing about its age.
 	Undated bool
+	// Set is the same number for copies of one instant, or 0. Members are the IDs of those that were fetched together.
+	Set     int64
+	Members string
 }
 
 // Dir is what is at a place.

@@ -181,6 +181,11 @@ func (r *Result) failure(verb Verb) error {
 // PutAside returns the ID of the last data that the run has made kept data under another name, or "".
 func (r *Result) PutAside() string { return putAside(r.Events).ID }
 
+// HasKeptCopy reports whether the run has made the copy of a standby kept data.
+func (r *Result) HasKeptCopy() bool {
+	return slices.ContainsFunc(r.Events, func(e Event) bool { return e.From.Kind == Copy && putAside([]Event{e}).Kind != "" })
+}
+
 func putAside(events []Event) (last Place) {
 	for _, e := range events {
 		isKept := e.Verb == Rename && e.At.Kind == Kept && e.Err == nil

@@ -78,11 +78,11 @@ func TestWhenTheLastLeaseEnds(t *testing.T) {
 	} {
 		var f Follower
 		v := host.Volume{From: "n1", Move: host.MoveFollow, Standby: host.Standby{Turn: 1, MaxLoss: time.Hour, Delegation: 5}}
-		f.Next(v, 0)
+		Next([]Member{{&f, v}}, 0)
 		f.Renew("n1", Request{Turn: 1, Lease: shortLease}, granted)
 		f.Offered(c.offered)
 		v.Turn, v.Move, v.Standby.Delegation = 2, c.move, c.onRecord
-		f.Next(v, seen)
+		Next([]Member{{&f, v}}, seen)
 		if got := f.fencedAt(); got != c.want {
 			t.Errorf("%s: fenced at %s, want %s", name, got, c.want)
 		}

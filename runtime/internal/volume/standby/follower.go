@@ -24,6 +24,8 @@ const (
 type Follower struct {
 	// Time is that of the whole copy, or zero if there is none.
 	Time time.Time
+	// Set is the same number for copies of one instant, or 0.
+	Set int64
 	// Sealed is the turn for which the copy is ready to replace the data, or 0.
 	Sealed int64
 	// Outdated means that the primary has been allowed to write beyond maxLoss. Save puts it on disk.
@@ -60,9 +62,9 @@ type Round struct {
 // Result is how a Round ended.
 type Result struct {
 	Err error
-	// Time and Sealed are what is on disk now, as in Follower.
-	Time   time.Time
-	Sealed int64
+	// Time, Set and Sealed are what is on disk now, as in Follower.
+	Time        time.Time
+	Set, Sealed int64
 	// Age is how old a copy is that has just been fetched.
 	Age time.Duration
 	// CaughtUp is the primary's answer to the copy, see Primary.Copied.
@@ -80,6 +82,8 @@ func sameWork(a, b host.Volume) bool {
 func fellBehind(was, is host.Volume) bool {
 	return is.Standby.Behind != 0 && is.Standby.Behind != was.Standby.Behind
 }
+
+func hasNewSet(was, is host.Volume) bool { return was.Standby.Set != is.Standby.Set }
 
 func (f *Follower) forced() bool {
 	return f.view.Move == host.MoveFailOver || f.view.Move == host.MovePromote
@@ -102,12 +106,12 @@ func (f *Follower) mayTakeOver(now time.Duration) bool {
 	return f.forced() && !losesTooMuch && now >= f.fencedAt()
 }
 
-// Next takes a view of the cluster. It returns a round to start, if one is due, and whether to cancel the running one.
-func (f *Follower) Next(v host.Volume, now time.Duration) (start *Round, cancel bool) {
+// see takes a view of the cluster.
+func (f *Follower) see(v host.Volume, now time.Duration) {
 	if !sameWork(v, f.view) {
 		f.quietSince, f.due, f.failures = now, now, 0
 	}
-	if fellBehind(f.view, v) || v.Standby.Every != f.view.Standby.Every {
+	if fellBehind(f.view, v) || hasNewSet(f.view, v) || v.Standby.Every != f.view.Standby.Every {
 		f.due = now
 	}
 	if hasDelegated(f.view, v) {
@@ -115,22 +119,19 @@ func (f *Follower) Next(v host.Volume, now time.Duration) (start *Round, cancel 
 		f.due = now                        // the offer of a copy has to confirm it
 	}
 	f.view = v
-	takesOver := f.mayTakeOver(now)
-	if f.running != nil {
-		obsolete := f.running.Volume.From != v.From
-		return nil, obsolete || takesOver && f.running.Fetch
-	}
-	if f.Sealed != 0 && f.Sealed >= v.Turn {
-		return nil, false
-	}
-	if f.silence.ask(now) {
-		f.due = now
-	}
-	if firstTry := takesOver && f.ended.Fetch; now < f.due && !firstTry {
-		return nil, false
-	}
-	f.running = &Round{Volume: v, Fetch: !takesOver, Seal: takesOver || v.Move == host.MoveFinish, began: now, warnings: f.warnings}
-	return f.running, false
+}
+
+func (f *Follower) isSealed() bool { return f.Sealed != 0 && f.Sealed >= f.view.Turn }
+
+// mustCancel reports whether the running round is of no use any more.
+func (f *Follower) mustCancel(now time.Duration) bool {
+	obsolete := f.running.Volume.From != f.view.From
+	return obsolete || f.mayTakeOver(now) && f.running.Fetch
+}
+
+func (f *Follower) begin(fetch, seal bool, now time.Duration) *Round {
+	f.running = &Round{Volume: f.view, Fetch: fetch, Seal: seal, began: now, warnings: f.warnings}
+	return f.running
 }
 
 // Succeed is for a new follower on a node that may have been the primary. Data that it has handed over is at least as
@@ -148,7 +149,7 @@ func (f *Follower) Found(at time.Time) {
 // End takes the result of the running round.
 func (f *Follower) End(res Result, now time.Duration) {
 	r := *f.running
-	f.running, f.ended, f.Sealed = nil, r, res.Sealed
+	f.running, f.ended, f.Set, f.Sealed = nil, r, res.Set, res.Sealed
 	f.Found(res.Time)
 	fetched := r.Fetch && res.Err == nil
 	if fetched || res.TooBusy {
@@ -168,7 +169,7 @@ func (f *Follower) End(res Result, now time.Duration) {
 		f.due = now + max(every, 4*took) // each attempt reads the busy files, which the tasks need the disk for
 	}
 	isAskedForCopy := r.warnings != f.warnings || fellBehind(r.Volume, f.view) || hasDelegated(r.Volume, f.view)
-	if !sameWork(r.Volume, f.view) || isAskedForCopy {
+	if !sameWork(r.Volume, f.view) || hasNewSet(r.Volume, f.view) || isAskedForCopy {
 		f.due = now
 	}
 	if fetched {
@@ -212,7 +213,7 @@ func (f *Follower) Renew(node string, r Request, now time.Duration) Verdict {
 // State returns what the standby has to report.
 func (f *Follower) State(now time.Duration) host.VolumeState {
 	v := f.view
-	report := &host.StandbyState{Copy: v1.StandbyCopy{Turn: v.Standby.Turn, Outdated: f.Outdated}}
+	report := &host.StandbyState{Copy: v1.StandbyCopy{Turn: v.Standby.Turn, Set: f.Set, Outdated: f.Outdated}}
 	wakeAt := func(at time.Duration) {
 		if at > now && (report.Again == 0 || at-now < report.Again) {
 			report.Again = at - now

@@ -24,14 +24,14 @@ func TestStandbyReportsAnExpiredLease(t *testing.T) {
 			var f Follower
 			v := host.Volume{From: "n1", Move: host.MoveFollow}
 			v.Standby = host.Standby{Turn: 1, Every: time.Hour, MaxLoss: 2 * time.Hour, Delegation: c.delegation}
-			f.Next(v, 0)
+			Next([]Member{{&f, v}}, 0)
 			f.Renew("n1", Request{Turn: 1, Lease: c.lease}, renewed)
 			f.Offered(5) // too early to prove anything
 			f.End(Result{Time: time.Unix(1, 0)}, renewed)
 			if wakes := f.State(renewed).Standby.Again == c.lease/2; wakes != c.asks {
 				t.Errorf("wakes after half of the lease = %t, want %t", wakes, c.asks)
 			}
-			if round, _ := f.Next(v, renewed+c.lease/2); (round != nil) != c.asks {
+			if round := Next([]Member{{&f, v}}, renewed+c.lease/2)[0].Start; (round != nil) != c.asks {
 				t.Errorf("round = %v, want one: %t", round, c.asks)
 			}
 			if c.answers {
