@@ -61,8 +61,8 @@ func (c *checker) removedSchedules(from, to *v1.Volume) {
 		c.add(ScheduleRemoved, to.Key(), text, to.Metadata.Name, "snapshots", from.Spec.Snapshots.Every, "snapshots")
 	}
 	if from.Spec.Standby.Every > 0 && to.Spec.Standby.Every == 0 {
-		c.add(ScheduleRemoved, to.Key(), "volume %s loses its standby and the copy there, since the files have no "+
-			"spec.standby; to keep it, add it (in a Compose file, under x-warren): warrenctl help standby", to.Metadata.Name)
+		c.add(ScheduleRemoved, to.Key(), "volume %s loses its standby, which keeps its last copy, since the files have no "+
+			"spec.standby; for further copies, add it (in a Compose file, under x-warren): warrenctl help standby", to.Metadata.Name)
 	}
 }
 
