@@ -193,3 +193,33 @@ func (m *machine) lastVolumeChange() string {
 	})
 	return fmt.Sprintf(" %s at %d", name, newest)
 }
+
+// TestVolumeIsMadeAgainAfterFailover deletes a volume while its former node is away, which then keeps the lost row.
+func TestVolumeIsMadeAgainAfterFailover(t *testing.T) {
+	t.Parallel()
+	m, a, b := startWithStandby(t, "1h")
+	a.rows(http.MethodPost, a.onlyTask().Status.Address)
+	m.c.succeed(a.Reboot())
+	m.AwaitNodes(v1.NodeDown, "a")
+	m.Ctl("volume", "promote", "db", "--yes")
+	b.awaitRowCount("0")
+	for range 2 {
+		b.rows(http.MethodPost, b.onlyTask().Status.Address)
+	}
+
+	m.Ctl("delete", "service/db")
+	m.Ctl("delete", "volume/db", "--wait")
+	b.ImportImage(m) // it has only the digest, and a new service asks for the tag
+	m.Apply(rows, "--wait")
+	b.awaitRowCount("2")
+
+	a.Start("run")
+	kept := ""
+	m.Await("a reports its data", func() bool {
+		kept = regexp.MustCompile(`(?m)^db-\d+`).FindString(m.Ctl("volume", "kept"))
+		return kept != ""
+	})
+	m.Ctl("volume", "adopt", "old", kept)
+	m.Apply(strings.ReplaceAll(rows, "db", "old"), "--wait")
+	a.awaitRowCount("1")
+}

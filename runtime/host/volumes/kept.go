@@ -71,7 +71,11 @@ func (c *custodian) removeKept(id string) error {
 	if mayExist(c.find(id)) { // a recovered cluster uses that ID again, and the snapshots with it
 		return c.removeAll(gone)
 	}
-	return errors.Join(c.removeSnapshots(id), c.removeAll(gone), osfile.Remove(c.damageFile(id)))
+	var notes error
+	if c.views.isUnclaimed(id) { // a former standby has left them
+		notes = errors.Join(osfile.Remove(c.termsFile(id)), osfile.Remove(c.outdatedFile(id)))
+	}
+	return errors.Join(notes, c.removeSnapshots(id), c.removeAll(gone), osfile.Remove(c.damageFile(id)))
 }
 
 // discardKept gives kept data the name under which it is removed.
