@@ -86,6 +86,8 @@ var featureSince = map[Feature]string{
 
 	FeatureCheckpoints: "0.2.7",
 
+	FeatureStandbySets: "0.2.7",
+
 	FeatureImageVolumes: "0.2.7",
 }
 

@@ -89,6 +89,8 @@ const (
 
 	FeatureCheckpoints Feature = "Checkpoints" // snapshots before updates, the restores in the status of a volume, and jobs that they undo
 
+	FeatureStandbySets Feature = "StandbySets" // it copies the volumes of a task at one instant, and knows status.standby.copy.set
+
 	FeatureImageVolumes Feature = "ImageVolumes" // as the leader, it adds the volumes of images to services that are not from Compose
 )
 
