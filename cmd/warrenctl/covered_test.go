@@ -96,7 +96,6 @@ var proven = map[string]string{
 	"volume backup --output":          savedAndRestored,
 	"volume backup --to-directory":    savedAndRestored,
 	"volume backup --to-node":         savedElsewhere,
-	"volume backup --passphrase-file": savedAndRestored,
 	"volume verify":                   savedAndRestored,
 	"volume verify --passphrase-file": savedAndRestored,
 	"volume restore --node":           savedElsewhere,

@@ -72,7 +72,9 @@ func (Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (contro
 		switch {
 		case op.Status.Phase.Terminal():
 			// The newest backup of a volume stays, so that why can name it when the data is lost.
-			if (!exists || backups[op.Spec.Volume] != op) && !r.wakeAt(op.Status.Updated.Add(keepEnded)) {
+			// So does an operation that keeps tasks waiting.
+			isNeeded := exists && (backups[op.Spec.Volume] == op || op.Status.Turn != 0 && op.Status.Turn == v.Status.Step.Turn)
+			if !isNeeded && !r.wakeAt(op.Status.Updated.Add(keepEnded)) {
 				tx.Delete(op)
 			}
 		case !exists || op.Status.VolumeUID != 0 && op.Status.VolumeUID != v.Metadata.UID:
@@ -81,7 +83,11 @@ func (Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (contro
 			open[op.Spec.Volume] = append(open[op.Spec.Volume], op)
 		}
 	}
+	begun := r.beginSets(operations, open)
 	for _, v := range volumes {
+		if begun[v.Metadata.Name] {
+			continue
+		}
 		ops := open[v.Metadata.Name]
 		ops = ops[:min(len(ops), maxOpen)]
 		if tx.Room() <= len(ops) {
@@ -125,11 +131,11 @@ func (r *run) volume(v *v1.Volume, ops []*v1.VolumeOperation) {
 	if r.driveConversion(v, conversion) {
 		return
 	}
-	if v.Status.Step.Turn != 0 {
+	if v.Status.Step.Turn != 0 && !r.holdsTasks(v) {
 		r.followStep(v, owner, moves)
 	}
 	for _, op := range waiting {
-		if r.begin(v, op, moves) {
+		if r.begin(r.withoutHold(v, op), op, moves) {
 			return
 		}
 	}

@@ -140,7 +140,7 @@ func TestComposeDirectories(t *testing.T) {
 	has("an undo", "written", noFile, "one")
 
 	write(t, at("pass"), "a passphrase for the test")
-	backup := []string{at("data.volume"), "--passphrase-file=" + at("pass")}
+	backup := []string{at("data.volume"), "--passphrase-file=" + at("pass"), "--alone"}
 	w.Ctl(append([]string{"volume", "backup", "shop-dir-data", "-o"}, backup...)...)
 	w.Ctl("volume", "reset", "shop-dir-data")
 	replaced()

@@ -22,6 +22,7 @@ import (
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/policy/health"
+	"warren.io/warren/runtime/policy/ties"
 )
 
 // volumeCopy is a snapshot or a backup.
@@ -159,6 +160,7 @@ func (s *server) planVolumeAction(ctx context.Context, x *site.Site, q request) 
 		p.Notes = ctl.EscapeAll(err.Error())
 		return p
 	}
+	p.noteCompanions()
 	p.Command = ctl.EscapeAll(strings.Join(ctl.Collect(p.verbs, func(verb []string) string { return commandLine(arguments(x, verb...)) }), " &&\n"))
 	p.preview.Digest = fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%d %q %q %q", p.volume.Metadata.UID, p.Command, p.Effects, p.basis)))
 	return p
@@ -178,6 +180,22 @@ func (p *volumePlan) users() string {
 	})
 	slices.Sort(names)
 	return cmp.Or(strings.Join(slices.Compact(names), ", "), "nothing")
+}
+
+// noteCompanions names the volumes that an action concerns as well, since tasks write them together with this one.
+func (p *volumePlan) noteCompanions() {
+	var names []string
+	for _, v := range ties.Belonging(p.volume, func(name string) (*v1.Volume, bool) {
+		v, err := volumeIn(p.state, name)
+		return v, err == nil
+	}) {
+		if v.Metadata.Name != p.Name {
+			names = append(names, ctl.RefName(v1.VolumeKind.Name, v.Metadata.Name))
+		}
+	}
+	if len(names) > 0 {
+		p.effect("does the same for", strings.Join(names, ", "))
+	}
 }
 
 func (p *volumePlan) snapshot() error {

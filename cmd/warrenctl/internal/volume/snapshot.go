@@ -69,12 +69,15 @@ func createSnapshot(p *ctl.Program, c *cli.Context) error {
 		return err
 	}
 	bar := &printer.Progress{Program: p, What: "copied"}
-	made, err := s.Host.Snapshot(c.Context, volume, name, bar.Copied)
+	made, err := s.Host.Snapshot(withAlone(c), volume, name, bar.Copied)
 	if bar.End(); err != nil {
 		return withSnapshotHint(err, volume)
 	}
 	still := ctl.When(made.Still > 0, fmt.Sprintf("; tasks were paused for %s", max(made.Still.Round(time.Millisecond), time.Millisecond)))
 	p.Printf("snapshot %s@%s created: %s%s\n", volume, made.Name, v1.Size(meta.Bytes(made.Size)), still)
+	for _, other := range volumeNames(made.With) {
+		p.Printf("snapshot %s@%s created\n", other, made.Name)
+	}
 	return nil
 }
 
@@ -93,11 +96,14 @@ func restoreSnapshot(p *ctl.Program, c *cli.Context) error {
 	snapshots, _ := s.Host.ListSnapshots(c.Context, volume) // only for a warning; the restore reports what is wrong
 	noteBusyTasks(p, c.Context, s, volume)
 	bar := &printer.Progress{Program: p, What: "copied"}
-	aside, err := s.Host.RestoreSnapshot(c.Context, volume, name, bar.Copied)
+	aside, err := s.Host.RestoreSnapshot(withAlone(c), volume, name, bar.Copied)
 	if bar.End(); err != nil {
 		return withSnapshotHint(err, volume)
 	}
 	p.Printf("volume/%s restored from %s@%s\n", volume, volume, name)
+	for _, other := range volumeNames(aside.With) {
+		p.Printf("volume/%s restored to the same moment\n", other)
+	}
 	notePreviousData(p, volume, aside)
 	if i := slices.IndexFunc(snapshots, func(x host.Snapshot) bool { return x.Name == name }); i >= 0 {
 		noteLaterJobs(p, c.Context, s, volume, snapshots[i].Made)
@@ -232,14 +238,41 @@ func removeVolumes(p *ctl.Program, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, one := range snapshots {
-		if err := s.Host.RemoveSnapshot(c.Context, one[0], one[1]); err != nil {
-			return withSnapshotHint(err, one[0])
-		}
-		p.Printf("snapshot %s@%s removed\n", one[0], one[1])
+	if err := removeSnapshots(p, withAlone(c), s, snapshots); err != nil {
+		return err
 	}
 	if len(keys) == 0 {
 		return nil
 	}
 	return resource.Delete(p, c, s, keys)
+}
+
+// removeSnapshots removes some snapshots, given by volume and name, each with its set.
+func removeSnapshots(p *ctl.Program, ctx context.Context, s *client.Store, snapshots [][2]string) error {
+	find := func(volume, name string) (_ host.Snapshot, isGone bool) {
+		all, err := s.Host.ListSnapshots(ctx, volume)
+		if i := slices.IndexFunc(all, func(x host.Snapshot) bool { return x.Name == name }); i >= 0 {
+			return all[i], false
+		}
+		return host.Snapshot{}, err == nil
+	}
+	wentAlong := map[[2]string]bool{}
+	for _, one := range snapshots {
+		if wentAlong[one] {
+			continue
+		}
+		volume, name := one[0], one[1]
+		was, _ := find(volume, name) // the removal reports what is wrong
+		if err := s.Host.RemoveSnapshot(ctx, volume, name); err != nil {
+			return withSnapshotHint(err, volume)
+		}
+		p.Printf("snapshot %s@%s removed\n", volume, name)
+		for _, other := range volumeNames(was.With) {
+			if _, isGone := find(other, name); isGone && !host.IsAlone(ctx) {
+				wentAlong[[2]string{other, name}] = true
+				p.Printf("snapshot %s@%s removed\n", other, name)
+			}
+		}
+	}
+	return nil
 }

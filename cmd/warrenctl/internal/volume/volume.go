@@ -97,7 +97,9 @@ func Command(p *ctl.Program) *cli.Command {
 		Description: "To create a volume, use warrenctl create volume; to show one, warrenctl describe volume/NAME.",
 		Subcommands: []*cli.Command{
 			{Name: "snapshot", Usage: "create a snapshot of the data on its node", ArgsUsage: "VOLUME [SNAPSHOT]", Action: p.Action(createSnapshot),
-				Description: "Tasks can keep writing, except for a moment at the end. The default name is the time (UTC)."},
+				Description: "Tasks can keep writing, except for a moment at the end. The default name is the time (UTC).\n" +
+					"The volumes that a task writes together with this one get a snapshot of the same name and moment.",
+				Flags: []cli.Flag{aloneFlag()}},
 			{Name: "snapshots", Usage: "list the snapshots of a volume", ArgsUsage: "VOLUME", Action: p.Action(listSnapshots), Flags: []cli.Flag{
 				&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "json, yaml or name"}, snapshotNodeFlag()}},
 			explainServerVolume(p, volumeBackupCommand(p)),
@@ -112,7 +114,7 @@ func Command(p *ctl.Program) *cli.Command {
 			{Name: "rm", Aliases: []string{"remove"}, Usage: "delete a snapshot, kept data, or a volume that no service uses",
 				ArgsUsage: "VOLUME@SNAPSHOT|VOLUME... | --kept DATA...", Action: p.Action(removeVolumes),
 				Description: "The data of a deleted volume is kept on its node unless the volume has retain: Delete, as with warrenctl delete volume/NAME.",
-				Flags:       []cli.Flag{snapshotNodeFlag(), &cli.BoolFlag{Name: "kept", Usage: "delete kept data, such as db-17, with its snapshots, permanently"}}},
+				Flags:       []cli.Flag{snapshotNodeFlag(), aloneFlag(), &cli.BoolFlag{Name: "kept", Usage: "delete kept data, such as db-17, with its snapshots, permanently"}}},
 		},
 	}
 }

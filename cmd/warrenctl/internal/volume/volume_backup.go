@@ -32,11 +32,13 @@ func volumeBackupCommand(p *ctl.Program) *cli.Command {
 		Name: "backup", Usage: "back up the data of a volume to an encrypted file", ArgsUsage: "NAME", Action: p.Action(backupVolume),
 		Description: "The file holds the data at one point in time; tasks keep running. It is compressed and encrypted on the volume's node.\n" +
 			"Run the same command again to continue after an interruption. `warrenctl volume verify FILE` checks the file, and\n" +
-			"`warrenctl volume restore NAME --from FILE` restores it.",
+			"`warrenctl volume restore NAME --from FILE` restores it. The volumes that a task writes together with this one are\n" +
+			"backed up at the same moment, each to its own file; -o then names a directory.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "write to this `FILE` on this machine"},
 			&cli.StringFlag{Name: "to-directory", Usage: "write to this `DIR` on the volume's node, which must allow it: warren run --allow-host-path"},
 			&cli.StringFlag{Name: "to-node", Usage: "store the backup on the node with this `NAME`"}, ctl.PassphraseFlag(), stopTasksFlag(),
+			aloneFlag(),
 		},
 	}
 }
@@ -53,6 +55,7 @@ type volumeBackup struct {
 	newSeal    *encryption.Blocks
 	startOver  bool // the data of an earlier attempt cannot be used
 	snapshot   string
+	inSet      bool // no other snapshot will do
 	written    int64
 }
 
@@ -87,6 +90,11 @@ func backupVolume(p *ctl.Program, c *cli.Context) error {
 	w.cluster = clusterID(c.Context, w.s)
 	if w.passphrase, err = encryption.NewPassphrase(c.String("passphrase-file"), p.Getenv); err != nil {
 		return ctl.PassphraseError(err)
+	}
+	if together, err := volumesToBackUp(c, w.s, w.v); err != nil {
+		return err
+	} else if len(together) > 1 {
+		return w.writeSet(c, together)
 	}
 	where := ""
 	err = duringBackup(p, c.Context, w.s, w.v, c.Bool("stop-tasks"), func() (string, error) {
@@ -188,7 +196,8 @@ func (w *volumeBackup) openPartial(r io.Reader, where string) (*volumebackup.Rea
 		return nil, nil, ctl.WithHint(fmt.Errorf("%s is an incomplete backup with another passphrase", where),
 			"that passphrase to continue it, or delete that file")
 	}
-	if err == nil && !w.startOver && in.About.VolumeID() == v1.DataID(w.v.Metadata.Name, w.v.Metadata.UID) && in.About.Cluster == w.cluster { // or it is too short
+	mayContinue := err == nil && !w.startOver && (!w.inSet || in.About.Snapshot == w.snapshot)
+	if mayContinue && in.About.VolumeID() == v1.DataID(w.v.Metadata.Name, w.v.Metadata.UID) && in.About.Cluster == w.cluster { // or it is too short
 		w.snapshot = in.About.Snapshot
 		return in, in.Blocks, nil
 	}
@@ -223,7 +232,7 @@ func (w *volumeBackup) writeLocal(ctx context.Context) (string, error) {
 	}
 	wish.Snapshot, wish.Head, wish.Key = w.snapshot, b.Header(), b.Key()
 	if !end {
-		if err := w.fetch(ctx, f, at, wish); errors.Is(err, host.ErrNoFile) && wish.Snapshot != "" {
+		if err := w.fetch(ctx, f, at, wish); errors.Is(err, host.ErrNoFile) && wish.Snapshot != "" && !w.inSet {
 			w.p.Note("the snapshot of %s no longer exists; starting over", part)
 			if w.startOver, w.snapshot = true, ""; errors.Join(f.Truncate(0), f.Close()) == nil {
 				return w.writeLocal(ctx)
@@ -301,7 +310,7 @@ func (w *volumeBackup) writeRemote(ctx context.Context) (string, error) {
 		return nil
 	})
 	bar.End()
-	if errors.Is(err, host.ErrNoFile) && wish.Snapshot != "" {
+	if errors.Is(err, host.ErrNoFile) && wish.Snapshot != "" && !w.inSet {
 		w.startOver, w.snapshot = true, ""
 		return w.writeRemote(ctx)
 	}

@@ -104,25 +104,30 @@ func hasSucceeded(s v1.VolumeOperationStatus) bool { return s.Phase == v1.Operat
 // replaceData carries out a Restore, a Reset or a Convert, and says where the previous data is.
 func replaceData(p *ctl.Program, ctx context.Context, s *client.Store, most ctl.Timeout, request *v1.VolumeOperation,
 	with ...store.Op) error {
-	spec := request.Spec
 	op, err := startOperation(p, ctx, s, request, with...)
 	if err != nil {
 		return err
 	}
-	noteBusyTasks(p, ctx, s, spec.Volume)
+	noteBusyTasks(p, ctx, s, request.Spec.Volume)
+	return op.awaitReplaced(ctx, most)
+}
+
+// awaitReplaced waits for the end of an operation of replaceData.
+func (o *operation) awaitReplaced(ctx context.Context, most ctl.Timeout) error {
+	p, spec := o.p, o.Spec
 	timed, _, cancel := most.Context(ctx)
 	defer cancel()
-	switch err := op.await(timed, hasSucceeded); {
+	switch err := o.await(timed, hasSucceeded); {
 	case ctl.TimedOut(ctx, timed, err):
-		return &ctl.ExitError{Err: fmt.Errorf("%s has not finished %s; it continues", op.ref(), most), Code: ctl.CodeTimeout,
+		return &ctl.ExitError{Err: fmt.Errorf("%s has not finished %s; it continues", o.ref(), most), Code: ctl.CodeTimeout,
 			Hint: "warrenctl why volume/" + spec.Volume}
 	case ctx.Err() != nil:
-		p.Note("the operation continues: warrenctl get %s", op.ref())
+		p.Note("the operation continues: warrenctl get %s", o.ref())
 		return ctx.Err()
 	case err != nil:
 		return err
-	case op.Status.Snapshot != "":
-		p.Note("the previous data is in the snapshot %s@%s", spec.Volume, op.Status.Snapshot)
+	case o.Status.Snapshot != "":
+		p.Note("the previous data is in the snapshot %s@%s", spec.Volume, o.Status.Snapshot)
 	}
 	return nil
 }

@@ -36,14 +36,15 @@ func volumeRestoreCommand(p *ctl.Program) *cli.Command {
 		Description: "Tasks that use the volume are stopped and then started with the restored data. A backup can also be restored when the data is\n" +
 			"lost, when its node was removed, and into a new volume. From a directory the newest backup is used; without a VOLUME, that\n" +
 			"of each volume whose data is gone. If it has backups of unrelated volumes with the same name, you have to name the file.\n" +
-			"TARGET is the name of a BackupTarget, and URL a target that this machine reads: warrenctl help restore",
+			"TARGET is the name of a BackupTarget, and URL a target that this machine reads: warrenctl help restore\n" +
+			"The volumes that a task writes together with this one are restored to the same moment.",
 		Action: p.Action(restoreVolume),
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "from", Usage: "the `SOURCE`: a BackupTarget, a URL, a directory, or a backup file, on this machine or as NODE:FILE"},
 			dataNodeFlag(), ctl.PassphraseFlag(),
 			&cli.BoolFlag{Name: "replace", Usage: "with a directory and no VOLUME: also restore volumes that have data"},
 			&cli.BoolFlag{Name: discardFlag, Usage: "if there is no room for both: verify the backup, then delete the current data for good"},
-			ctl.TimeoutFlag(untilReplaced),
+			aloneFlag(), ctl.TimeoutFlag(untilReplaced),
 		}, TargetFlags()...),
 	}
 }
@@ -111,7 +112,8 @@ func restoreVolume(p *ctl.Program, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	return restoreVolumeBackup(p, c, s, t, f, r, from)
+	first := backupFile{f, r, from}
+	return restoreFiles(p, c, s, t, first, besideFile(p, c, first))
 }
 
 // missingVolumeError explains why a restore needs a volume: its source is no directory on this machine.
@@ -215,21 +217,30 @@ func stagedID(volume string, head []byte) string {
 
 // put puts data in place that has arrived on the node, and creates the volume if it does not exist.
 func (t target) put(p *ctl.Program, c *cli.Context, s *client.Store, data, from string) error {
-	var with []store.Op
+	op, with := t.operation(data, from)
+	if err := replaceData(p, c.Context, s, ctl.TimeoutOf(c), op, with...); err != nil {
+		return err
+	}
+	t.noteWishedNode(p)
+	return nil
+}
+
+// operation returns what put commits.
+func (t target) operation(data, from string) (op *v1.VolumeOperation, with []store.Op) {
 	if !t.exists {
 		with = append(with, store.CreateOp(t.volume))
 	}
 	spec := v1.VolumeOperationSpec{Volume: t.volume.Metadata.Name, Type: v1.OperationRestore, Node: t.node, Data: data, File: from}
-	op := newOperation(spec)
+	op = newOperation(spec)
 	op.Metadata.Annotate(provenance.Incoming, t.records)
 	provenance.SetDataTime(op, t.dataTime)
-	if err := replaceData(p, c.Context, s, ctl.TimeoutOf(c), op, with...); err != nil {
-		return err
-	}
+	return op, with
+}
+
+func (t target) noteWishedNode(p *ctl.Program) {
 	if at := t.volume.Spec.Node; at != "" && at != t.node && at != t.volume.Status.Standby.Left {
-		p.Note("warning: spec.node of volume %s names node %s; the data moves there as soon as it can", spec.Volume, at)
+		p.Note("warning: spec.node of volume %s names node %s; the data moves there as soon as it can", t.volume.Metadata.Name, at)
 	}
-	return nil
 }
 
 // restorable is the backup of a volume, in a file or on a target.
@@ -245,15 +256,10 @@ type restorable struct {
 	send func() error
 }
 
-// restoreVolumeBackup restores a backup file into a volume.
-func restoreVolumeBackup(p *ctl.Program, c *cli.Context, s *client.Store, t target, f io.ReadSeeker, r *volumebackup.Reader,
-	from string) error {
-	name := t.volume.Metadata.Name
-	b := restorable{about: r.About, name: from, staged: stagedID(name, r.Blocks.Header())}
-	if t.site.checkRelease(t.node) != nil {
-		t.warn(p, c, s, b)
-		return restoreError(name, restoreWithoutOperation(p, c.Context, s, t, f, r, from))
-	}
+// restorableFile describes a backup file for a volume.
+func restorableFile(p *ctl.Program, c *cli.Context, s *client.Store, t target, f io.ReadSeeker, r *volumebackup.Reader,
+	from string) restorable {
+	b := restorable{about: r.About, name: from, staged: stagedID(t.volume.Metadata.Name, r.Blocks.Header())}
 	inFile := func(size volumebackup.Totals, err error) (volumebackup.Totals, error) {
 		if err != nil {
 			err = fmt.Errorf("%s %w", from, err)
@@ -273,7 +279,7 @@ func restoreVolumeBackup(p *ctl.Program, c *cli.Context, s *client.Store, t targ
 		return err
 	}
 	b.send = func() error { return sendData(p, c.Context, s, t.node, putRequest(b.staged, r.Blocks, r.About), f) }
-	return t.restore(p, c, s, b)
+	return b
 }
 
 // warn says why a backup may not be the data that the user wants.
@@ -296,22 +302,31 @@ func (t target) warn(p *ctl.Program, c *cli.Context, s *client.Store, b restorab
 
 // restore restores a backup into the volume. If that has data, the data becomes a snapshot.
 func (t target) restore(p *ctl.Program, c *cli.Context, s *client.Store, b restorable) error {
-	name, v := t.volume.Metadata.Name, t.volume
+	name := t.volume.Metadata.Name
 	t.warn(p, c, s, b)
-	t.records, t.dataTime = b.about.Records, b.about.Created
-	if err := (transfer{p, c, s, t, b}).run(); err != nil {
+	if err := (transfer{p, c, s, t.withDataOf(b), b}).run(); err != nil {
 		return restoreError(name, err)
 	}
-	switch {
+	t.printRestored(p, b)
+	noteLaterJobs(p, c.Context, s, name, b.about.Created)
+	return nil
+}
+
+// withDataOf returns the target with what a backup says about its data.
+func (t target) withDataOf(b restorable) target {
+	t.records, t.dataTime = b.about.Records, b.about.Created
+	return t
+}
+
+func (t target) printRestored(p *ctl.Program, b restorable) {
+	switch name := t.volume.Metadata.Name; {
 	case !t.exists:
 		p.Printf("volume/%s created\n", name)
-	case !v.Status.Made:
+	case !t.volume.Status.Made:
 		p.Printf("volume/%s has the data of the backup\n", name)
 	default:
 		p.Printf("volume/%s restored from %s\n", name, b.name)
 	}
-	noteLaterJobs(p, c.Context, s, name, b.about.Created)
-	return nil
 }
 
 // noteLaterJobs names the jobs whose work a restore may have undone. A migration need neither mount the volume nor

@@ -29,22 +29,32 @@ func restoreDirectory(p *ctl.Program, c *cli.Context, s *client.Store, name, dir
 	if err != nil {
 		return ctl.PassphraseError(err)
 	}
-	newest, unreadable := volumebackup.NewestIn(dir, passphrases, time.Now())
+	files, unreadable := volumebackup.ReadDirectory(dir, passphrases)
+	newest := files.WithoutHalves().Newest(time.Now())
+	if c.Bool(aloneName) {
+		newest = files.Newest(time.Now())
+	}
 	if name != "" {
 		maps.DeleteFunc(newest, func(volume string, _ volumebackup.Candidate) bool { return volume != name })
 	}
 	if len(newest) == 0 {
 		return errors.Join(fmt.Errorf("volume restore: %s has no backup of %s", dir, strings.TrimSpace("a volume "+name)), unreadable)
 	}
-	failures, restored := []error{unreadable}, false
+	failures, restored := []error{unreadable}, map[string]bool{}
 	for _, volume := range slices.Sorted(maps.Keys(newest)) {
-		done, err := restoreIfGone(p, c, s, newest[volume], name != "" || c.Bool("replace"))
-		failures, restored = append(failures, err), restored || done
+		if restored[volume] { // with another one
+			continue
+		}
+		done, err := restoreIfGone(p, c, s, files, newest[volume], name != "" || c.Bool("replace"))
+		for _, one := range done {
+			restored[one] = true
+		}
+		failures = append(failures, err)
 	}
 	if name == "" {
 		failures = append(failures, checkNoneLeftOut(p, c, s, dir, newest))
 	}
-	if err := errors.Join(failures...); err != nil || restored {
+	if err := errors.Join(failures...); err != nil || len(restored) > 0 {
 		return err
 	}
 	return ctl.WithHint(errors.New("nothing was restored: all of these volumes have their data"), "--replace, to go back to the backups")
@@ -71,12 +81,13 @@ func rivalsError(b volumebackup.Candidate, cluster string, v *v1.Volume) error {
 		v.Metadata.Name, why, text.String())
 }
 
-// restoreIfGone restores a backup unless its volume has data, and reports whether it did.
-func restoreIfGone(p *ctl.Program, c *cli.Context, s *client.Store, b volumebackup.Candidate, replace bool) (bool, error) {
+// restoreIfGone restores a backup unless its volume has data, and returns the volumes that it has restored.
+func restoreIfGone(p *ctl.Program, c *cli.Context, s *client.Store, files volumebackup.Directory, b volumebackup.Candidate, replace bool) (
+	[]string, error) {
 	about, cluster := b.Reader.About, clusterID(c.Context, s)
 	x, err := ReadSite(c.Context, s)
 	if err != nil {
-		return false, err
+		return nil, err
 	}
 	wish := c.String("node")
 	v := resource.Named(x.volumes, about.Volume)
@@ -85,12 +96,12 @@ func restoreIfGone(p *ctl.Program, c *cli.Context, s *client.Store, b volumeback
 	}
 	t, err := findTarget(c.Context, s, about.Volume, wish, about.Node)
 	if err != nil {
-		return false, err
+		return nil, err
 	}
 	var has host.DataState
 	if c.NArg() == 0 && (!replace || x.checkRelease(t.node) == nil) { // a node of 0.2 cannot be asked
 		if has, err = hasData(c, s, t); err != nil {
-			return false, restoreError(about.Volume, err)
+			return nil, restoreError(about.Volume, err)
 		}
 	}
 	restored := func(f volumebackup.Candidate) bool { return wasRestored(c, s, t.volume, f.Path) }
@@ -98,27 +109,50 @@ func restoreIfGone(p *ctl.Program, c *cli.Context, s *client.Store, b volumeback
 	switch {
 	case has.Exists && !replace && (restored(b) || slices.ContainsFunc(b.Rivals, restored)): // the user has chosen
 	case len(b.Rivals) > 0:
-		return false, rivalsError(b, cluster, t.volume)
+		return nil, rivalsError(b, cluster, t.volume)
 	case !replace && !has.Exists && health.StandbyIsReady(t.volume):
-		return false, ctl.WithHint(fmt.Errorf("volume %s was not restored: its standby has a copy, which may be newer", about.Volume),
+		return nil, ctl.WithHint(fmt.Errorf("volume %s was not restored: its standby has a copy, which may be newer", about.Volume),
 			"warrenctl volume promote %s; or %s", about.Volume, byName)
 	case replace || !has.Exists:
-		f, err := os.Open(b.Path)
-		if err != nil {
-			return false, err
-		}
-		defer f.Close()
-		err = restoreVolumeBackup(p, c, s, t, f, b.Reader, b.Path)
-		return err == nil, err
+		return restoreCandidate(p, c, s, t, files, b, replace)
 	case has.StartedEmpty.After(about.Created):
-		return false, ctl.WithHint(fmt.Errorf("volume %s was not restored: it started empty after %s was made", about.Volume, b.Path), "%s",
+		return nil, ctl.WithHint(fmt.Errorf("volume %s was not restored: it started empty after %s was made", about.Volume, b.Path), "%s",
 			byName)
 	case t.volume.Metadata.UID != about.UID || cluster != about.Cluster:
-		return false, ctl.WithHint(fmt.Errorf("volume %s was not restored: it has data, but not necessarily that of %s", about.Volume, b.Path),
+		return nil, ctl.WithHint(fmt.Errorf("volume %s was not restored: it has data, but not necessarily that of %s", about.Volume, b.Path),
 			"%s", byName)
 	}
 	p.Printf("volume/%s unchanged: it has its data\n", about.Volume)
-	return false, nil
+	return nil, nil
+}
+
+// restoreCandidate restores a backup in a directory with the others of its set, and returns their volumes. Without replace,
+// none of these may have data.
+func restoreCandidate(p *ctl.Program, c *cli.Context, s *client.Store, t target, files volumebackup.Directory, b volumebackup.Candidate,
+	replace bool) (volumes []string, err error) {
+	f, err := os.Open(b.Path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	volumes = []string{t.volume.Metadata.Name}
+	err = restoreFiles(p, c, s, t, backupFile{f, b.Reader, b.Path}, func(other target) (backupFile, error) {
+		name := other.volume.Metadata.Name
+		if !replace {
+			if has, err := hasData(c, s, other); err != nil {
+				return backupFile{}, err
+			} else if has.Exists {
+				return backupFile{}, ctl.WithHint(fmt.Errorf("it belongs with volume %s, which has newer data than the backup", name),
+					"warrenctl volume restore %s --from %s, which restores both", volumes[0], b.Path)
+			}
+		}
+		volumes = append(volumes, name)
+		return openInSet(files, name, b.Reader.About.Set)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return volumes, nil
 }
 
 // wasRestored reports whether a file has been restored into a volume, as by an earlier run of the same command.

@@ -31,21 +31,30 @@ type transfer struct {
 
 // run ends with putting the data in place.
 func (t transfer) run() error {
-	discarded, err := t.makeRoom()
-	if err != nil {
-		return err
-	}
-	err = t.backup.send()
-	if errors.Is(err, host.ErrNoSpace) && !discarded {
-		return t.withWaysOut(err, t.hasCurrentData() && !t.c.Bool(discardFlag))
-	}
+	discarded, err := t.stage()
 	if err == nil {
 		err = t.put(t.p, t.c, t.s, t.backup.staged, t.backup.name)
 	}
 	if err != nil && discarded {
-		t.p.Note("%s", afterDiscard(t.volume, t.currentVolume(), t.p.Now()))
+		t.noteDiscarded()
 	}
 	return err
+}
+
+// stage brings the backup to the node, and reports whether the current data has been discarded for it.
+func (t transfer) stage() (discarded bool, err error) {
+	if discarded, err = t.makeRoom(); err != nil {
+		return false, err
+	}
+	err = t.backup.send()
+	if errors.Is(err, host.ErrNoSpace) && !discarded {
+		return false, t.withWaysOut(err, t.hasCurrentData() && !t.c.Bool(discardFlag))
+	}
+	return discarded, err
+}
+
+func (t transfer) noteDiscarded() {
+	t.p.Note("%s", afterDiscard(t.volume, t.currentVolume(), t.p.Now()))
 }
 
 // currentVolume reads the volume again, also after an interrupt. It returns nil if it cannot.

@@ -161,22 +161,32 @@ func restoreFromTarget(p *ctl.Program, c *cli.Context, s *client.Store, volume, 
 		return err
 	}
 	ctx := client.WithNode(c.Context, t.node)
-	list, err := s.Host.ListRestorable(ctx, &rpc.ListRestorableRequest{Target: name, Volume: volume})
-	if errors.Is(err, rpc.ErrNotServed) {
-		return ctl.WithHint(restoreError(volume, err), "the URL of the target in --from, which works with nodes of 0.2.1")
+	list := func(volume string) (all backup.Catalog, err error) {
+		list, err := s.Host.ListRestorable(ctx, &rpc.ListRestorableRequest{Target: name, Volume: volume})
+		if errors.Is(err, rpc.ErrNotServed) {
+			return all, ctl.WithHint(err, "the URL of the target in --from, which works with nodes of 0.2.1")
+		}
+		if err == nil {
+			err = json.Unmarshal(list.GetJson(), &all)
+		}
+		return all, err
 	}
-	var all backup.Catalog
-	if err == nil {
-		err = json.Unmarshal(list.GetJson(), &all)
-	}
+	all, err := list(volume)
 	if err != nil {
 		return restoreError(volume, err)
 	}
 	noteOtherClusters(c.Context, p, s, name)
-	b, err := chooseBackup(p, c, s, all, choice)
+	b, others, err := chooseSet(p, c, s, volume, all, choice, list)
 	if err != nil {
 		return restoreError(volume, err)
 	}
+	return restoreEntries(p, c, s, t, b, others, func(b backup.Entry, t target) restorable {
+		return fetchedByNode(p, client.WithNode(c.Context, t.node), s, name, t.volume.Metadata.Name, b)
+	})
+}
+
+// fetchedByNode describes a backup of a volume on a BackupTarget.
+func fetchedByNode(p *ctl.Program, ctx context.Context, s *client.Store, name, volume string, b backup.Entry) restorable {
 	stage := func(staged string) (written int64, err error) {
 		bar := &printer.Progress{Program: p, What: "restore"}
 		defer bar.End()
@@ -194,7 +204,51 @@ func restoreFromTarget(p *ctl.Program, c *cli.Context, s *client.Store, volume, 
 		return err
 	}
 	r.send = func() error { return resumeEntry(p, ctx, b, func() (int64, error) { return stage(r.staged) }) }
-	return t.restore(p, c, s, r)
+	return r
+}
+
+// chooseSet chooses among the backups for a volume, and adds those of the same moment that list finds for other volumes.
+// It passes over sets that lack a volume.
+func chooseSet(p *ctl.Program, c *cli.Context, s *client.Store, volume string, all backup.Catalog, choice backup.Choice,
+	list func(volume string) (backup.Catalog, error)) (b backup.Entry, others map[string]backup.Entry, err error) {
+	if c.Bool(aloneName) {
+		b, err = chooseBackup(p, c, s, all, choice)
+		return b, nil, err
+	}
+	var beside []backup.Entry
+	for _, name := range all.CompanionsOf(subjectOf(volume)) {
+		more, err := list(name)
+		if err != nil {
+			return b, nil, fmt.Errorf("volume %s, which was backed up with it: %w", name, err)
+		}
+		beside = append(beside, more.Backups...)
+	}
+	if choice.ID == "" {
+		all = all.WithoutHalves(beside)
+	}
+	if b, err = chooseBackup(p, c, s, all, choice); err != nil {
+		return b, nil, err
+	}
+	return b, b.OthersIn(beside), nil
+}
+
+// restoreEntries restores a backup on a target, with the others of its set.
+func restoreEntries(p *ctl.Program, c *cli.Context, s *client.Store, t target, b backup.Entry, others map[string]backup.Entry,
+	describe func(backup.Entry, target) restorable) error {
+	return restoreWithCompanions(p, c, s, t, b.Of.Volume(), b.With, func(t target, isFirst bool) (restorable, error) {
+		if isFirst {
+			return describe(b, t), nil
+		}
+		other, exists := others[t.volume.Metadata.Name]
+		switch {
+		case !exists:
+			return restorable{}, errNotInSet
+		case other.Problem != "":
+			return restorable{}, ctl.WithHint(fmt.Errorf("backup %s of %s, which belongs with it, cannot be read: %s", other.ID, other.Of, other.Problem),
+				"an earlier backup, with --at or --backup")
+		}
+		return describe(other, t), nil
+	})
 }
 
 // resumeEntry repeats a transfer that a restart of the node has interrupted. attempt returns how far it has come.
@@ -242,7 +296,9 @@ func restoreFromURL(p *ctl.Program, c *cli.Context, s *client.Store, volume, url
 		return restoreError(volume, err)
 	}
 	defer source.Close()
-	b, err := chooseBackup(p, c, s, all, choice)
+	b, others, err := chooseSet(p, c, s, volume, all, choice, func(volume string) (backup.Catalog, error) {
+		return source.List(c.Context, subjectOf(volume))
+	})
 	if err != nil {
 		return restoreError(volume, err)
 	}
@@ -256,14 +312,16 @@ func restoreFromURL(p *ctl.Program, c *cli.Context, s *client.Store, volume, url
 	if err != nil {
 		return err
 	}
-	ctx := client.WithNode(c.Context, t.node)
-	if err := source.Hold(ctx, b); err != nil {
-		p.Note("warning: %v", err)
-	}
-	r := restorableOf(b, volume, url)
-	r.verify = func() error { return source.Rehearse(ctx, b) }
-	r.send = func() error { return sendEntry(p, ctx, s, source, b, r.staged) }
-	return t.restore(p, c, s, r)
+	return restoreEntries(p, c, s, t, b, others, func(b backup.Entry, t target) restorable {
+		ctx := client.WithNode(c.Context, t.node)
+		if err := source.Hold(ctx, b); err != nil {
+			p.Note("warning: %v", err)
+		}
+		r := restorableOf(b, t.volume.Metadata.Name, url)
+		r.verify = func() error { return source.Rehearse(ctx, b) }
+		r.send = func() error { return sendEntry(p, ctx, s, source, b, r.staged) }
+		return r
+	})
 }
 
 // sendEntry sends a backup in the format of a backup file, with a key that is used once.
