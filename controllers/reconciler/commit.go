@@ -29,7 +29,8 @@ func (d *decision) commit(tx *control.Tx, o *observed) {
 	})
 	// The notes on nodes and tasks get the room that is left.
 	dataFit := o.recordHomes(tx, d.status.Nodes) && o.recordNodeNames(tx) && d.recordWriters(tx, o)
-	allFit := dataFit && o.recordCompanions(tx) && labelTasks(tx, o, p.remove) && p.requestStops(tx, o)
+	dataFit = dataFit && o.recordCompanions(tx)
+	allFit := dataFit && labelTasks(tx, o, p.remove) && p.requestStops(tx, o)
 	if !allFit {
 		tx.Requeue()
 	}

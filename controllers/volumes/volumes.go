@@ -73,7 +73,7 @@ func (Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (contro
 		case op.Status.Phase.Terminal():
 			// The newest backup of a volume stays, so that why can name it when the data is lost.
 			// So does an operation that keeps tasks waiting.
-			isNeeded := exists && (backups[op.Spec.Volume] == op || op.Status.Turn != 0 && op.Status.Turn == v.Status.Step.Turn)
+			isNeeded := exists && (backups[op.Spec.Volume] == op || r.tornBy(v) == op)
 			if !isNeeded && !r.wakeAt(op.Status.Updated.Add(keepEnded)) {
 				tx.Delete(op)
 			}

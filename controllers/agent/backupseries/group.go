@@ -81,7 +81,8 @@ func (c *Controller) groupOf(members []member) *group {
 func (g *group) next(members []member, now time.Time) (wait time.Duration, backUp bool) {
 	for i, s := range g.states {
 		own, ownBackUp := s.Next(s.plan(&members[i].series.Spec, members[i].source), now)
-		if i == 0 || own < wait || own == wait && ownBackUp {
+		comesFirst := own < wait || own == wait && ownBackUp
+		if i == 0 || comesFirst {
 			wait, backUp = own, ownBackUp
 		}
 	}

@@ -196,7 +196,10 @@ func (w *volumeBackup) openPartial(r io.Reader, where string) (*volumebackup.Rea
 		return nil, nil, ctl.WithHint(fmt.Errorf("%s is an incomplete backup with another passphrase", where),
 			"that passphrase to continue it, or delete that file")
 	}
-	mayContinue := err == nil && !w.startOver && (!w.inSet || in.About.Snapshot == w.snapshot)
+	mayContinue := err == nil && !w.startOver
+	if mayContinue && w.inSet {
+		mayContinue = in.About.Snapshot == w.snapshot
+	}
 	if mayContinue && in.About.VolumeID() == v1.DataID(w.v.Metadata.Name, w.v.Metadata.UID) && in.About.Cluster == w.cluster { // or it is too short
 		w.snapshot = in.About.Snapshot
 		return in, in.Blocks, nil

@@ -11,6 +11,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/backup/site"
 	"warren.io/warren/runtime/policy/imported"
+	"warren.io/warren/runtime/policy/ties"
 )
 
 // Options are the decisions of the user about the recovery of a site.
@@ -41,8 +42,9 @@ type Part struct {
 	// Kept is set for the data of a volume that is newer than the state. It becomes kept data.
 	Kept bool
 
-	volume *v1.Volume
-	home   string // the node that had the volume last
+	volume    *v1.Volume
+	home      string // the node that had the volume last
+	keepsData bool   // that is on this machine
 }
 
 // Plan says what the recovery of a site restores.
@@ -56,6 +58,7 @@ type Plan struct {
 	site    Site
 	usable  []Backup // of the site and its earlier epochs
 	objects []meta.Object
+	volumes ties.Lookup // see group
 	// isSuccession leaves each volume on its node, unless that is known to be lost.
 	isSuccession bool
 	isRehearsal  bool
@@ -134,6 +137,9 @@ func (p *Plan) Complete(objects []meta.Object, revision int64, m Machine) error 
 		if !v.Spec.Remote() && !v.Spec.PerSlot && v.Metadata.Deleted.IsZero() {
 			p.addVolume(v)
 		}
+	}
+	if err := p.checkMoments(); err != nil {
+		return err
 	}
 	p.addLaterVolumes(revision)
 	p.markEarlierEpochs()
@@ -230,7 +236,7 @@ func (p *Plan) addVolume(v *v1.Volume) {
 	name, self := v.Metadata.Name, p.machine.Node
 	part := Part{Of: OfVolume(name), volume: v, home: v.Status.Node}
 	wasRemoved := p.node(part.home) == nil
-	b, found := p.newestIntact(p.backupsOf(part.Of, v.Metadata.UID))
+	b, found := p.backupFor(part.Of, v.Metadata.UID)
 	newerThanState := b.Site == p.site && b.stored.Turn > v.Status.Move.Turn // other epochs count their own turns
 	if found && (part.home == "" || newerThanState) {
 		wasRemoved = wasRemoved && part.home == b.Node
@@ -246,7 +252,7 @@ func (p *Plan) addVolume(v *v1.Volume) {
 		part.Remark = "waits for node " + part.home
 		p.await(part.home)
 	case part.home == self && p.machine.HasData(v1.DataID(name, v.Metadata.UID)):
-		part.Remark = "keeps the data that is on this machine"
+		part.Remark, part.keepsData = "keeps the data that is on this machine", true
 	case !found && !v.Status.Made:
 		part.Remark = "had no data yet"
 	case !found:
@@ -302,7 +308,7 @@ func failedOver(v *v1.Volume, from, to string, turn int64) v1.VolumeStatus {
 func (p *Plan) addLaterVolumes(revision int64) {
 	later := filter(p.all.ofSite(p.site), func(b Backup) bool { return b.UID > revision })
 	for _, first := range firstOfEach(later, func(b Backup) string { return b.About().VolumeID() }) {
-		b, found := p.newestIntact(p.backupsOf(first.Of, first.UID))
+		b, found := p.backupFor(first.Of, first.UID)
 		id := b.About().VolumeID()
 		survives := slices.Contains(p.options.KeepNodes, b.Node) || p.machine.HasData(id)
 		if !found || survives {
