@@ -16,9 +16,9 @@ import (
 	"warren.io/warren/e2e/postgres"
 )
 
-// databaseWithLog is PostgreSQL with a volume for its WAL. Small segments are recycled at each checkpoint, so the tables
+// postgresWithLog is PostgreSQL with a volume for its WAL. Small segments are recycled at each checkpoint, so the tables
 // of one moment do not start with the log of another.
-const databaseWithLog = `apiVersion: warren.io/v1
+const postgresWithLog = `apiVersion: warren.io/v1
 kind: Secret
 metadata: {name: db}
 spec: {stringData: {password: ` + postgres.Password + `}}
@@ -79,7 +79,7 @@ func TestBackupsOfDatabaseWithLog(t *testing.T) {
 		_, _, err := m.Try("image", "import", postgres.Image)
 		return err == nil
 	})
-	m.Apply(databaseWithLog, "--wait")
+	m.Apply(postgresWithLog, "--wait")
 	ask := func(query string) (string, error) {
 		out, _, err := m.Try("exec", "service/db", "psql", "-At", "-c", query)
 		return strings.TrimSpace(out), err
