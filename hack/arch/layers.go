@@ -20,7 +20,7 @@ var layers = []struct {
 	{"libraries", `runtime/internal/... apis/rpc runtime/store runtime/nodesettings runtime/audit runtime/boltfile
 		runtime/durable runtime/encryption runtime/mirror runtime/signature runtime/textfile runtime/volumebackup
 		runtime/volumetar runtime/host runtime/host/freezer runtime/host/leases runtime/host/netif
-		runtime/host/volumes runtime/policy/clock runtime/policy/records runtime/policy/imported`},
+		runtime/host/volumes runtime/policy/clock runtime/policy/records runtime/policy/imported runtime/policy/ties`},
 	{"core", `runtime/control/... runtime/store/... runtime/etcd/... runtime/pki/... runtime/backup/...
 		runtime/manifest/... runtime/compose/... runtime/kubernetes/... runtime/loader/... runtime/sops/...
 		runtime/bundle/... runtime/git/... runtime/why/... runtime/policy/... runtime/internal/trust/former
