@@ -53,7 +53,7 @@ func (c *checker) abandonedVolumes(o Options) {
 
 func (c *checker) removedSchedules(from, to *v1.Volume) {
 	const text = "volume %s loses its schedule of %s every %s, since the files have no spec.%s; " +
-		"to keep it, add it to a manifest (for a Compose file: warrenctl convert)"
+		"to keep it, add it to the manifest"
 	if from.Spec.Backup.Every > 0 && to.Spec.Backup.Every == 0 {
 		c.add(ScheduleRemoved, to.Key(), text, to.Metadata.Name, "backups", from.Spec.Backup.Every, "backup")
 	}
