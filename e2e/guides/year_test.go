@@ -117,7 +117,7 @@ func (y *year) prune() {
 	}
 	preview := strings.Replace(command, "--yes", "--dry-run", 1)
 	run(preview, `(?s)would remove no backup.*this would change 0 sites`)
-	run("! "+command+keepOne, `is not appendOnly.*nothing was removed`)
+	run(command+keepOne+" && exit 1; true", `is not appendOnly.*nothing was removed`)
 	run(preview+keepOne+" --force", `(?s)would remove these backups.*this would change 3 sites`)
 
 	y.release(strings.Replace(y.manifests, "  credentials: offsite", "  credentials: offsite\n  appendOnly: true", 1))
