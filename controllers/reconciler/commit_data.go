@@ -86,10 +86,12 @@ func (d *decision) recordProofs(tx *control.Tx, o *observed) bool {
 // isProven reports whether nothing would take back the version that runs any more.
 func (d *decision) isProven(o *observed) bool {
 	r := d.status.Rollout
-	hasEnded := r == nil || !r.Probation && (r.Phase == v1.RolloutComplete || r.Phase == v1.RolledBack)
+	isRolledOut := r == nil || r.Phase == v1.RolloutComplete || r.Phase == v1.RolledBack
+	isOnProbation := r != nil && r.Probation || o.trial.name != ""
+	hasEnded := isRolledOut && !isOnProbation
 	isOther := func(t *v1.Task) bool { return t.Spec.TemplateHash != o.history.hash }
 	isOnlyVersion := !slices.ContainsFunc(o.live, isOther) && !o.jobs.blocks()
-	return hasEnded && isOnlyVersion && !d.doubtful && o.trial.name == ""
+	return hasEnded && isOnlyVersion && !d.doubtful
 }
 
 // awaitsProof reports whether a volume has a checkpoint from before a task, for its service or for one that is gone.

@@ -38,5 +38,6 @@ func (h *history) predatesJob(hash, job string) bool {
 // lacksWorkOf reports whether a restore has undone a job that the wanted template needs.
 func (d *desired) lacksWorkOf(tx *control.Tx, job string) bool {
 	j, ok := control.Get[v1.Job](tx, job)
-	return ok && !d.history.rolledBack() && !d.history.predatesJob(d.history.wanted, job) && jobplan.UndoneIn(tx, j) != ""
+	isNeeded := !d.history.rolledBack() && !d.history.predatesJob(d.history.wanted, job)
+	return ok && isNeeded && jobplan.UndoneIn(tx, j) != ""
 }

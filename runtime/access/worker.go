@@ -120,6 +120,7 @@ func (n *Nodes) checkWorkerWrite(node string, old, new meta.Object, find func(me
 	case *v1.Volume:
 		if old != nil {
 			restoreStandby(node, old.(*v1.Volume), new)
+			new.Status.Replaced = old.(*v1.Volume).Status.Replaced // the leader's, which a node of an earlier release drops
 			if err := checkMove(node, old.(*v1.Volume), new); err != nil {
 				return err
 			}

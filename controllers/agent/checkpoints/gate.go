@@ -10,6 +10,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/agent/internal/datagate"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/policy"
@@ -29,25 +30,16 @@ type start struct {
 	isAnnounced    bool
 }
 
-// Gate is one run of the controller of tasks. The nil value holds no task back.
+// Gate is one run of the controller of tasks.
 type Gate struct {
 	*Controller
 	tx    *control.Tx
 	asked map[startKey]bool
 }
 
-// Task is a task of the node.
-type Task struct {
-	*v1.Task
-	// State is that of its main container, or nil.
-	State *host.State
-	// HasBegun is set if any of its containers has had a process, and IsRunning if one may have one now.
-	HasBegun, IsRunning bool
-}
-
 // Begin takes note of what the tasks do with their volumes. Each has the template that its process runs.
-func (c *Controller) Begin(tx *control.Tx, all []Task) *Gate {
-	if c == nil || c.Disk == nil {
+func (c *Controller) Begin(tx *control.Tx, all []datagate.Task) datagate.Gate {
+	if c.Disk == nil {
 		return nil
 	}
 	g := &Gate{Controller: c, tx: tx, asked: map[startKey]bool{}}
@@ -75,9 +67,6 @@ func (c *Controller) Begin(tx *control.Tx, all []Task) *Gate {
 
 // End cancels the work for tasks that no longer wait for it.
 func (g *Gate) End() {
-	if g == nil {
-		return
-	}
 	for key, s := range g.starts {
 		if !g.asked[key] {
 			g.cancel(s.prepare)
@@ -89,9 +78,6 @@ func (g *Gate) End() {
 
 // Concerns reports whether a task writes data that a service has written before.
 func (g *Gate) Concerns(t *v1.Task) bool {
-	if g == nil {
-		return false
-	}
 	volumes := g.volumesOf(t)
 	return slices.ContainsFunc(volumes, func(v *v1.Volume) bool { return len(writersOf(v)) > 0 }) &&
 		g.writerOf(t, "", volumes).Role != checkpoint.Bystander
@@ -164,7 +150,7 @@ func (g *Gate) announce(t *v1.Task, s *start, w *work) {
 
 // Unmigrated says why a task must not start on restored data yet, or returns "".
 func (g *Gate) Unmigrated(t *v1.Task) string {
-	if g == nil || !policy.HeedsRestores(t) || !isRecorded(g.tx) {
+	if !policy.HeedsRestores(t) || !isRecorded(g.tx) {
 		return ""
 	}
 	if job := policy.UndoneJobOf(t); job != "" {
@@ -199,7 +185,7 @@ func writersOf(v *v1.Volume) provenance.Writers {
 }
 
 // useOf returns what a task does with a volume, if anything.
-func (g *Gate) useOf(t Task, v *v1.Volume) (u checkpoint.Use, ok bool) {
+func (g *Gate) useOf(t datagate.Task, v *v1.Volume) (u checkpoint.Use, ok bool) {
 	digest, isReady := cmp.Or(t.Spec.ImageDigest, t.Status.ImageDigest), false
 	if s := t.State; s != nil {
 		digest, isReady = cmp.Or(s.ImageDigest, digest), s.Phase == host.Running && s.Reason == ""
@@ -223,7 +209,7 @@ func (g *Gate) useOf(t Task, v *v1.Volume) (u checkpoint.Use, ok bool) {
 
 // hasServed reports whether a ready task may have acknowledged writes. One without a check is ready even while it
 // migrates, so it has to last as long as an update asks of it by default.
-func (g *Gate) hasServed(t Task) bool {
+func (g *Gate) hasServed(t datagate.Task) bool {
 	left := v1.DefaultHealthyTime - g.tx.Now().Sub(t.State.StartedAt)
 	if t.Spec.Readiness != nil || left <= 0 {
 		return true

@@ -138,10 +138,11 @@ func (r Reports) report(tx *control.Tx, v *v1.Volume) {
 func (r Reports) statusOf(v *v1.Volume, n *news) v1.VolumeCheckpoint {
 	was := v.Status.Checkpoint
 	c, exists := checkpoint.Current(r.Disk, idOf(v))
+	isElsewhere := was.Node != r.Node && !exists
 	switch {
 	case n.unsaved.Error != "":
 		return n.unsaved
-	case !n.isProven && (was.Error != "" || was.Node != r.Node && !exists):
+	case !n.isProven && (was.Error != "" || isElsewhere):
 		return was
 	case exists:
 		return v1.VolumeCheckpoint{Service: c.Service, Task: c.Task, Node: r.Node, Snapshot: c.Snapshot}

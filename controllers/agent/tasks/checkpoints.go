@@ -5,14 +5,17 @@ import (
 	"slices"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/agent/checkpoints"
+	"warren.io/warren/controllers/agent/internal/datagate"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 )
 
 // beginCheckpoints tells the checkpoints what the tasks do. given has their stored templates, and all those that should run.
-func (c *Controller) beginCheckpoints(tx *control.Tx, given, all []*v1.Task, seen []host.State, running processes) *checkpoints.Gate {
-	var writers []checkpoints.Task
+func (c *Controller) beginCheckpoints(tx *control.Tx, given, all []*v1.Task, seen []host.State, running processes) datagate.Gate {
+	if c.Checkpoints == nil {
+		return nil
+	}
+	var writers []datagate.Task
 	for i, t := range all {
 		if !t.Spec.WritesStorage() {
 			continue
@@ -21,7 +24,7 @@ func (c *Controller) beginCheckpoints(tx *control.Tx, given, all []*v1.Task, see
 		if s == nil || !s.Earlier {
 			t = given[i]
 		}
-		writers = append(writers, checkpoints.Task{Task: t, State: s, HasBegun: hasBegun(t, s, seen), IsRunning: running.of[t.Metadata.Name]})
+		writers = append(writers, datagate.Task{Task: t, State: s, HasBegun: hasBegun(t, s, seen), IsRunning: running.of[t.Metadata.Name]})
 	}
 	return c.Checkpoints.Begin(tx, writers)
 }
@@ -34,8 +37,9 @@ func hasBegun(t *v1.Task, s *host.State, seen []host.State) bool {
 
 // awaitCheckpoint keeps a task from starting until its data is saved or restored. It comes after all other reasons to
 // wait, so that nothing is written between the snapshot and the start.
-func (d *decision) awaitCheckpoint(gate *checkpoints.Gate, t *v1.Task, s *host.State, seen []host.State) {
-	if !d.wanted || d.status.Phase.Terminal() || t.Spec.Stop != "" {
+func (d *decision) awaitCheckpoint(gate datagate.Gate, t *v1.Task, s *host.State, seen []host.State) {
+	isOver := !d.wanted || d.status.Phase.Terminal() || t.Spec.Stop != ""
+	if gate == nil || isOver {
 		return
 	}
 	starts := d.want.Attempt > attemptOf(s)
@@ -64,7 +68,7 @@ func (d *decision) awaitCheckpoint(gate *checkpoints.Gate, t *v1.Task, s *host.S
 	}
 }
 
-func (d *decision) awaitAdmission(gate *checkpoints.Gate, t *v1.Task, s *host.State, digest string, goesBack bool) {
+func (d *decision) awaitAdmission(gate datagate.Gate, t *v1.Task, s *host.State, digest string, goesBack bool) {
 	ok, problem := gate.Admits(t, digest, goesBack)
 	if t.Status.Reason != v1.ReasonPrepared || gate.IsSlow(t) { // like a pull, the copy counts toward no deadline
 		d.clearPrepared()

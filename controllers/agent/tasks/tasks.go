@@ -11,6 +11,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/agent/internal/datagate"
 	"warren.io/warren/controllers/agent/checkpoints"
 	"warren.io/warren/controllers/internal/changedfiles"
 	"warren.io/warren/runtime/control"
@@ -45,6 +46,8 @@ type Controller struct {
 	Fences fence.Enforcer
 	// Checkpoints saves data before a new image starts on it. If it is nil, no task waits for that.
 	Checkpoints *checkpoints.Controller
+	// Checkpoints saves data before a new image starts on it. If it is nil, no task waits for that.
+	Checkpoints datagate.Keeper
 
 	trials     map[string]time.Time // when each trial expires, by the clock of this machine
 	rolledBack map[int64]bool       // UIDs of tasks that run their earlier template until their trial is confirmed
@@ -83,7 +86,7 @@ func sameTask(a, b *v1.Task) bool {
 	return a.Metadata.Generation == b.Metadata.Generation && a.Metadata.Deleted.Equal(b.Metadata.Deleted) &&
 		a.Status.Released == b.Status.Released && a.Status.Announced == b.Status.Announced &&
 		a.Status.StopRequest.Deadline.Equal(b.Status.StopRequest.Deadline) &&
-		changedfiles.AreRecorded(a) == changedfiles.AreRecorded(b) && policy.SameRestoreMarks(&a.Metadata, &b.Metadata) &&
+		changedfiles.AreRecorded(a) == changedfiles.AreRecorded(b) && policy.SameRestoreMarks(&a.Metadata, &b.Metadata) && policy.SameRestoreMarks(&a.Metadata, &b.Metadata) &&
 		a.Metadata.Annotations[v1.AnnotationDependsOn] == b.Metadata.Annotations[v1.AnnotationDependsOn]
 }
 
@@ -111,6 +114,10 @@ func (c *Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (c
 	defer gate.end()
 	saver := c.beginCheckpoints(tx, given, all, states, running)
 	defer saver.End()
+	saver := c.beginCheckpoints(tx, given, all, states, running)
+	if saver != nil {
+		defer saver.End()
+	}
 	ranks, ended := newStandings(tx, all), endings{}
 	nodes := sync.OnceValue(func() []*v1.Node { return control.List[v1.Node](tx) })
 	var d decision // it and own are large, so all tasks use the same memory
@@ -138,6 +145,7 @@ func (c *Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (c
 		fences.admit(t, s, &d)
 		c.addNodeLabels(tx, t, s, &d)
 		memory.admit(t, s, &d)
+		d.awaitCheckpoint(saver, t, s, states)
 		d.awaitCheckpoint(saver, t, s, states)
 		d.want.NeedsImageVolumes = policy.NeedsImageVolumes(t, nodes)
 		inputs := func() host.Task { return c.sidecarInputs(tx, t, s, all, running, delivered) }

@@ -32,7 +32,8 @@ func (j *Judge) IsHalfMigrated(svc *v1.Service, job *v1.Job) bool {
 	for m := range job.Spec.AllMounts() {
 		v, ok := control.Get[v1.Volume](j.Tx, m.Volume)
 		writes, _ := svc.Spec.MountsVolume(m.Volume)
-		takesTurns := ok && writes && !m.ReadOnly && v.Spec.Access == v1.SingleWriter
+		bothWrite := writes && !m.ReadOnly
+		takesTurns := ok && bothWrite && v.Spec.Access == v1.SingleWriter
 		if takesTurns && j.lacksSnapshot(v) {
 			return j.hasWorked(job)
 		}
@@ -109,7 +110,8 @@ func (j *Judge) lacksCopy(t *v1.TaskTemplate) bool {
 	}
 	for m := range t.AllMounts() {
 		v, ok := control.Get[v1.Volume](j.Tx, m.Volume)
-		if !m.ReadOnly && (m.SameOnAllNodes || ok && j.lacksSnapshot(v)) {
+		isUnsaved := m.SameOnAllNodes || ok && j.lacksSnapshot(v)
+		if !m.ReadOnly && isUnsaved {
 			return true
 		}
 	}

@@ -37,7 +37,8 @@ func (s *disks) Checkpoints(id string) (all []checkpoint.Checkpoint) {
 			continue
 		}
 		c, own := one.Checkpoint, s.own(id)
-		isSameData := own == one.of && own.mark != nil && own.mark.Turn == one.mark.Turn && own.restore.ID == one.restore
+		hasStayed := own == one.of && own.mark != nil && own.mark.Turn == one.mark.Turn
+		isSameData := hasStayed && own.restore.ID == one.restore
 		if c.Snapshot = at.Name; c.State == checkpoint.Open && !isSameData {
 			c.State = checkpoint.Served
 		}

@@ -98,7 +98,8 @@ func (g *group) isTakenBackBy(w Writer) bool {
 // goesOnWith reports whether a task is part of the update, and needs no checkpoint of its own.
 func (g *group) goesOnWith(s Start) bool {
 	isCovered := len(g.members) == len(s.Volumes) || !s.IsNew
-	return isCovered && (g.hasAdmitted(s.Writer) || g.State == Open && g.isOf(s.Writer))
+	isNextTry := g.State == Open && g.isOf(s.Writer)
+	return isCovered && (g.hasAdmitted(s.Writer) || isNextTry)
 }
 
 // needsCheckpoint reports whether a start needs one, given the checkpoint that its volumes have. That may be nil.
