@@ -12,7 +12,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/agent/internal/datagate"
-	"warren.io/warren/controllers/agent/checkpoints"
 	"warren.io/warren/controllers/internal/changedfiles"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
@@ -44,8 +43,6 @@ type Controller struct {
 	ChangedFiles ChangedFiles
 	// Fences limits what tasks reach outside the cluster. If it is nil, no fence is reported to be in force.
 	Fences fence.Enforcer
-	// Checkpoints saves data before a new image starts on it. If it is nil, no task waits for that.
-	Checkpoints *checkpoints.Controller
 	// Checkpoints saves data before a new image starts on it. If it is nil, no task waits for that.
 	Checkpoints datagate.Keeper
 
@@ -86,7 +83,7 @@ func sameTask(a, b *v1.Task) bool {
 	return a.Metadata.Generation == b.Metadata.Generation && a.Metadata.Deleted.Equal(b.Metadata.Deleted) &&
 		a.Status.Released == b.Status.Released && a.Status.Announced == b.Status.Announced &&
 		a.Status.StopRequest.Deadline.Equal(b.Status.StopRequest.Deadline) &&
-		changedfiles.AreRecorded(a) == changedfiles.AreRecorded(b) && policy.SameRestoreMarks(&a.Metadata, &b.Metadata) && policy.SameRestoreMarks(&a.Metadata, &b.Metadata) &&
+		changedfiles.AreRecorded(a) == changedfiles.AreRecorded(b) && policy.SameRestoreMarks(&a.Metadata, &b.Metadata) &&
 		a.Metadata.Annotations[v1.AnnotationDependsOn] == b.Metadata.Annotations[v1.AnnotationDependsOn]
 }
 
@@ -112,8 +109,6 @@ func (c *Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (c
 	fences := c.setFences(ctx, tx, all)
 	gate := c.beginAdmissions(ctx, tx, all, states)
 	defer gate.end()
-	saver := c.beginCheckpoints(tx, given, all, states, running)
-	defer saver.End()
 	saver := c.beginCheckpoints(tx, given, all, states, running)
 	if saver != nil {
 		defer saver.End()
@@ -145,7 +140,6 @@ func (c *Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (c
 		fences.admit(t, s, &d)
 		c.addNodeLabels(tx, t, s, &d)
 		memory.admit(t, s, &d)
-		d.awaitCheckpoint(saver, t, s, states)
 		d.awaitCheckpoint(saver, t, s, states)
 		d.want.NeedsImageVolumes = policy.NeedsImageVolumes(t, nodes)
 		inputs := func() host.Task { return c.sidecarInputs(tx, t, s, all, running, delivered) }
