@@ -24,7 +24,8 @@ var routineSettings = []string{"spec.replicas", "spec.update", "spec.dockerLabel
 func CheckUndo(svc *v1.Service, all []*v1.Revision, to *v1.Revision, lastChange meta.Object) error {
 	isRoutine := func(change string) bool { return slices.Contains(routineSettings, settingName.FindString(change)) }
 	suspects := LeftByUndo(svc, all, all[0], lastChange)
-	if r := svc.Status.Rollout; !all[0].Status.Good || r != nil && (r.Failed || r.Phase == v1.RolledBack) {
+	hasFailed := RollbackOf(svc) != nil || svc.Status.Rollout != nil && svc.Status.Rollout.Failed
+	if hasFailed || !all[0].Status.Good {
 		suspects = slices.DeleteFunc(suspects, isRoutine) // no good change would go
 	}
 	for _, r := range all {

@@ -87,12 +87,13 @@ func isCrash(before int, st *v1.TaskStatus, s *host.State) bool {
 	if st.Failures <= before || st.ExitReason == v1.ReasonEvicted {
 		return false
 	}
-	hasRun := s != nil && s.Phase == host.Exited && !s.StartedAt.IsZero() && s.ExitedAt.Sub(s.StartedAt) >= minRun
-	return before == 0 || hasRun
+	hasExited := s != nil && s.Phase == host.Exited && !s.StartedAt.IsZero()
+	return before == 0 || hasExited && s.ExitedAt.Sub(s.StartedAt) >= minRun
 }
 
 func describeCrash(st *v1.TaskStatus, s *host.State) string {
-	if hasEnded := s != nil && (s.Phase == host.Exited || s.Phase == host.Failed); hasEnded && st.Reason != v1.ReasonInitializing {
+	hasEnded := s != nil && (s.Phase == host.Exited || s.Phase == host.Failed)
+	if hasEnded && st.Reason != v1.ReasonInitializing {
 		return describe(s)
 	}
 	return cmp.Or(st.Message, "one of its processes has failed") // a sidecar, or one that runs again already

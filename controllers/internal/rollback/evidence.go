@@ -155,7 +155,8 @@ func (j *Judge) Examine(svc *v1.Service, t *v1.Task, hasRun bool) Evidence {
 	hangs := r.readyAttempt == st.Restarts+1 && st.Reason == v1.ReasonNotReady
 	staysUnready := hangs && unreadyFor >= min(maxHang, cmp.Or(monitor, maxHang)) || hasRun && unreadyFor >= deadline
 	retries, hasDockerCheck := retryTime(t)
-	isUnhealthy := hasDockerCheck && r.readyAttempt == 0 && !r.failsCheckSince.IsZero() && now.Sub(r.failsCheckSince) >= retries
+	hasUsedRetries := !r.failsCheckSince.IsZero() && now.Sub(r.failsCheckSince) >= retries
+	isUnhealthy := hasDockerCheck && r.readyAttempt == 0 && hasUsedRetries
 	staysUnready = (staysUnready || isUnhealthy && !hasRun) && !policy.IsMigrating(t) // it may have the check of its application's image
 	ownFailures := st.Failures - r.shortageFailures
 	failsInARow := ownFailures >= MaxFailures && st.Failures > r.excusedFailures
