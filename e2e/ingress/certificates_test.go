@@ -232,6 +232,9 @@ func TestInternalIssuer(t *testing.T) {
 	}
 	m.Ctl("backup", "create", "-o", file, "--passphrase-file", phrase)
 	m.KillWarren()
+	if out, _ := x.Warren("recover", "--from", file, "--passphrase-file", phrase).CombinedOutput(); !strings.Contains(string(out), "may still run") {
+		t.Fatalf("recover beside a machine that is on: %s", out)
+	}
 	if err := m.Cut(); err != nil {
 		t.Fatal(err)
 	}

@@ -5,7 +5,6 @@ package sites
 import (
 	"os"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
 )
@@ -80,15 +79,9 @@ func TestLifeOfALink(t *testing.T) {
 	backup, passphrase := filepath.Join(t.TempDir(), "backup"), writeFile(t, "passphrase", "correct horse battery")
 	anna.Ctl("backup", "create", "-o", backup, "--passphrase-file", passphrase)
 	anna.Ctl("label", "node/a", "is=original")
-	recovery := []string{"recover", "--from", backup, "--passphrase-file", passphrase}
-	if out, err := twin.Warren(recovery...).CombinedOutput(); err == nil || !strings.Contains(string(out), "may still run") {
-		t.Fatalf("recover beside the original = %v, want a refusal:\n%s", err, out)
-	}
-	must(t, twin.Cut())
-	if out, err := twin.Warren(recovery...).CombinedOutput(); err != nil {
+	if out, err := twin.Warren("recover", "--from", backup, "--passphrase-file", passphrase).CombinedOutput(); err != nil {
 		t.Fatalf("recover: %v\n%s", err, out)
 	}
-	must(t, twin.Heal())
 	twin.Start("run")
 	anna.awaits(`^shop +Duplicate`, "site", "ls")
 	anna.prints("original", "get", "node/a", "-o", "yaml")

@@ -25,7 +25,7 @@ kind: Secret
 metadata: {name: offsite}
 spec:
   stringData: {accessKeyID: "${BUCKET_USER}", secretAccessKey: "${BUCKET_KEY}", passphrase: "${PASSPHRASE}",
-    previous: "${OLD_PASSPHRASE}"}
+    previous: "${OLD_PASSPHRASE:-}"}
 `
 
 // TestListAfterTheFirstDay rotates the keys of two shops and prunes their backups. Then a box is stolen.
