@@ -150,7 +150,8 @@ func (l *Local) Reboot(ctx context.Context, r *rpc.NodeRestartRequest) (*rpc.Nod
 		if locks := l.Locks(); locks != nil || l.holders.Load() != nil {
 			return l.rebootUnlocked(ctx, r, op, locks)
 		}
-		if isNew := r.GetId() == op.ends && l.blocking() == ""; isNew && !r.GetForce() && l.AdoptedLocks() == nil {
+		isNew := r.GetId() == op.ends && l.blocking() == ""
+		if isNew && !r.GetForce() && l.AdoptedLocks() == nil {
 			return nil, l.refuse(op, fmt.Sprintf("%v\ntry: warrenctl node reboot %s --ignore-locks", errLocksUnknown, l.Name()))
 		}
 	}
