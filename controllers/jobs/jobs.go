@@ -82,7 +82,8 @@ func (Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (con
 	if !ok || !j.Metadata.Deleted.IsZero() {
 		return release(tx, j, tasks), nil
 	}
-	if adopt(tx, j, tasks) || startOver(tx, j) || followRestores(tx, j) || updateDependencies(tx, j, tasks) {
+	startsAgain := func() bool { return startOver(tx, j) || followRestores(tx, j) }
+	if adopt(tx, j, tasks) || startsAgain() || updateDependencies(tx, j, tasks) {
 		tx.Requeue()
 		return tx.Result(), nil
 	}

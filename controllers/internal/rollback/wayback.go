@@ -26,7 +26,7 @@ func asksForRollbacks(svc *v1.Service) bool {
 // IsHalfMigrated reports whether a job has failed on a volume for which a service was stopped, and of which no copy was
 // kept. The earlier version then stays away from it, unless the service asks for rollbacks.
 func (j *Judge) IsHalfMigrated(svc *v1.Service, job *v1.Job) bool {
-	if job.Status.Failed == 0 || v1.JobResult(job).Type == v1.ConditionComplete || asksForRollbacks(svc) {
+	if v1.JobResult(job).Type == v1.ConditionComplete || asksForRollbacks(svc) {
 		return false
 	}
 	for m := range job.Spec.AllMounts() {
@@ -35,7 +35,10 @@ func (j *Judge) IsHalfMigrated(svc *v1.Service, job *v1.Job) bool {
 		bothWrite := writes && !m.ReadOnly
 		takesTurns := ok && bothWrite && v.Spec.Access == v1.SingleWriter
 		if takesTurns && j.lacksSnapshot(v) {
-			return j.hasWorked(job)
+			// A job that starts over forgets its failures, but keeps their tasks.
+			hasFailed := func(t *v1.Task) bool { return t.Status.Phase == v1.TaskFailed && hasBegun(t) }
+			tasks := control.Where[v1.Task](j.Tx, v1.ByService, v1.JobService(job.Metadata.Name))
+			return slices.ContainsFunc(tasks, hasFailed) || job.Status.Failed > 0 && j.hasWorked(job)
 		}
 	}
 	return false
