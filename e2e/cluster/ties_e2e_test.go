@@ -234,20 +234,24 @@ func TestEqualNodeStaysTheStandby(t *testing.T) {
 	a.Start("run")
 	awaitCopy(a, size-512<<10, last)
 
-	for from := int64(0); from < size; from += size / 4 {
+	hasAsked := false
+	for from := int64(0); from < size; from += size / 4 { // more at once would not fit beside the last copy
+		at, kept := from+size/4-page, ""
 		last = rewrite(onB, from, from+size/4, page)
+		m.Await("a has the page, or names the kept data", func() (found bool) {
+			_, kept, found = strings.Cut(m.volumeStatus("db").Standby.Copy.Message, "warrenctl volume rm --kept ")
+			return found || hasPage(a, ".coming-*", at, last)
+		})
+		if kept != "" {
+			if dir := "kept/db-diverged-*"; !hasPage(a, dir, size-page, lost) || !hasPage(a, dir, untouched, common) {
+				t.Errorf("a has not kept its table whole:\n%s", m.Ctl("volume", "kept"))
+			}
+			m.Ctl("volume", "rm", "--kept", kept)
+			hasAsked = true
+		}
+		awaitCopy(a, at, last)
 	}
-	var kept string
-	m.Await("the status names the kept data", func() (found bool) {
-		_, kept, found = strings.Cut(m.volumeStatus("db").Standby.Copy.Message, "warrenctl volume rm --kept ")
-		return found
-	})
-	if dir := "kept/db-diverged-*"; !hasPage(a, dir, size-page, lost) || !hasPage(a, dir, untouched, common) {
-		t.Errorf("a has not kept its table whole:\n%s", m.Ctl("volume", "kept"))
+	if !hasAsked {
+		t.Error("two tables have fitted into a pool that is too small for them")
 	}
-	m.Ctl("volume", "rm", "--kept", kept)
-	m.Await("a has the last page", func() bool {
-		status := m.volumeStatus("db")
-		return status.Standby.OnTime() && hasPage(a, ".coming-*", size-page, last)
-	})
 }

@@ -15,7 +15,8 @@ func sameStandbyReports(a, b *v1.Volume) bool {
 	x, y := &a.Status.Standby, &b.Status.Standby
 	sameWriter := x.Writer.Turn == y.Writer.Turn && x.Writer.Behind == y.Writer.Behind && x.Writer.Lost == y.Writer.Lost
 	sameSet := a.Metadata.Annotations[ties.AnnotationWrittenWith] == b.Metadata.Annotations[ties.AnnotationWrittenWith]
-	return sameWriter && sameSet && x.Writer.Delegation == y.Writer.Delegation && x.Copy == y.Copy
+	sameCopy := sameSet && x.Copy == y.Copy
+	return sameWriter && x.Writer.Delegation == y.Writer.Delegation && sameCopy
 }
 
 // setOf returns host.Standby.Set: the names of the volumes that are copied at one instant with v, if there are any.

@@ -166,7 +166,8 @@ func (f *follower) advance() (hasNews bool) {
 		was, is := m.reported, m.rules.State(now)
 		m.wakeAfter(is.Standby.Again)
 		sameMove := is.Near == was.Near && is.Done == was.Done && is.Problem == was.Problem
-		hasNews = hasNews || was.Standby == nil || !sameMove || is.Standby.Copy != was.Standby.Copy
+		sameCopy := was.Standby != nil && is.Standby.Copy == was.Standby.Copy
+		hasNews = hasNews || !sameMove || !sameCopy
 	}
 	return hasNews
 }

@@ -67,7 +67,8 @@ func Same(a, b *v1.Volume) bool {
 	sameData := x.Made == y.Made && x.StepResult == y.StepResult && v1.DataMissing(a) == v1.DataMissing(b)
 	sameMove := x.Node == y.Node && v1.SameMove(a, b) && sameReports(&x.Move, &y.Move)
 	sameSet := a.Metadata.Annotations[ties.AnnotationWrittenWith] == b.Metadata.Annotations[ties.AnnotationWrittenWith]
-	return sameSpec && sameData && sameMove && sameSet && sameStandby(a, b)
+	samePlace := sameMove && sameSet && sameStandby(a, b)
+	return sameSpec && sameData && samePlace
 }
 
 func sameReports(x, y *v1.VolumeMove) bool {

@@ -45,7 +45,8 @@ func Next(set []Member, now time.Duration) []Step {
 		}
 	}
 	// A copy that is about to take over stays as it is, so the others have to stay at its instant.
-	holdsBack := func(m Member) bool { return m.running != nil || m.mayTakeOver(now) || m.forced() && m.isSealed() }
+	takesOver := func(m Member) bool { return m.mayTakeOver(now) || m.forced() && m.isSealed() }
+	holdsBack := func(m Member) bool { return m.running != nil || takesOver(m) }
 	if !isDue || slices.ContainsFunc(set, holdsBack) {
 		return steps
 	}
