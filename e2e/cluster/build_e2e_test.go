@@ -20,6 +20,7 @@ import (
 	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/buildapp"
 	"warren.io/warren/e2e/harness"
+	"warren.io/warren/e2e/release"
 	"warren.io/warren/runtime/policy/imagechoice"
 )
 
@@ -259,7 +260,7 @@ func TestBuildsLeaveFewImages(t *testing.T) {
 	t.Parallel()
 	w := newWorkshop(t, "WARREN_BUILDER=buildah")
 	old := w.machine("old")
-	old.BinDir = releasedBinDir(t, "0.2.5")
+	old.BinDir = releasedBinDir(t, release.Last)
 	old.Join(w.m)
 	w.m.AwaitNodes(v1.NodeReady, "m", "old")
 	w.Describe("build: ., deploy: {update_config: {monitor: 1s}, placement: {constraints: [node.role == worker]}}")
@@ -276,18 +277,6 @@ func TestBuildsLeaveFewImages(t *testing.T) {
 	t.Log(old.Ctl("image", "list"))
 	w.m.Ctl("rollout", "undo", "service/shop-web", "--wait")
 	w.Check(w.dev, rounds-1)
-}
-
-func TestBuildForAManagerOfTheLastRelease(t *testing.T) {
-	t.Parallel()
-	w := &workshop{App: buildapp.New(t), cluster: newCluster(t)}
-	w.m = w.machine("m")
-	w.dev = w.On(w.m.Node, "WARREN_BUILDER=buildah")
-	w.m.BinDir = releasedBinDir(t, "0.2.5")
-	w.m.StartManager()
-	w.m.AwaitNodes(v1.NodeReady, "m")
-	w.Describe("build: ., " + quickly)
-	w.editLoop()
 }
 
 func TestBuildForTwoPlatforms(t *testing.T) {

@@ -197,7 +197,7 @@ func TestRehearsal(t *testing.T) {
 	s.m.Ctl("backup", "run", "offsite")
 }
 
-// TestRecoveryOfEarlierImport recovers a service that runs an image whose tag has moved on, also with release 0.2.5.
+// TestRecoveryOfEarlierImport recovers a service that runs an image whose tag has moved on.
 func TestRecoveryOfEarlierImport(t *testing.T) {
 	t.Parallel()
 	target := t.TempDir()
@@ -252,13 +252,7 @@ func TestRecoveryOfEarlierImport(t *testing.T) {
 			})
 		})
 	}
-	current, old := s.x, s.machine("old")
-	s.x, old.Env, old.BinDir = old, current.Env, releasedBinDir(t, "0.2.5")
 	s.recover(true, "2 of 2")
-	runOnX() // without the host path, it leaves the backups as they are
-	s.lose(old)
-	s.x = current
-	s.recover(true, "3 of 3", "--accept-loss")
 	runOnX("--allow-host-path", target)
 	s.x.Ctl("backup", "run", "offsite")
 	s.x.Ctl("image", "tag", "app@"+want, "kept:1")

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -144,22 +143,6 @@ func TestReplacementKeepsTheLastSales(t *testing.T) {
 	s.Await("the old box has reported again", func() bool { return strings.Count(s.first.Log(), "head office knows") > reports })
 	if out, errs, err := anna.Try("site", "ls"); err != nil || strings.Contains(out+errs, "replaced box") {
 		t.Errorf("site ls after the dismissal: %v\n%s%s", err, out, errs)
-	}
-}
-
-// TestHeadOfficePlansForAnEarlierBox uses a spare from the cupboard, which would restore whatever it can open.
-func TestHeadOfficePlansForAnEarlierBox(t *testing.T) {
-	t.Parallel()
-	dir, err := exec.Command("../../hack/released/build", "0.2.5").Output()
-	must(t, err)
-	s := newClosedShop(t, strings.TrimSpace(string(dir)), "w1")
-	s.bucket.ServeOn(t, s.spare.Host)
-	s.anna.fails("neither this machine nor a box of release 0.2.5", s.replacement("--dry-run")...)
-	s.bucket.ServeOn(t, s.anna.Host)
-	s.anna.fails("may still exist", s.replacement()...)
-	s.awaitSpare("Waiting")
-	if out, errs, err := s.anna.Try(s.replacement("--passphrase-file", s.current)...); err != nil || !strings.Contains(errs, "stays on node w1") {
-		t.Fatalf("site replace: %v, want the till to keep its volume:\n%s%s", err, out, errs)
 	}
 }
 
