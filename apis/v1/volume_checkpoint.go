@@ -8,7 +8,8 @@ type VolumeCheckpoint struct {
 	Service string `json:"service,omitempty"`
 	Task    int64  `json:"task,omitempty"`
 	// Node has the snapshot.
-	Node     string `json:"node,omitempty"`
+	Node string `json:"node,omitempty"`
+	// Snapshot is its name.
 	Snapshot string `json:"snapshot,omitempty"`
 	// Error is why a version that has not proved itself has started without a snapshot.
 	Error string `json:"error,omitempty"`
