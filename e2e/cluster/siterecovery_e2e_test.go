@@ -252,7 +252,7 @@ func TestRecoveryOfEarlierImport(t *testing.T) {
 			})
 		})
 	}
-	s.recover(true, "2 of 2")
+	s.recover(true, "3 of 3", "--accept-loss")
 	runOnX("--allow-host-path", target)
 	s.x.Ctl("backup", "run", "offsite")
 	s.x.Ctl("image", "tag", "app@"+want, "kept:1")

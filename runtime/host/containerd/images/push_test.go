@@ -163,6 +163,18 @@ func TestPushWhileCollecting(t *testing.T) {
 	p := newPushed(t)
 	_ = p.Protect(t.Context(), nil)
 	p.push("web", "1", "old")
+	// The collector chooses only images that a registry has.
+	store, scoped := p.client.ImageService(), p.scoped(t.Context())
+	all, err := store.List(scoped)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, img := range all {
+		img.Labels = map[string]string{labelSource: host.FromRegistry}
+		if _, err := store.Update(scoped, img, "labels."+labelSource); err != nil {
+			t.Fatal(err)
+		}
+	}
 	m, done := p.manifest("web", "new"), make(chan error, 1)
 	*p.onList = func() {
 		go func() { done <- p.put("web", "1", m) }()
