@@ -114,7 +114,7 @@ func TestRestoredRelay(t *testing.T) {
 	if err != nil || !strings.Contains(errs, "site stolen was removed") {
 		t.Errorf("site approve --list: %v, want the line of the removed site to be used up:\n%s", err, errs)
 	}
-	anna.prints("site/stolen is connected", "site", "adopt", "stolen", "--force", "--yes")
+	anna.awaits("site/stolen is connected", "site", "adopt", "stolen", "--force", "--yes")
 }
 
 // TestRestoredRelayLacksASuccessor accepts the replaced box again, until the successor is adopted.
