@@ -60,7 +60,7 @@ func TestDisasterSteps(t *testing.T) {
 		typeLine(old, desk, line)
 	}
 	late.Stop()
-	if err := errors.Join(old.Reboot(), os.RemoveAll(old.DataDir)); err != nil {
+	if err := errors.Join(old.Reboot(), old.Cut(), os.RemoveAll(old.DataDir)); err != nil {
 		t.Fatal(err)
 	}
 
