@@ -48,6 +48,7 @@ type judgement struct {
 	writers   map[string]*instance // by replica: the process that has last begun to work on its data
 	lastWrite map[string]int64     // by the name of a volume
 	emptied   map[string]bool      // the volumes that the user has reset
+	writeLog  writeLog
 
 	hasOverridden bool                // at any time so far
 	deletedTasks  map[string]bool     // the incarnations that the user has deleted
@@ -119,6 +120,7 @@ func (s *story) started(p *instance) {
 	s.noteLosses()
 	s.checkAlone(p)
 	s.checkData(p)
+	s.checkWhole(p)
 	if p.role == mainRole {
 		s.checkBeginOfRelease(p)
 		p.history.started = true
@@ -132,6 +134,7 @@ func (s *story) observe() {
 		s.ledSince = s.now
 	}
 	s.noteLosses()
+	s.checkCopies()
 	s.hasOverridden = s.hasOverridden || len(s.overridden) > 0
 	for _, p := range s.instances {
 		s.noteExcuses(p)

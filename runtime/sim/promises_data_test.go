@@ -44,15 +44,15 @@ func (s *story) replaceObjectsOfData(a *application) {
 // wrote checks that a process finds the last write in its volume, and returns the next one.
 func (s *story) wrote(n *node, id string, found int64) int64 {
 	name, _ := v1.ParseDataID(id) // a later volume of that name gets the data back
-	last := s.lastWrite[name]
-	s.lastWrite[name]++
+	last, next := s.lastWrite[name], s.writeLog.add(found, write{name, s.writeLog.at(found).transaction})
+	s.lastWrite[name] = next
 	if found == last || s.emptied[name] {
-		return last + 1
+		return next
 	}
 	if v, ok := storedObject[v1.Volume](s, name); found == 0 || ok && v.Status.Standby.Failover.Turn == 0 {
 		s.violated(dataStays, "a process on %s finds write %d in volume %s, and the last one was %d", n.name, found, name, last)
 	}
-	return last + 1
+	return next
 }
 
 // checkData judges each start of each process on data: it must have the files and the name of the one before it, and

@@ -170,6 +170,9 @@ func (e *edition) manifests() (docs []json.RawMessage) {
 		spec, annotations = mergeJSON(spec, f.Service), mergeJSON(annotations, f.Annotations)
 		docs = append(docs, f.Objects...)
 	}
+	if e.features.has("second volume") {
+		docs = append(docs, secondVolume(docs)...)
+	}
 	if e.moreReplicas > 0 {
 		spec = mergeJSON(spec, fmt.Appendf(nil, `{"replicas": %d}`, 1+e.moreReplicas))
 	}
@@ -181,6 +184,17 @@ func (e *edition) manifests() (docs []json.RawMessage) {
 		docs[i] = quotedNumber.ReplaceAll([]byte(fill.Replace(string(doc))), []byte("$1"))
 	}
 	return docs
+}
+
+// secondVolume returns the documents that describe an application's volume once more, for the volume of its log.
+func secondVolume(docs []json.RawMessage) (more []json.RawMessage) {
+	const first, second = `"kind":"Volume","metadata":{"name":"$name"}`, `"kind":"Volume","metadata":{"name":"$name-log"}`
+	for _, doc := range docs {
+		if bytes.Contains(doc, []byte(first)) {
+			more = append(more, bytes.Replace(doc, []byte(first), []byte(second), 1))
+		}
+	}
+	return more
 }
 
 // mergeJSON merges objects and joins lists. Otherwise b replaces a. A null stays, so that it outlasts later merges.

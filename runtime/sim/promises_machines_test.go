@@ -270,6 +270,7 @@ func (s *story) tick() {
 			p.on.wake()
 		}
 	}
+	s.commitTransactions()
 	s.sell()
 	s.runControllers()
 	s.observe()

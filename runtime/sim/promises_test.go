@@ -137,6 +137,8 @@ func TestCrossings(t *testing.T) {
 		{"migration job, cron job, by git", "reboot window, update"},
 		{"cron job on the volume, by apply", "dead node, disk fault, volume promote"},
 		{"migration on the volume, by git", "update, volume promote"},
+		{"second volume, automatic failover, by apply", "dead node, mesh cut, volume promote"},
+		{"second volume, standby, by git", "volume move, volume promote, bad update"},
 	} {
 		t.Run(c.features, func(t *testing.T) {
 			for seed := range uint64(12) { // some faults show with only one seed in four

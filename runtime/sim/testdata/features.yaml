@@ -72,6 +72,8 @@
   data: true
   service: {mounts: [{path: /data, volume: $name, noCopy: true}]}
   objects: [{kind: Volume, metadata: {name: $name}, spec: {retain: Keep}}]
+# It has the settings of the first.
+- {name: second volume, needs: [volume], service: {mounts: [{path: /log, volume: $name-log}]}}
 - name: volume of many writers
   needs: [volume]
   objects: [{kind: Volume, metadata: {name: $name}, spec: {access: ManyWriters}}]
