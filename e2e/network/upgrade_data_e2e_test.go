@@ -55,12 +55,12 @@ func testUpgradeSingleNode(t *testing.T, version string) {
 	u.checkStored("after the upgrade", m)
 	u.checkWiki(m, "wiki")
 	m.Ctl("backup", "verify", u.path("cluster.backup"), pass)
-	m.Ctl("backup", "create", "-o", u.path("new.backup"), pass) // a restore adds a field that the release does not know
 	m.Ctl("volume", "restore", "copy", "--from", u.path("wiki.volume"), pass)
 	m.Ctl("bundle", "apply", u.path("image.bundle"))
 	u.checkWiki(m, "copy")
 	u.changePassword(m)
 	u.addRow(m)
+	m.Ctl("backup", "create", "-o", u.path("new.backup"), pass)
 	m.Ctl("volume", "backup", "wiki", "-o", u.path("new.volume"), pass)
 
 	u.coldStart(u.old, m)

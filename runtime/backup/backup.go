@@ -62,6 +62,7 @@ type line struct {
 	Whole  json.RawMessage `json:"whole,omitempty"`  // set if Object is downgraded
 	Latest json.RawMessage `json:"latest,omitempty"` // in place of Whole, if release 0.2.4 would refuse that
 	Newest json.RawMessage `json:"newest,omitempty"` // in place of Latest, if release 0.2.5 would refuse that
+	Full   json.RawMessage `json:"full,omitempty"`   // in place of Newest, if release 0.2.6 would refuse that
 	End    *end            `json:"end,omitempty"`
 }
 

@@ -11,6 +11,8 @@ func (b *Backup) lineOf(o store.RawObject) line {
 	if downgraded, ok := b.Downgraded[o.Key]; ok {
 		switch whole, err := decode(v1.Kinds, o); {
 		case err != nil:
+		case len(v1.UnreadableFields(whole, "0.2.6")) > 0:
+			return line{Object: downgraded, Full: o.JSON}
 		case len(v1.UnreadableFields(whole, "0.2.5")) > 0:
 			return line{Object: downgraded, Newest: o.JSON}
 		case len(v1.UnreadableFields(whole, "0.2.4")) > 0:
@@ -28,6 +30,9 @@ func (b *Backup) addObject(key meta.Key, l line) {
 	}
 	if l.Newest != nil {
 		l.Whole = l.Newest
+	}
+	if l.Full != nil {
+		l.Whole = l.Full
 	}
 	o := store.RawObject{Key: key, JSON: l.Object}
 	if l.Whole != nil {

@@ -49,6 +49,14 @@ func downgrade(objects []meta.Object) (map[meta.Key][]byte, error) {
 		case *v1.Volume:
 			o.Spec.Owner, o.Spec.Mode = "", ""
 			o.Status.Standby.Writer.Delegation, o.Status.Inherited = 0, ""
+			o.Status.Checkpoint, o.Status.Standby.Copy.Set = v1.VolumeCheckpoint{}, 0
+			o.Status.Replaced, o.Status.Restored = v1.VolumeRestore{}, v1.VolumeRestore{}
+		case *v1.Job:
+			downgradeJob(&o.Status)
+		case *v1.CronJob:
+			for i := range o.Status.Report.Runs {
+				downgradeJob(&o.Status.Report.Runs[i].Status)
+			}
 		case *v1.User:
 			o.Status.SignOn, o.Status.Sessions = nil, nil
 		case *v1.Trial:
@@ -71,6 +79,8 @@ func downgrade(objects []meta.Object) (map[meta.Key][]byte, error) {
 	}
 	return downgraded, nil
 }
+
+func downgradeJob(status *v1.JobStatus) { status.Restores, status.UndoneIn = nil, "" }
 
 func downgradeImage(image *v1.ServiceImage) {
 	image.Before, image.SupersededPulls, image.Healthcheck = nil, nil, ""

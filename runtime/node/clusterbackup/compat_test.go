@@ -100,6 +100,11 @@ func TestAutomaticFieldsAreBackedUpForBothReleases(t *testing.T) {
 		if fields := v1.UnreadableFields(latest.Latest, "0.2.5"); len(fields) > 0 {
 			t.Errorf("release 0.2.5 finds %v in %s", fields, o.Key())
 		}
+		newest := struct{ Newest meta.Object }{kind.New()}
+		check(json.Unmarshal(bytes.Split(text.Bytes(), []byte("\n"))[1], &newest))
+		if fields := v1.UnreadableFields(newest.Newest, "0.2.6"); len(fields) > 0 {
+			t.Errorf("release 0.2.6 finds %v in %s", fields, o.Key())
+		}
 		got, err := backup.Read(&text)
 		check(err)
 		if !reflect.DeepEqual(got.Objects, b.Objects) || !maps.EqualFunc(got.Downgraded, b.Downgraded, bytes.Equal) {
