@@ -74,11 +74,8 @@ func isUnsound(path string) bool {
 	return err != nil || strings.HasPrefix(filepath.Base(path), ".")
 }
 
-// freeName returns a name for a new snapshot: a prefix and the time, and a number if several are made in one second.
-func (s *Snapshots) freeName(id, prefix string) string { return s.freeNameOf([]string{id}, prefix) }
-
-// freeNameOf is freeName for a name that several volumes can have.
-func (s *Snapshots) freeNameOf(ids []string, prefix string) string {
+// freeName returns a name for new snapshots of volumes: a prefix and the time, and a number if several are made in one second.
+func (s *Snapshots) freeName(ids []string, prefix string) string {
 	base := prefix + "-" + time.Now().UTC().Format(timeLayout)
 	for n, name := 2, base; ; n, name = n+1, base+"-"+strconv.Itoa(n) {
 		if !slices.ContainsFunc(ids, func(id string) bool { return osfile.Exists(s.snapshotDir(id, name)) }) {

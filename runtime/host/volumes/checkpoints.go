@@ -203,7 +203,7 @@ func (k *Checkpoints) MakeCheckpoint(ctx context.Context, c checkpoint.Checkpoin
 		}
 		parts = append(parts, p)
 	}
-	as := host.Snapshot{Name: k.s.freeNameOf(c.Volumes, draftName), Made: time.Now().UTC().Truncate(time.Second)}
+	as := host.Snapshot{Name: k.s.freeName(c.Volumes, draftName), Made: time.Now().UTC().Truncate(time.Second)}
 	if as.Still, err = k.s.copy(ctx, parts, nil); err != nil {
 		return "", err
 	}

@@ -55,7 +55,7 @@ func (s *Snapshots) RestoreTogether(ctx context.Context, ids []string, name stri
 		}
 		swaps, present = append(swaps, w), append(present, id)
 	}
-	aside := host.Snapshot{Name: s.freeNameOf(present, "before-restore"), Made: time.Now().UTC().Truncate(time.Second)}
+	aside := host.Snapshot{Name: s.freeName(present, "before-restore"), Made: time.Now().UTC().Truncate(time.Second)}
 	for i, one := range membersOf(present, aside) {
 		*swaps[i].aside, swaps[i].tmp = one, filepath.Join(s.folder(present[i]), swapPrefix+one.Name)
 	}

@@ -45,7 +45,7 @@ func (s *Snapshots) makeScheduled(ctx context.Context, j host.SnapshotJob) (stat
 	ids := append([]string{j.Data}, j.With...)
 	end, err := s.lockAll(ctx, ids)
 	if err == nil {
-		as := host.Snapshot{Name: s.freeNameOf(ids, "auto"), Scheduled: true}
+		as := host.Snapshot{Name: s.freeName(ids, "auto"), Scheduled: true}
 		_, err = s.makeLocked(ctx, ids, as, append([]string{j.Data}, j.Alike...), nil)
 		end()
 	}
