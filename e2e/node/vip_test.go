@@ -113,7 +113,12 @@ func (w *testNode) testPortInUse() {
 		w.T.Fatal(err)
 	}
 	defer l.Close()
-	w.Apply(service("late", image+"ports: [{port: 80, targetPort: 8080, publish: Cluster, hostPort: 8088}]"), "--wait")
+	late := service("late", image+"ports: [{port: 80, targetPort: 8080, publish: Cluster, hostPort: 8088}]")
+	waited := w.run(late, artifacts.Warrenctl, "apply", "-f", "-", "--wait")
+	if waited.code == 0 {
+		w.T.Error("the wait succeeds although another program has the port")
+	}
+	contains(w.T, "the failed wait", waited.err, "holds TCP port 8088")
 	w.Await("an event about the port", func() bool {
 		return slices.ContainsFunc(w.events("node/n1", "PortInUse"), func(e *v1.Event) bool { return strings.Contains(e.Status.Message, "port 8088") })
 	})
