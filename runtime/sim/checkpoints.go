@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 
+	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/policy/checkpoint"
 )
 
@@ -13,12 +14,14 @@ type machineCheckpoints struct {
 }
 
 // RestoreCheckpoint implements checkpoint.Disk.
-func (c machineCheckpoints) RestoreCheckpoint(ctx context.Context, id string, which checkpoint.Checkpoint) error {
+func (c machineCheckpoints) RestoreCheckpoint(ctx context.Context, members map[string]checkpoint.Checkpoint) error {
 	defer c.n.wake()
-	err := c.Disk.RestoreCheckpoint(ctx, id, which)
-	if err == nil && c.n.onRollBack != nil {
-		data, _ := c.n.machine.VolumeData(id)
-		c.n.onRollBack(id, data)
+	err := c.Disk.RestoreCheckpoint(ctx, members)
+	for _, id := range meta.SortedKeys(members) {
+		if isRestored := c.LastRestore(id).ID == members[id].Name; isRestored && c.n.onRollBack != nil {
+			data, _ := c.n.machine.VolumeData(id)
+			c.n.onRollBack(id, data)
+		}
 	}
 	return err
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/nilmap"
@@ -83,12 +84,23 @@ func (s *disks) UpdateCheckpoint(id string, c checkpoint.Checkpoint) {
 	}
 }
 
-// RestoreCheckpoint implements checkpoint.Disk.
-func (s *disks) RestoreCheckpoint(_ context.Context, id string, c checkpoint.Checkpoint) error {
-	at, own := snapshotAt(id, c.Snapshot), s.own(id)
-	if own == nil || s.volume(id).frozen.Turn != 0 {
-		return host.ErrNotReady
+// RestoreCheckpoint implements checkpoint.Disk. A power cut may leave it half done.
+func (s *disks) RestoreCheckpoint(_ context.Context, members map[string]checkpoint.Checkpoint) error {
+	for id := range members {
+		if s.own(id) == nil || s.volume(id).frozen.Turn != 0 {
+			return host.ErrNotReady
+		}
 	}
+	for _, id := range meta.SortedKeys(members) {
+		if err := s.rollBack(id, members[id]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *disks) rollBack(id string, c checkpoint.Checkpoint) error {
+	at, own := snapshotAt(id, c.Snapshot), s.own(id)
 	return s.perform(custody.Action{Verb: custody.Rename, From: at, At: custody.Place{Kind: custody.Own, ID: id}}, func() error {
 		p := s.volume(id).asPrimary()
 		if err := p.BeginReplace(false); err != nil {

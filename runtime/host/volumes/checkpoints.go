@@ -48,6 +48,11 @@ type checkpointRecord struct {
 	Replaces uint64 `json:"replaces,omitempty"`
 }
 
+// hasReplaced reports whether the directory of a checkpoint has the data that its restore has replaced.
+func (r checkpointRecord) hasReplaced(dir string) bool {
+	return hasInode(filepath.Join(dir, contentDir), r.Replaces)
+}
+
 // NewCheckpoints returns the checkpoints among some snapshots.
 func NewCheckpoints(s *Snapshots) *Checkpoints { return &Checkpoints{s: s} }
 
@@ -73,7 +78,7 @@ func (k *Checkpoints) Checkpoints(id string) (all []checkpoint.Checkpoint) {
 			continue
 		}
 		switch {
-		case r.Replaces != 0 && r.Replaces == inodeOf(filepath.Join(path, contentDir)):
+		case r.hasReplaced(path):
 			r.State = checkpoint.Restored
 		case r.State == checkpoint.Open && r.Of != k.s.identityOf(id):
 			r.State = checkpoint.Served
@@ -237,71 +242,6 @@ func (k *Checkpoints) UpdateCheckpoint(id string, c checkpoint.Checkpoint) {
 		err = errors.Join(err, osfile.Remove(filepath.Join(dir, checkpointFile)), durable.SyncDir(dir))
 		k.s.log.Error(err, "no rollback restores a snapshot, since its record cannot be written", "volume", nameOf(id), "snapshot", c.Snapshot)
 	}
-}
-
-// RestoreCheckpoint implements checkpoint.Disk. It copies nothing, so it needs neither time nor room.
-func (k *Checkpoints) RestoreCheckpoint(ctx context.Context, id string, c checkpoint.Checkpoint) error {
-	s := k.s
-	end, err := s.lock(ctx, id)
-	if err != nil {
-		return err
-	}
-	defer end()
-	dir := s.snapshotDir(id, c.Snapshot)
-	w, err := s.swapFor(id, dir, nil)
-	if err != nil {
-		return err
-	}
-	r, err := readCheckpoint(dir)
-	if err != nil {
-		return err
-	}
-	if r.Of != s.identityOf(id) { // while this call has waited for the lock
-		return fmt.Errorf("%w: the volume has got other data", host.ErrNotPossible)
-	}
-	defer s.notify()
-	defer s.lockVolumes([]string{id})()
-	if mayExist(s.frozenFile(id)) {
-		return fmt.Errorf("%w: the volume is moving to another node", host.ErrNotReady)
-	}
-	defer s.store.standbys.endReplace(id)
-	if err := s.store.standbys.outdateForSnapshot(ctx, id); err != nil {
-		return err
-	}
-	s.volume(id).cancelReads()
-	if err := s.tasks.Stop(ctx, w.data); err != nil {
-		return err
-	}
-	r.Replaces = inodeOf(w.data)
-	restore := v1.VolumeRestore{Rollback: true, Jobs: strings.Join(c.Jobs, ",")}
-	if err := errors.Join(writeJSON(filepath.Join(dir, checkpointFile), r), s.noteRestore(id, dir, restore)); err != nil {
-		return err
-	}
-	if err := exchangeData(dir, w.data); err != nil {
-		return err
-	}
-	if err := syncExchange(dir, w.data); err != nil {
-		return err
-	}
-	if err := k.putAside(ctx, id, dir, r); err != nil {
-		s.log.Error(err, "cannot rename the snapshot with the data that a rollback has replaced", "volume", nameOf(id), "snapshot", c.Snapshot)
-	}
-	return nil
-}
-
-// putAside names a restored snapshot for the data that it has now.
-func (k *Checkpoints) putAside(ctx context.Context, id, dir string, r checkpointRecord) error {
-	data := filepath.Join(dir, contentDir)
-	n, err := readRecord(dir)
-	if err != nil {
-		return err
-	}
-	n.Name, n.Made, n.Size = asidePrefix+strings.TrimPrefix(r.Name, draftName), time.Now().UTC().Truncate(time.Second), DiskUsage(data)
-	r.State = checkpoint.Restored // a move into a pool changes the inode
-	return errors.Join(
-		k.s.tasks.Stop(ctx, data), // a reader that was about to start
-		clearLimit(data), writeJSON(filepath.Join(dir, checkpointFile), r), writeJSON(filepath.Join(dir, snapshotFile), n),
-		durable.Rename(dir, filepath.Join(filepath.Dir(dir), n.Name)))
 }
 
 // RemoveCheckpoint implements checkpoint.Disk.

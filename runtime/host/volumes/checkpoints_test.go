@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/policy/checkpoint"
 	"warren.io/warren/runtime/policy/provenance"
@@ -104,14 +105,70 @@ func TestCheckpointHasTheLastWriteAndComesBack(t *testing.T) {
 	u.expect("1, at its stop", "half of 2")
 }
 
-func TestInterruptedRollbackIsCompletedForAnyVersion(t *testing.T) {
+// cutOffRollback leaves what a kill leaves after so many exchanges.
+func (u *update) cutOffRollback(exchanged int) {
+	for i, id := range updatedVolumes {
+		c, _ := checkpoint.Current(u.Checkpoints, id)
+		dir := u.s.snapshotDir(id, c.Snapshot)
+		r, err := readCheckpoint(dir)
+		u.must(err)
+		r.Replaces = inodeOf(u.data[i])
+		u.must(writeJSON(filepath.Join(dir, checkpointFile), r))
+		u.must(u.s.noteRestore(id, dir, v1.VolumeRestore{Rollback: true}))
+		if i < exchanged {
+			u.must(exchangeData(dir, u.data[i]))
+		}
+	}
+	u.restart()
+}
+
+func TestInterruptedRollbackIsCompletedBeforeAnyTaskStarts(t *testing.T) {
+	for _, exchanged := range []int{1, 2} {
+		u := newUpdate(t)
+		u.admit("db:2", 2)
+		u.write("half of 2")
+		u.cutOffRollback(exchanged)
+		u.expect("1", "half of 2")
+		for _, id := range updatedVolumes {
+			if c, _ := checkpoint.Current(u.Checkpoints, id); !strings.HasPrefix(c.Snapshot, asidePrefix) {
+				t.Errorf("after %d exchanges, the failed update's data of %s is named %s", exchanged, id, c.Snapshot)
+			}
+		}
+	}
+}
+
+func TestSecondRollbackOutlastsAKillBeforeItsExchange(t *testing.T) {
 	u := newUpdate(t)
 	u.admit("db:2", 2)
 	u.write("half of 2")
-	u.must(u.RestoreCheckpoint(t.Context(), "db-7", u.Checkpoints.Checkpoints("db-7")[0]))
-	u.restart()
-	u.admit("db:3", 3)
-	u.expect("1", "half of 2", "1")
+	u.admit("db:1", 3)
+	u.admit("db:3", 4)
+	u.write("half of 3")
+	u.cutOffRollback(0)
+	u.admit("db:1", 5)
+	u.expect("1", "half of 2", "half of 3")
+}
+
+func TestRollbackThatOneVolumeRefusesChangesNone(t *testing.T) {
+	u := newUpdate(t)
+	u.admit("db:2", 2)
+	u.write("half of 2")
+	u.must(os.WriteFile(u.s.frozenFile("wal-8"), nil, 0o600))
+	if out := u.admit("db:1", 3); out.Unrestored == "" {
+		t.Errorf("outcome = %+v", out)
+	}
+	u.expect("half of 2", "1", "half of 2") // the last is the way back from version 1
+}
+
+func TestRollbackIncludesAVolumeThatTheUpdateHasAdded(t *testing.T) {
+	u := newUpdate(t)
+	u.admit("db:2", 2)
+	u.write("half of 2")
+	back := startOf("db:1", 3)
+	back.Volumes = back.Volumes[:1]
+	_, err := checkpoint.Admit(t.Context(), u.Checkpoints, back)
+	u.must(err)
+	u.expect("1", "half of 2")
 }
 
 func TestCheckpointDoesNotUndoARestore(t *testing.T) {

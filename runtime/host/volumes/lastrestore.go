@@ -17,6 +17,8 @@ const restoreFile = "restored.json"
 type restoreRecord struct {
 	v1.VolumeRestore
 	Data dataIdentity `json:"data"`
+	// Former counts until then, and for good if the exchange does not take place.
+	Former *restoreRecord `json:"former,omitempty"`
 }
 
 // dataIdentity changes when a volume gets other data, or its own from another node.
@@ -51,14 +53,21 @@ func (s *Snapshots) identityOf(id string) dataIdentity {
 // noteRestore records that the data in a directory is about to take the place of a volume's.
 func (s *Snapshots) noteRestore(id, dir string, r v1.VolumeRestore) error {
 	r.ID = rand.Text()[:10]
-	return writeJSON(filepath.Join(s.find(id), restoreFile), restoreRecord{r, s.identityIn(id, dir)})
+	former := restoreRecord{VolumeRestore: s.lastRestore(id), Data: s.identityIn(id, s.find(id))}
+	return writeJSON(filepath.Join(s.find(id), restoreFile), restoreRecord{r, s.identityIn(id, dir), &former})
 }
 
 // lastRestore returns the restore that has brought the present data of a volume, or the zero value.
 func (s *Snapshots) lastRestore(id string) v1.VolumeRestore {
 	var r restoreRecord
-	if top := s.find(id); osfile.ReadJSON(filepath.Join(top, restoreFile), &r) != nil || r.Data != s.identityIn(id, top) {
+	top := s.find(id)
+	if osfile.ReadJSON(filepath.Join(top, restoreFile), &r) != nil {
 		return v1.VolumeRestore{}
 	}
-	return r.VolumeRestore
+	for one := &r; one != nil; one = one.Former {
+		if one.Data == s.identityIn(id, top) {
+			return one.VolumeRestore
+		}
+	}
+	return v1.VolumeRestore{}
 }

@@ -38,7 +38,7 @@ func (s *Snapshots) RestoreTogether(ctx context.Context, ids []string, name stri
 		return nil, err
 	}
 	defer end()
-	sources, err := s.locateSet(ids, name)
+	sources, err := s.locateSet(ctx, ids, name)
 	if err != nil {
 		return nil, err
 	}
@@ -132,12 +132,10 @@ type stopGate interface {
 }
 
 func (s *Snapshots) swapAll(ctx context.Context, swaps []*swap, progress func(int64)) error {
-	var ids []string
 	for _, w := range swaps {
 		if err := s.copyForSwap(ctx, w, progress); err != nil {
 			return err
 		}
-		ids = append(ids, w.id)
 	}
 	for _, w := range swaps {
 		if gate, ok := s.tasks.(stopGate); ok {
@@ -158,9 +156,18 @@ func (s *Snapshots) swapAll(ctx context.Context, swaps []*swap, progress func(in
 			return err
 		}
 	}
+	return s.whileStopped(ctx, swaps, func() error { return s.commitSwaps(ctx, swaps) })
+}
+
+// whileStopped calls replace once the volumes may get other data, and while no task can use them.
+func (s *Snapshots) whileStopped(ctx context.Context, swaps []*swap, replace func() error) error {
+	var ids []string
+	for _, w := range swaps {
+		ids = append(ids, w.id)
+	}
 	defer s.lockVolumes(ids)()
 	for _, id := range ids {
-		if _, err := os.Lstat(s.frozenFile(id)); err == nil { // the other node would not get the restored data
+		if mayExist(s.frozenFile(id)) { // the other node would not get the restored data
 			return fmt.Errorf("%w: the volume is moving to another node", host.ErrNotReady)
 		}
 	}
@@ -176,13 +183,7 @@ func (s *Snapshots) swapAll(ctx context.Context, swaps []*swap, progress func(in
 			return err
 		}
 	}
-	for _, w := range swaps {
-		from, _ := readRecord(w.from) // without it, the age of the data is unknown
-		if err := s.noteRestore(w.id, w.tmp, v1.VolumeRestore{DataTime: from.Made}); err != nil {
-			return err
-		}
-	}
-	return s.commitSwaps(ctx, swaps)
+	return replace()
 }
 
 func (s *Snapshots) copyForSwap(ctx context.Context, w *swap, progress func(int64)) error {
@@ -209,6 +210,28 @@ func (s *Snapshots) copyForSwap(ctx context.Context, w *swap, progress func(int6
 
 // commitSwaps exchanges the data of all volumes. After a crash, the first exchange has decided for all; see finishSets.
 func (s *Snapshots) commitSwaps(ctx context.Context, swaps []*swap) (err error) {
+	for _, w := range swaps {
+		from, _ := readRecord(w.from) // without it, the age of the data is unknown
+		if err := s.noteRestore(w.id, w.tmp, v1.VolumeRestore{DataTime: from.Made}); err != nil {
+			return err
+		}
+	}
+	if err := exchangeAll(swaps); err != nil {
+		return err
+	}
+	for _, w := range swaps {
+		if err = errors.Join(err, clearLimit(filepath.Join(w.tmp, contentDir))); err == nil {
+			err = s.finishSwap(w.tmp)
+		}
+	}
+	for _, w := range swaps { // a task that was about to start before has the data that is now the snapshot
+		err = errors.Join(err, s.tasks.Stop(ctx, filepath.Join(s.folder(w.id), w.aside.Name, contentDir)))
+	}
+	return err
+}
+
+// exchangeAll exchanges the data of all volumes, or of none, and returns once that is on disk.
+func exchangeAll(swaps []*swap) (err error) {
 	for i, w := range swaps {
 		if err := exchangeData(w.tmp, w.data); err != nil {
 			for _, done := range swaps[:i] {
@@ -219,14 +242,6 @@ func (s *Snapshots) commitSwaps(ctx context.Context, swaps []*swap) (err error) 
 	}
 	for _, w := range swaps {
 		err = errors.Join(err, syncExchange(w.tmp, w.data))
-	}
-	for _, w := range swaps {
-		if err = errors.Join(err, clearLimit(filepath.Join(w.tmp, contentDir))); err == nil {
-			err = s.finishSwap(w.tmp)
-		}
-	}
-	for _, w := range swaps { // a task that was about to start before has the data that is now the snapshot
-		err = errors.Join(err, s.tasks.Stop(ctx, filepath.Join(s.folder(w.id), w.aside.Name, contentDir)))
 	}
 	return err
 }

@@ -77,6 +77,9 @@ func (k *Store) Snapshots(tasks Tasks) *Snapshots {
 func (s *Snapshots) volume(id string) *volume { return s.store.custodian.volumes.get(id) }
 
 func (s *Snapshots) recoverAll() {
+	if err := s.finishRollbacks(); err != nil {
+		s.log.Error(err, "cannot finish an interrupted rollback")
+	}
 	unfinished := s.finishSets()
 	for _, id := range s.ids(snapshotsDir) {
 		if err := unfinished[id]; err != nil {

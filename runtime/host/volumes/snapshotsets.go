@@ -10,8 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
 )
@@ -72,7 +70,7 @@ func (s *Snapshots) memberOf(id, set string) string {
 }
 
 // locateSet returns the directory of the first volume's snapshot with a name, and those of the others in its set.
-func (s *Snapshots) locateSet(ids []string, name string) ([]string, error) {
+func (s *Snapshots) locateSet(ctx context.Context, ids []string, name string) ([]string, error) {
 	first, err := s.locate(ids[0], name)
 	if err != nil {
 		return nil, err
@@ -90,6 +88,10 @@ func (s *Snapshots) locateSet(ids []string, name string) ([]string, error) {
 			return nil, err
 		}
 		dirs = append(dirs, dir)
+	}
+	if len(record.With) >= len(ids) && !host.IsAlone(ctx) { // not by their IDs, which an adoption changes
+		return nil, fmt.Errorf("%w: %s@%s was made together with the snapshots of %s, which do not all belong with it any more; "+
+			"choose another snapshot, or restore each volume by itself with --alone", host.ErrNotPossible, nameOf(ids[0]), name, namesOf(record.With))
 	}
 	return dirs, nil
 }
@@ -164,7 +166,4 @@ func isExchanged(path string, record snapshotRecord) bool {
 	return hasInode(filepath.Join(path, contentDir), record.Inode)
 }
 
-func hasInode(path string, inode uint64) bool {
-	var st unix.Stat_t
-	return unix.Stat(path, &st) == nil && st.Ino == inode
-}
+func hasInode(path string, inode uint64) bool { return inode != 0 && inodeOf(path) == inode }

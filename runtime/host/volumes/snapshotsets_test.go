@@ -120,6 +120,21 @@ func TestSnapshotsOfOneNameAreNoSet(t *testing.T) {
 	x.expect("2")
 }
 
+func TestHalfOfAFormerSetIsRestoredOnlyAlone(t *testing.T) {
+	x := newTwoVolumes(t)
+	x.snapshot("a")
+	x.write("later")
+	if _, err := x.Restore(t.Context(), "data-7", "a", nil); !errors.Is(err, host.ErrNotPossible) {
+		t.Errorf("error = %v, want a refusal", err)
+	}
+	x.expect("later")
+	_, err := x.Restore(host.WithAlone(t.Context(), true), "data-7", "a", nil)
+	x.check(err)
+	if got := read(t, x.path("data-7")); got != "1" {
+		t.Errorf("the data is %q after a restore by itself", got)
+	}
+}
+
 func TestSetOfSnapshotsCutOff(t *testing.T) {
 	for named, want := range [][]string{nil, {"a"}} {
 		x := newTwoVolumes(t)

@@ -77,14 +77,20 @@ func (g *group) update(change func(*Checkpoint)) {
 	}
 }
 
-// restore gives the volumes their snapshots that do not have them yet.
+// restore gives the volumes their snapshots that do not have them yet. That includes those which only the update mounts,
+// or its next try would find them at another moment than the rest.
 func (g *group) restore(ctx context.Context) error {
+	open := map[string]Checkpoint{}
 	for _, id := range g.Volumes {
-		if c, ok := g.members[id]; ok && c.State == Open {
-			if err := g.disk.RestoreCheckpoint(ctx, id, c); err != nil {
-				return fmt.Errorf("restore the snapshot %s: %w", c.Snapshot, err)
-			}
+		if c, ok := Current(g.disk, id); ok && c.Name == g.Name && c.State == Open {
+			open[id] = c
 		}
+	}
+	if len(open) == 0 {
+		return nil
+	}
+	if err := g.disk.RestoreCheckpoint(ctx, open); err != nil {
+		return fmt.Errorf("restore the snapshot %s: %w", g.Name, err)
 	}
 	return nil
 }

@@ -67,9 +67,9 @@ type Disk interface {
 	MakeCheckpoint(ctx context.Context, c Checkpoint) (string, error)
 	// UpdateCheckpoint stores a change. If it cannot, the snapshot ceases to be a checkpoint.
 	UpdateCheckpoint(id string, c Checkpoint)
-	// RestoreCheckpoint exchanges the data of a volume with the snapshot. In the same instant the checkpoint becomes
-	// Restored, and LastRestore changes.
-	RestoreCheckpoint(ctx context.Context, id string, c Checkpoint) error
+	// RestoreCheckpoint exchanges the data of some volumes with their snapshots. If one cannot have it, none gets it. With
+	// each exchange the checkpoint becomes Restored, and LastRestore changes.
+	RestoreCheckpoint(ctx context.Context, members map[string]Checkpoint) error
 	// RemoveCheckpoint removes the snapshot.
 	RemoveCheckpoint(ctx context.Context, id string, c Checkpoint) error
 	// LastRestore returns the restore of a snapshot that has brought the present data, or the zero value.
