@@ -9,12 +9,13 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/policy/ties"
 )
 
 // ReasonRestorable is the state of a healthy BackupTarget or BackupSeries.
 const ReasonRestorable = "Restorable"
 
-// ReasonIncomplete is the state of a BackupTarget while services keep data outside of volumes, which no backup has.
+// ReasonIncomplete is the state of a BackupTarget that lacks data which a restored service would need.
 const ReasonIncomplete = "Incomplete"
 
 // Reasons of the condition BackedUp of a BackupSeries.
@@ -159,6 +160,32 @@ func (v *Input) assessTarget(t *v1.BackupTarget) (worst Assessment) {
 
 // assessCompleteness says whether a restore would lack data that the user has not excluded.
 func (v *Input) assessCompleteness(t *v1.BackupTarget) Assessment {
+	return cmp.Or(v.assessSets(t), v.assessHostData(t))
+}
+
+// assessSets says whether spec.volumes has only some of the volumes that belong together.
+func (v *Input) assessSets(t *v1.BackupTarget) Assessment {
+	if len(t.Spec.Volumes) == 0 {
+		return Assessment{}
+	}
+	all, unexcluded := ObjectsOf[v1.Volume](v), v1.BackupTargetSpec{ExcludeVolumes: t.Spec.ExcludeVolumes}
+	lookUp := ties.Among(all)
+	isLeftOut := func(x *v1.Volume) bool { return unexcluded.Selects(x) && !t.Spec.Selects(x) }
+	for _, x := range all {
+		if !t.Spec.Selects(x) {
+			continue
+		}
+		set := ties.Belonging(x, lookUp)
+		if i := slices.IndexFunc(set, isLeftOut); i >= 0 {
+			return assessed(Degraded, ReasonIncomplete, "volume %s belongs with %s, but is in no backup on this target; "+
+				"add %s to spec.volumes, or to spec.excludeVolumes if the tasks can do without it",
+				set[i].Metadata.Name, x.Metadata.Name, cmp.Or(set[i].Spec.SlotOf, set[i].Metadata.Name))
+		}
+	}
+	return Assessment{}
+}
+
+func (v *Input) assessHostData(t *v1.BackupTarget) Assessment {
 	lacking := slices.DeleteFunc(LocalDataOf(*v), func(d LocalData) bool { return slices.Contains(t.Spec.ExcludeHostData, d.service) })
 	if len(lacking) == 0 {
 		return Assessment{}
