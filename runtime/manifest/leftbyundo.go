@@ -16,8 +16,9 @@ import (
 // ErrPartialUndo is an error of CheckUndo.
 var ErrPartialUndo = errors.New("has changes that an undo cannot take back")
 
-// routineSettings change in many a release or between two, and seldom break a service.
-var routineSettings = []string{"spec.replicas", "spec.update", "spec.dockerLabels", "metadata.labels"}
+// routineSettings change in many a release or between two, and seldom break a service. dependsOn names each release's
+// migration.
+var routineSettings = []string{"spec.replicas", "spec.update", "spec.dependsOn", "spec.dockerLabels", "metadata.labels"}
 
 // CheckUndo refuses an undo to a revision that nobody has chosen, if the mistake may be outside the template. It would
 // stay, and a good change might go in its place. The arguments are those of LeftByUndo.

@@ -74,6 +74,7 @@ func TestCheckUndo(t *testing.T) {
 		"replicas afterwards":         {cause: image, since: scale, refusedFor: "spec.replicas"},
 		"replicas after a bad image":  {cause: image, since: scale, isBad: true},
 		"a port with the image":       {cause: image + ", spec.ports[0].port 80 -> 8", since: same, refusedFor: "spec.ports"},
+		"a migration with the image":  {cause: "ann: spec.dependsOn[0].job m7 -> m8, spec.image a -> b", since: same},
 		"a label with the image":      {cause: "ann: metadata.labels.version 1 -> 2, spec.image a -> b", since: same},
 	} {
 		s := meta.New[v1.Service]("web")
