@@ -73,6 +73,7 @@ func TestPushesOnAFullDisk(t *testing.T) {
 	}
 
 	m.Apply("apiVersion: warren.io/v1\nkind: Cluster\nmetadata: {name: warren}\nspec: {keepImageVersions: 1}\n")
+	m.Apply("apiVersion: warren.io/v1\nkind: Service\nmetadata: {name: next}\nspec: {image: shop/web:9, replicas: 0}\n")
 	push(9)
 	if got := tags(); !strings.Contains(got, `["1","9"]`) {
 		t.Errorf("with keepImageVersions 1: %s", got)

@@ -145,8 +145,26 @@ func serviceOf(image string) *v1.Service {
 	return s
 }
 
+// deploy creates a service that runs an image.
+func (r *repositories) deploy(image string) {
+	r.t.Helper()
+	s := serviceOf(image)
+	s.Metadata.Name = strings.ReplaceAll(image, ":", "-")
+	r.create(s)
+}
+
+func TestVersionsStayUntilALaterOneIsInUse(t *testing.T) {
+	r := newRepositories(t, 1)
+	r.push("web:1", "web:2", "web:3")
+	r.check("web:1 web:2 web:3")
+	r.deploy("web:2")
+	r.push("web:4")
+	r.check("web:2 web:3 web:4")
+}
+
 func TestLastVersionsStay(t *testing.T) {
 	r := newRepositories(t, 2)
+	r.deploy("web:latest")
 	r.push("db:0", "web:1", "web:2", "web:latest=2")
 	r.check("db:0 web:1 web:2 web:latest")
 	r.push("web:3")
@@ -158,6 +176,7 @@ func TestLastVersionsStay(t *testing.T) {
 // Neither a pin nor a pull, which may give an image its second name, makes a version new.
 func TestOnlyPushesOrderVersions(t *testing.T) {
 	r := newRepositories(t, 3)
+	r.deploy("web:4")
 	r.push("web:1", "web:2", "web:3")
 	for _, pinned := range []bool{true, false} {
 		r.Records.Pinned(t.Context(), []host.Image{{Name: "docker.io/library/web:1", Pinned: pinned}})
@@ -180,10 +199,12 @@ func TestOnlyPushesOrderVersions(t *testing.T) {
 // An upgraded cluster keeps all versions. Once it has the setting, what was imported or pushed to release 0.2 still stays.
 func TestUpgradeDeletesNothing(t *testing.T) {
 	r := newRepositories(t, 0)
+	r.deploy("web:3")
 	r.push("web:1", "web:2", "web:3")
 	r.check("web:1 web:2 web:3")
 
 	r = newRepositories(t, 1)
+	r.deploy("web:3")
 	r.push("web:1")
 	r.Records.Imported(t.Context(), r.disks["m1"].all)
 	r.push("web:2", "web:3")
@@ -197,6 +218,13 @@ func TestNeededVersionsStay(t *testing.T) {
 			s := meta.New[v1.Service]("sidecar")
 			s.Spec.Sidecars = []v1.Container{{Name: "side", Image: "docker.io/library/web:1"}}
 			r.create(s)
+		},
+		"Job/migrate": func(r *repositories) {
+			s, job := serviceOf("other:1"), meta.New[v1.Job]("migrate")
+			s.Spec.DependsOn = []v1.Dependency{{Job: "migrate"}}
+			job.Spec.Image, job.Status.Conditions = "web:1", meta.Conditions{{Type: v1.ConditionComplete, Status: meta.True}}
+			r.create(s)
+			r.create(job)
 		},
 		"Revision/old": func(r *repositories) {
 			v := meta.New[v1.Revision]("old")
@@ -227,6 +255,7 @@ func TestNeededVersionsStay(t *testing.T) {
 			r := newRepositories(t, 1)
 			r.push("web:1")
 			need(r)
+			r.deploy("web:3")
 			r.push("web:2", "web:3")
 			for _, reference := range []string{"1", "sha256:1"} {
 				if err := r.Delete(t.Context(), "web", reference); !errors.Is(err, host.ErrImageNeeded) || !strings.Contains(err.Error(), who) {
@@ -242,6 +271,7 @@ func TestTagStaysWhileAnEarlierImageOfItRuns(t *testing.T) {
 	r, node := newRepositories(t, 1), &remover{}
 	r.push("web:1=0")
 	r.create(serviceOf("web:1@sha256:0"))
+	r.deploy("web:3")
 	r.push("web:1", "web:2", "web:3")
 	remove := r.Records.Recorded(node).RemoveImage
 	for _, err := range []error{r.Delete(t.Context(), "web", "1"), remove(t.Context(), "web:1"), remove(t.Context(), "sha256:1")} {
@@ -259,6 +289,7 @@ func TestTagStaysWhileAnEarlierImageOfItRuns(t *testing.T) {
 func TestUnreadableSetKeepsAll(t *testing.T) {
 	r := newRepositories(t, 1)
 	r.create(meta.New[v1.Set]("shop"))
+	r.deploy("web:2")
 	r.push("web:1", "web:2")
 	if err := r.Delete(t.Context(), "web", "1"); err == nil {
 		t.Error("deleted")

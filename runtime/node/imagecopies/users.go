@@ -65,7 +65,7 @@ func (u users) addObject(who string, o meta.Object) {
 	}
 }
 
-// userKinds are the kinds that can need an image.
+// userKinds are the kinds that can need an image. Services come before the jobs that they wait for.
 var userKinds = []*meta.Kind{
 	v1.ServiceKind, v1.JobKind, v1.CronJobKind, v1.RevisionKind, v1.TaskKind, v1.ImageCopyKind, v1.SetKind, v1.TrialKind,
 	v1.UpgradeKind,
@@ -73,7 +73,7 @@ var userKinds = []*meta.Kind{
 
 // users finds out who needs images now, or after a rollback. It fails if anything cannot be read: that may be what needs an image.
 func (r *Repositories) users(ctx context.Context, s store.Store) (users, error) {
-	u := users{}
+	u, awaited := users{}, map[string]bool{}
 	for _, kind := range userKinds {
 		all, _, err := listwatch.List[meta.Object](ctx, s, kind.Name)
 		if err != nil {
@@ -86,6 +86,16 @@ func (r *Repositories) users(ctx context.Context, s store.Store) (users, error) 
 			}
 			for _, x := range append(kept, o) {
 				u.addObject(o.Key().String(), x)
+			}
+			switch o := o.(type) {
+			case *v1.Service:
+				for _, on := range o.Spec.DependsOn {
+					awaited[on.Job] = true
+				}
+			case *v1.Job:
+				if awaited[o.Metadata.Name] { // it runs again after a restore
+					u.add(o.Key().String(), append(o.Spec.AllImages(), o.Status.ImageDigest)...)
+				}
 			}
 		}
 	}

@@ -66,8 +66,8 @@ type sweep struct {
 	removed  []string
 }
 
-// prune deletes the versions of a repository beyond keepImageVersions that nobody needs. A failure only delays this
-// until the next push. The caller holds the lock.
+// prune deletes the versions of a repository beyond keepImageVersions that nobody needs, and that a later one has
+// replaced. A failure only delays this until the next push. The caller holds the lock.
 func (r *Repositories) prune(ctx context.Context, repository string) {
 	const why = "there are more versions than keepImageVersions of the cluster"
 	w := &sweep{Repositories: r, store: r.Records.Store()}
@@ -98,8 +98,8 @@ func (w *sweep) find(ctx context.Context, repository string) error {
 	}
 	keep := cluster.(*v1.Cluster).Spec.KeptImageVersions()
 	records, _, err := listwatch.List[*v1.ImageCopy](ctx, w.store, v1.ImageCopyKind.Name)
-	old := slices.DeleteFunc(versionsOf(records), func(v *version) bool { return v.repository != repository || v.newer < keep })
-	if err != nil || keep == 0 || len(old) == 0 {
+	all := slices.DeleteFunc(versionsOf(records), func(v *version) bool { return v.repository != repository })
+	if err != nil || keep == 0 || len(all) <= keep {
 		return err
 	}
 	if w.managers, err = w.Repositories.managers(ctx, w.store); err != nil {
@@ -113,9 +113,17 @@ func (w *sweep) find(ctx context.Context, repository string) error {
 	if err != nil {
 		return err
 	}
-	w.old = slices.DeleteFunc(old, func(v *version) bool {
+	isNeeded := func(v *version) bool {
+		return slices.ContainsFunc(v.records, func(c *v1.ImageCopy) bool { return needed.of(c.Spec.Name, c.Spec.Digest) != "" })
+	}
+	// What is newer than all that is in use may yet be deployed, or be that of a project which is down.
+	replaced := len(all)
+	for replaced > 0 && !isNeeded(all[replaced-1]) {
+		replaced--
+	}
+	w.old = slices.DeleteFunc(all[:replaced], func(v *version) bool {
 		user, _ := imported.Orphan(objects, isAmong(recordedImages(v.records)))
-		return user != nil || slices.ContainsFunc(v.records, func(c *v1.ImageCopy) bool { return needed.of(c.Spec.Name, c.Spec.Digest) != "" })
+		return v.newer < keep || user != nil || isNeeded(v)
 	})
 	return nil
 }
