@@ -5,6 +5,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/policy"
 )
 
 // ObstacleToRestart returns an object that should recover or settle before warren restarts on a node by itself.
@@ -13,7 +14,8 @@ func ObstacleToRestart(v Input) (obstacle meta.Key, found bool) {
 	for _, kind := range []*meta.Kind{v1.NodeKind, v1.ServiceKind, v1.IngressKind, v1.FloatingAddressKind} {
 		isObstacle := func(a Assessment) bool { return holdsRestart(kind, a) && !v.isAway(a.Cause) }
 		v.Snapshot.Each(kind.Name, func(o meta.Object) bool {
-			obstacle, found = o.Key(), v.wouldNotStart(o) || slices.ContainsFunc(Aspects(v, o), isObstacle)
+			aspects := slices.DeleteFunc(Aspects(v, o), func(a Assessment) bool { return isBetweenCrashes(o, a) })
+			obstacle, found = o.Key(), v.wouldNotStart(o) || slices.ContainsFunc(aspects, isObstacle)
 			return !found
 		})
 		if found {
@@ -21,6 +23,13 @@ func ObstacleToRestart(v Input) (obstacle meta.Key, found bool) {
 		}
 	}
 	return meta.Key{}, false
+}
+
+// isBetweenCrashes reports whether a service that keeps crashing serves now. That report may never end, and must not
+// hold off security updates.
+func isBetweenCrashes(o meta.Object, a Assessment) bool {
+	svc, isService := o.(*v1.Service)
+	return isService && a.Reason == policy.ReasonCrashing && svc.Status.Ready >= svc.Status.Desired
 }
 
 func (v *Input) wouldNotStart(o meta.Object) bool {
