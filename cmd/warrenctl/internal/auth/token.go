@@ -112,14 +112,10 @@ func issueToken(c *cli.Context, s *client.Store, params client.TokenParams) (cli
 	if params.TTL == 0 {
 		return client.IssuedToken{}, ctl.Usagef("--ttl must be 1m or more")
 	}
-	t, err := s.Membership.CreateToken(c.Context, params)
-	if errors.Is(err, store.ErrForbidden) && !c.IsSet("ttl") {
-		params.TTL = 0
-		if shorter, err := s.Membership.CreateToken(c.Context, params); err == nil {
-			return shorter, nil
-		}
+	if c.IsSet("ttl") {
+		return s.Membership.CreateToken(c.Context, params)
 	}
-	return t, err
+	return resource.CreateTokenWithinSession(c.Context, s.Membership.CreateToken, params)
 }
 
 // userSpec returns the spec of a user, which is empty if there is no such user.

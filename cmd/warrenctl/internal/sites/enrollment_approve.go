@@ -19,6 +19,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/auth"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/relaylogin"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/store"
@@ -186,7 +187,8 @@ func (o *office) completeJoiner(c *cli.Context, x candidate, box client.RelayBox
 	case err != nil && !errors.Is(err, store.ErrNotFound):
 		return err
 	}
-	token, err := s.Membership.CreateToken(c.Context, client.TokenParams{Role: x.role, TTL: joinTokenLifetime, Uses: 1})
+	token, err := resource.CreateTokenWithinSession(c.Context, s.Membership.CreateToken,
+		client.TokenParams{Role: x.role, TTL: joinTokenLifetime, Uses: 1})
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,23 @@
+package resource
+
+import (
+	"context"
+	"errors"
+
+	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/store"
+)
+
+// CreateTokenWithinSession creates a token whose lifetime the user has not chosen. If that would outlast a single
+// sign-on, the token ends with the session.
+func CreateTokenWithinSession(ctx context.Context, create func(context.Context, client.TokenParams) (client.IssuedToken, error),
+	params client.TokenParams) (client.IssuedToken, error) {
+	t, err := create(ctx, params)
+	if errors.Is(err, store.ErrForbidden) {
+		params.TTL = 0
+		if shorter, err := create(ctx, params); err == nil {
+			return shorter, nil
+		}
+	}
+	return t, err
+}
