@@ -50,11 +50,31 @@ func (p Plan) CheckSources(ctx context.Context, s store.Store, set string) []Fin
 	}
 	var changed []meta.Object
 	for _, step := range p.Steps {
-		if step.Action == Configured {
+		if step.Action == Configured && !OutlastsSource(step.From, step.To) {
 			changed = append(changed, step.To)
 		}
 	}
 	return CheckSources(ctx, s, changed...)
+}
+
+// OutlastsSource reports whether a change concerns only settings that a source leaves to a converted volume. next is nil
+// for a deletion.
+func OutlastsSource(was, next meta.Object) bool {
+	from, isVolume := was.(*v1.Volume)
+	if !isVolume || next == nil {
+		return false
+	}
+	file, stated := meta.CloneOf(from), strings.Fields(from.Metadata.Annotations[annotationStated])
+	for field, every := range map[string]*meta.Duration{
+		"backup": &file.Spec.Backup.Every, "snapshots": &file.Spec.Snapshots.Every, "standby": &file.Spec.Standby.Every,
+	} {
+		if !slices.Contains(stated, field) {
+			*every = 0
+		}
+	}
+	o := Options{Projects: strings.Fields(from.Metadata.Annotations[AnnotationProject])}
+	applied := o.keepVolumeSettings([]meta.Object{file}, map[meta.Key]meta.Object{next.Key(): next})
+	return o.isConverted(file) && len(Changes(next, applied[0])) == 0
 }
 
 // describeOrigin says which source reverts changes to the objects of a set, or returns "" if none does.

@@ -291,7 +291,7 @@ func (x *writeRequest) update(ctx context.Context, change func(old meta.Object) 
 		if err != nil {
 			return err
 		}
-		if !x.isStatus {
+		if !x.isStatus && !manifest.OutlastsSource(old, next) {
 			x.warn(manifest.CheckSources(ctx, x.to, old))
 		}
 		return x.answer(ctx, http.StatusOK, next, rev)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
@@ -29,7 +30,7 @@ func Modify(p *ctl.Program, ctx context.Context, s store.Store, keys []meta.Key,
 	})
 	if err == nil {
 		p.Printf("%s", text)
-		WarnManaged(p, ctx, s, changed)
+		WarnManaged(p, ctx, s, slices.DeleteFunc(changed, func(o meta.Object) bool { return manifest.OutlastsSource(checked.before[o.Key()], o) }))
 		Warn(p, checked.findings)
 	}
 	return err

@@ -123,7 +123,7 @@ func KeysIn(o meta.Object) []string {
 func warnManaged(p *ctl.Program, ctx context.Context, s store.Store, steps []manifest.Step) {
 	var changed []meta.Object
 	for _, step := range steps {
-		if step.From == nil || step.Action == manifest.Unchanged {
+		if step.From == nil || step.Action == manifest.Unchanged || manifest.OutlastsSource(step.From, step.To) {
 			continue
 		}
 		set := resource.SetLabel(step.From)
