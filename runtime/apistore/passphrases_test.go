@@ -1,6 +1,7 @@
 package apistore
 
 import (
+	"math"
 	"strings"
 	"testing"
 	"time"
@@ -27,6 +28,7 @@ func TestPassphraseInUseIsKept(t *testing.T) {
 		}
 		return s
 	}
+	never := store.Op{Verb: store.Check, Key: vault().Key(), Guard: math.MaxInt64}
 	users := map[string]func(key string) meta.Object{
 		"backuptarget/db": func(key string) meta.Object {
 			o := meta.New[v1.BackupTarget]("db")
@@ -49,6 +51,7 @@ func TestPassphraseInUseIsKept(t *testing.T) {
 			"another passphrase":   {[]store.Op{put(vault("pass=two"))}, "would lose the passphrase in pass"},
 			"with the same user":   {[]store.Op{put(vault("pass=two")), put(user("pass"))}, "would lose the passphrase in pass"},
 			"a wrong previous one": {[]store.Op{put(vault("pass=two", "previous=eno"))}, "would lose the passphrase in pass"},
+			"a dry run, as diff":   {[]store.Op{never, put(vault("pass=two"))}, "would lose the passphrase in pass"},
 			"a deletion":           {[]store.Op{remove(vault())}, "is used by"},
 			"the same passphrase":  {ops: []store.Op{put(vault("pass=one", "login=b"))}},
 			"a kept key":           {ops: []store.Op{put(vault("pass", "login=b"))}},
