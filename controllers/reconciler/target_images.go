@@ -7,6 +7,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/policy/composename"
 	"warren.io/warren/runtime/policy/imagechoice"
 )
 
@@ -153,10 +154,11 @@ func (b *taskBuilder) pinImages(t *v1.Task) {
 	t.Metadata.Annotate(v1.AnnotationLastImages, last.String())
 }
 
-// useImageCheck gives a new task the HEALTHCHECK of its image. A one-shot service may share the image of a server, and
-// only its end counts.
+// useImageCheck gives a new task the HEALTHCHECK of its image, or the timing of its own check. A one-shot service may
+// share the image of a server, and only its end counts.
 func (b *taskBuilder) useImageCheck(t *v1.Task) {
-	if t.Spec.Readiness == nil && !b.dependencies.oneShot {
+	isMeant := t.Spec.Readiness == nil || b.image.Healthcheck == composename.NoStartPeriod
+	if isMeant && !b.dependencies.oneShot {
 		t.Metadata.Annotate(v1.AnnotationHealthcheck, b.image.Healthcheck)
 	}
 }

@@ -22,7 +22,7 @@ services:
     command: [-lines, "2", -stderr]
     environment: {PASSWORD: s3cr3t, VERSION: "%d"}
     labels: {role: front}
-    healthcheck: {test: [CMD, /hello, -ask, "8080"], interval: 1s, timeout: 20s}
+    healthcheck: {test: [CMD, /hello, -ask, "8080"], interval: 1s, timeout: 20s, start_period: 30s}
     deploy: {replicas: 2, update_config: {order: start-first}}
 `
 

@@ -34,7 +34,7 @@ services:
     expose: ["7000/tcp"]
     networks: [front]
     volumes: [data:/data]
-    healthcheck: {test: [CMD, /hello, -ask, "8080"], interval: 1s, timeout: 20s}
+    healthcheck: {test: [CMD, /hello, -ask, "8080"], interval: 1s, timeout: 20s, start_period: 30s}
     hostname: web
     user: "1000"
     working_dir: /data

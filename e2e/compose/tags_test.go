@@ -193,7 +193,7 @@ func TestImageHealthcheckLikeDocker(t *testing.T) {
 			r.mustUp(web("unchecked", ""))
 			r.mustUp(web("good", ""))
 			for _, more := range []string{"", "healthcheck: {retries: 1}",
-				`healthcheck: {test: [CMD, /missing], interval: 1s, retries: 2, start_period: 1s}`} {
+				`healthcheck: {test: [CMD, /missing], interval: 1s, retries: 2}`} {
 				if out, err := r.up(web("broken", more)); err == nil {
 					t.Fatalf("the broken version with %q has come up:\n%s", more, out)
 				}

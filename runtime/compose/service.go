@@ -16,6 +16,7 @@ import (
 	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/nodesettings"
+	"warren.io/warren/runtime/policy/composename"
 )
 
 // serviceConverter converts the service in of a file to spec.
@@ -260,6 +261,9 @@ func (c *serviceConverter) health(o *v1.Service) {
 		o.Metadata.Annotate(v1.AnnotationHealthcheck, "none")
 	case len(h.Test) > 0, c.healthAwaited[c.in.Name]:
 		c.spec.Readiness = c.readiness(h)
+		if len(h.Test) > 0 && h.StartPeriod == nil {
+			o.Metadata.Annotate(v1.AnnotationHealthcheck, composename.NoStartPeriod)
+		}
 	default:
 		text, _ := json.Marshal(c.readiness(h)) // plain data can always be encoded
 		o.Metadata.Annotate(v1.AnnotationHealthcheck, string(text))

@@ -55,7 +55,7 @@ type Task struct {
 	// NeedsImageVolumes starts nothing if the image declares a volume at which the template has no mount. The State is then Pulling with the
 	// Reason ImageVolumes.
 	NeedsImageVolumes bool
-	// Healthcheck is the readiness check if the template has none and the image has a HEALTHCHECK. It may be nil.
+	// Healthcheck is the readiness check if the image has a HEALTHCHECK, and the template has no other check. It may be nil.
 	Healthcheck *v1.Readiness
 	// NetworkOf is another task in whose network namespace the container runs, or "".
 	NetworkOf string

@@ -89,6 +89,9 @@ func (d *decision) start(t *v1.Task, attempt, failures int) {
 
 // healthcheckOf returns how a task uses the HEALTHCHECK of its image, or nil if it does not.
 func healthcheckOf(t *v1.Task) *v1.Readiness {
+	if policy.AwaitsImageCheck(t) {
+		return t.Spec.Readiness
+	}
 	text, check := t.Metadata.Annotations[v1.AnnotationHealthcheck], new(v1.Readiness)
 	if text == "" || json.Unmarshal([]byte(text), check) != nil || !check.Image {
 		return nil

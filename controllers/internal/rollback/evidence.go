@@ -7,10 +7,12 @@ import (
 	"strings"
 	"time"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/sweep"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy"
+	"warren.io/warren/runtime/policy/composename"
 	"warren.io/warren/runtime/policy/health"
 )
 
@@ -59,7 +61,7 @@ type record struct {
 	// readyAttempt is the last attempt that was ready, from 1, and unreadySince is zero while the task is.
 	readyAttempt int
 	unreadySince time.Time
-	// failsCheckSince is zero unless the task is NotReady, which it is only after its start period.
+	// failsCheckSince is zero unless the task fails its check after its start period.
 	failsCheckSince time.Time
 	// Failures in a row are one crash. Crashes and early exits are forgotten after update.monitor without one.
 	failing             bool
@@ -154,7 +156,7 @@ func (j *Judge) Examine(svc *v1.Service, t *v1.Task, hasRun bool) Evidence {
 	}
 	hangs := r.readyAttempt == st.Restarts+1 && st.Reason == v1.ReasonNotReady
 	staysUnready := hangs && unreadyFor >= min(maxHang, cmp.Or(monitor, maxHang)) || hasRun && unreadyFor >= deadline
-	retries, hasDockerCheck := retryTime(t)
+	retries, hasDockerCheck := j.retryTime(t)
 	hasUsedRetries := !r.failsCheckSince.IsZero() && now.Sub(r.failsCheckSince) >= retries
 	isUnhealthy := hasDockerCheck && r.readyAttempt == 0 && hasUsedRetries
 	staysUnready = (staysUnready || isUnhealthy && !hasRun) && !policy.IsMigrating(t) // it may have the check of its application's image
@@ -190,17 +192,33 @@ func (j *Judge) Examine(svc *v1.Service, t *v1.Task, hasRun bool) Evidence {
 	return e
 }
 
-// retryTime returns how long a task that has never been ready has to be NotReady until Docker would call it unhealthy.
-// That fails its update. isKnown is false if only the progress deadline does.
-func retryTime(t *v1.Task) (retries time.Duration, isKnown bool) {
+// retryTime returns how long a task that has never been ready has to fail its check until Docker would call it
+// unhealthy. That fails its update. isKnown is false if only the progress deadline does.
+func (j *Judge) retryTime(t *v1.Task) (retries time.Duration, isKnown bool) {
 	check := t.Spec.Readiness
 	switch {
 	case check == nil: // the node adds the retries of an image's check to its start period
 		return 0, t.Metadata.Annotations[v1.AnnotationHealthcheck] != ""
+	case policy.AwaitsImageCheck(t):
+		n, isThere := control.Get[v1.Node](j.Tx, t.Spec.Node)
+		return 0, isThere && meta.Supports(meta.ReleaseOf(n.Status.Version), "Since 0.2.7.")
 	case t.Metadata.Annotations[v1.AnnotationCompose] == "", check.Interval == nil, check.Retries == 0:
 		return 0, false
+	case lacksStartPeriod(t): // Docker's first check comes an interval after the start
+		return time.Duration(check.Retries+1) * time.Duration(*check.Interval), true
 	}
 	return time.Duration(check.Retries) * time.Duration(*check.Interval), true
+}
+
+// lacksStartPeriod reports whether the start period of a task is a default that its Compose file has not asked for.
+// One that somebody has set by hand since then counts.
+func lacksStartPeriod(t *v1.Task) bool {
+	if t.Spec.Readiness == nil || t.Metadata.Annotations[v1.AnnotationHealthcheck] != composename.NoStartPeriod {
+		return false
+	}
+	var usual v1.Readiness
+	usual.Default()
+	return *cmp.Or(t.Spec.Readiness.StartPeriod, usual.StartPeriod) == *usual.StartPeriod
 }
 
 func (j *Judge) overlapHint(svc *v1.Service, t *v1.Task) string {
@@ -254,8 +272,9 @@ func (r *record) observe(svc *v1.Service, t *v1.Task, excused bool, now time.Tim
 	case r.unreadySince.IsZero():
 		r.unreadySince = now
 	}
+	failsCheck := st.Reason == v1.ReasonNotReady || st.Reason == v1.ReasonStarting && lacksStartPeriod(t)
 	switch {
-	case st.Reason != v1.ReasonNotReady, excused:
+	case !failsCheck, excused:
 		r.failsCheckSince = time.Time{}
 	case r.failsCheckSince.IsZero():
 		r.failsCheckSince = now

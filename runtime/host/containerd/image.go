@@ -40,7 +40,7 @@ func (w *worker) acquireImage() error {
 	var errs [3]error
 	r.Startup, errs[0] = prober.Resolve(r.Startup, w.image.Healthcheck, 5*time.Minute)
 	r.Readiness, errs[1] = prober.Resolve(r.Readiness, w.image.Healthcheck, 0)
-	if r.Task.Template.Readiness == nil {
+	if own := r.Task.Template.Readiness; own == nil || own.Image && r.Task.Healthcheck != nil {
 		r.Readiness = prober.OfImage(r.Task.Healthcheck, w.image.Healthcheck)
 	}
 	r.Liveness, errs[2] = prober.Resolve(r.Liveness, w.image.Healthcheck, 0)

@@ -55,3 +55,7 @@ const (
 	// annotation, see Origin. A service has the second only if its own name does not tell it.
 	ProjectLabel, ServiceLabel = "com.docker.compose.project", "com.docker.compose.service"
 )
+
+// NoStartPeriod is the annotation images.warren.io/healthcheck of a service whose own check has no start_period. Its
+// template has the default of a manifest, which cannot change without replacing its tasks.
+const NoStartPeriod = `{"startPeriod":"0s"}`
