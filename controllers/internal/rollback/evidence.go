@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/sweep"
 	"warren.io/warren/runtime/control"
@@ -201,7 +200,7 @@ func (j *Judge) retryTime(t *v1.Task) (retries time.Duration, isKnown bool) {
 		return 0, t.Metadata.Annotations[v1.AnnotationHealthcheck] != ""
 	case policy.AwaitsImageCheck(t):
 		n, isThere := control.Get[v1.Node](j.Tx, t.Spec.Node)
-		return 0, isThere && meta.Supports(meta.ReleaseOf(n.Status.Version), "Since 0.2.7.")
+		return 0, isThere && v1.Supports(n, v1.FeatureCheckpoints) // nodes add those retries since the same release
 	case t.Metadata.Annotations[v1.AnnotationCompose] == "", check.Interval == nil, check.Retries == 0:
 		return 0, false
 	case lacksStartPeriod(t): // Docker's first check comes an interval after the start
