@@ -192,7 +192,8 @@ func TestImageHealthcheckLikeDocker(t *testing.T) {
 			r.push("web:broken", "3", "9")
 			r.mustUp(web("unchecked", ""))
 			r.mustUp(web("good", ""))
-			for _, more := range []string{"", "healthcheck: {retries: 1}",
+			awaited := "\n  client: {image: '" + localRegistry + "/web:unchecked', depends_on: {web: {condition: service_healthy}}}"
+			for _, more := range []string{"", "healthcheck: {retries: 1}", awaited,
 				`healthcheck: {test: [CMD, /missing], interval: 1s, retries: 2}`} {
 				if out, err := r.up(web("broken", more)); err == nil {
 					t.Fatalf("the broken version with %q has come up:\n%s", more, out)
