@@ -151,7 +151,9 @@ func TestChangedUploadsAreKept(t *testing.T) {
 		"spec: {stringData: {pass: correct horse battery}}}")
 	w.Apply("{apiVersion: warren.io/v1, kind: BackupTarget, metadata: {name: stick}, " +
 		"spec: {url: " + backups + ", passphrase: {secret: vault, key: pass}}}")
-	contains(t, "backup run", w.try("backup", "run", "stick").err, changes)
+	if run := w.try("backup", "run", "stick"); run.code != 3 || !strings.Contains(run.err, changes) {
+		t.Errorf("backup run exits with %d, want 3 for the changes: %s", run.code, run.err)
+	}
 	contains(t, "why", w.try("why", "backuptarget/stick").out, changes)
 	recovery := w.run("", artifacts.Warren, "recover", "--from", backups, "--passphrase-file", pass, "--dry-run",
 		"--data-dir", t.TempDir(), "--lost-node", "n1")

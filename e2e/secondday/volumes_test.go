@@ -337,11 +337,17 @@ func restoreFromTarget(d *day, a *app) {
 
 // addTarget applies the BackupTarget offsite for a volume, and returns its manifest.
 func (d *day) addTarget(s *slot, node, dir string) string {
+	var onHost []string
+	for _, a := range d.installed() {
+		if a.storage == hostPath {
+			onHost = append(onHost, a.service())
+		}
+	}
 	file := d.write("target.yaml", fmt.Sprintf(`apiVersion: warren.io/v1
 kind: BackupTarget
 metadata: {name: offsite}
-spec: {url: "node://%s%s", volumes: [%s], passphrase: {secret: vault, key: passphrase}}
-`, node, dir, s.volume))
+spec: {url: "node://%s%s", volumes: [%s], excludeHostData: [%s], passphrase: {secret: vault, key: passphrase}}
+`, node, dir, s.volume, strings.Join(onHost, ", ")))
 	d.ctl("apply", "-f", file)
 	return file
 }

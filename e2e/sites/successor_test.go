@@ -32,7 +32,7 @@ const (
   spec: {stringData: {pass: correct horse battery, accessKeyID: %q, secretAccessKey: %q}}}
 ---
 {apiVersion: warren.io/v1, kind: BackupTarget, metadata: {name: offsite},
-  spec: {url: %q, credentials: vault, passphrase: {secret: vault, key: pass}, appendOnly: true}}`
+  spec: {url: %q, credentials: vault, passphrase: {secret: vault, key: pass}, appendOnly: true, excludeHostData: [journal]}}`
 	journalOnEachNode = `{apiVersion: warren.io/v1, kind: Service, metadata: {name: journal},
   spec: {image: "warren.io/hello:1", mode: Global, mounts: [{path: /journal, hostPath: %q}]}}`
 	deadMansSwitch = `{apiVersion: warren.io/v1, kind: Notification, metadata: {name: office},

@@ -155,11 +155,11 @@ func (v *Input) assessTarget(t *v1.BackupTarget) (worst Assessment) {
 	if worst.Health >= Degraded { // a site may live with an incomplete target, and that must not hide a failure
 		return worst
 	}
-	return worse(worst, v.assessCompleteness(t))
+	return worse(worst, v.AssessCompleteness(t))
 }
 
-// assessCompleteness says whether a restore would lack data that the user has not excluded.
-func (v *Input) assessCompleteness(t *v1.BackupTarget) Assessment {
+// AssessCompleteness says whether a restore would lack data that the user has not excluded.
+func (v *Input) AssessCompleteness(t *v1.BackupTarget) Assessment {
 	return cmp.Or(v.assessSets(t), v.assessHostData(t))
 }
 

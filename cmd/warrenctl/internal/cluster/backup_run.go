@@ -55,14 +55,14 @@ func runBackup(p *ctl.Program, c *cli.Context) error {
 		defer cancel()
 	}
 	run := backupRun{p: p, target: keys[0], ended: map[string]bool{}}
-	kinds := []string{v1.BackupTargetKind.Name, v1.BackupSeriesKind.Name, v1.VolumeKind.Name, v1.NodeKind.Name}
+	kinds := []string{v1.BackupTargetKind.Name, v1.BackupSeriesKind.Name, v1.VolumeKind.Name, v1.NodeKind.Name,
+		v1.ServiceKind.Name, v1.TaskKind.Name}
 	switch err := resource.WatchInput(p, timed, s.Only(kinds...), run.check); {
 	case ctl.TimedOut(c.Context, timed, err):
 		return run.exit(ctl.CodeTimeout, "the backups are not complete yet, and go on")
 	case !errors.Is(err, resource.ErrDone):
 		return err
 	}
-	resource.NoteLocalData(p, health.LocalDataOf(resource.ServicesAndTasks(c.Context, s)), "is in no backup")
 	return nil
 }
 
@@ -108,6 +108,9 @@ func (r *backupRun) check(in health.Input) error {
 		return nil
 	case r.failed > 0:
 		return r.exit(ctl.CodeNegative, fmt.Sprintf("%d of %d backups were not made", r.failed, len(r.ended)))
+	}
+	if lack := in.AssessCompleteness(t); lack.Reason != "" {
+		return r.exit(ctl.CodeNegative, "the backups are made, but "+lack.Message)
 	}
 	r.p.Printf("%s is up to date\n", ctl.RefName(r.target.Kind, r.target.Name))
 	return resource.ErrDone
