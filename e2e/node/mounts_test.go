@@ -11,7 +11,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 )
 
-// TestHostPath checks that tasks may mount only the paths that the node allows.
+// TestHostPath checks that tasks may mount only the paths that the node allows, and who may take over their data.
 func TestHostPath(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -29,4 +29,17 @@ func TestHostPath(t *testing.T) {
 	if want := "node n1 does not allow hostPath " + dir + "; add --allow-host-path " + dir + " to warren run there"; !strings.Contains(v1.TaskProblem(pending), want) {
 		t.Errorf("%q, want %q", v1.TaskProblem(pending), want)
 	}
+
+	// Neither a renamed service nor an earlier image gets at the data unasked.
+	mounts, renamed := "mounts: [{path: /data, hostPath: "+dir+"/shared}]", t.TempDir()+"/renamed.yaml"
+	write(t, renamed, service("renamed", image+"env: {LOG: debug}\n"+mounts))
+	contains(t, "a rename", w.try("apply", "-f", renamed).err, "first run: warrenctl delete service/right")
+	w.Ctl("image", "tag", "warren.io/hello:1", "warren.io/hello:2")
+	const fast = "\nupdate: {minHealthyTime: 0s}"
+	w.Apply(service("right", image+mounts+fast), "--wait")
+	w.Apply(service("right", "image: warren.io/hello:2\n"+mounts+fast), "--wait")
+	if r := w.try("rollout", "undo", "service/right"); r.code != 1 || !strings.Contains(r.err, "of which there is no snapshot") {
+		t.Errorf("an undo exits with %d: %s", r.code, r.err)
+	}
+	w.Ctl("rollout", "undo", "service/right", "--to", "1")
 }

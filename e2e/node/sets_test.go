@@ -85,6 +85,15 @@ func TestSets(t *testing.T) {
 		}
 	}
 	checkResult(t, "too much", w.try("apply", "-f", dir, "--prune"), 1, "", `prune set "shop": would remove more than half of the set: 2 of 3: Service/b, Service/c`)
+	w.Apply(service("byhand", image+"dependsOn: [{service: b}]"), "--wait")
+	write(t, filepath.Join(dir, "c.yaml"), service("c", image))
+	if r := w.try("apply", "-f", dir, "--prune"); r.code != 1 || !strings.Contains(r.err, "no new task starts without service b") {
+		t.Errorf("the prune of a dependency exits with %d: %s", r.code, r.err)
+	}
+	if err := os.Remove(filepath.Join(dir, "c.yaml")); err != nil {
+		t.Fatal(err)
+	}
+	w.Apply(service("byhand", image))
 	checkResult(t, "forced", w.try("apply", "-f", dir, "--prune", "--force", "--wait"), 0, "service/c deleted\n", "")
 	var names []string
 	for _, x := range append(w.current("a"), append(w.current("b"), append(w.current("c"), w.current("byhand")...)...)...) {

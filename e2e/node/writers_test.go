@@ -170,8 +170,13 @@ func TestImageVolumes(t *testing.T) {
 	archive := filepath.Join(t.TempDir(), "rows.tar")
 	w.Ctl("volume", "export", ofImage, "-o", archive)
 	w.Ctl("volume", "import", "rows", archive)
+	w.Ctl("patch", "volume/rows", "-p", `{"spec": {"snapshots": {"every": "6h"}}}`)
 	w.Ctl("apply", "-f", plain)
 	hasRow("the move to a volume of its own", w.awaitSuccessor(db))
+	contains(t, "the schedule", w.Ctl("get", "volume/rows", "-o", "jsonpath={.spec.snapshots.every}"), "6h")
+
+	write(t, plain, service("plain", spec+"\nmounts: [{path: /data, config: rows}]"))
+	contains(t, "files over the data", w.try("apply", "-f", plain).err, "leaves the data in volume rows behind")
 }
 
 // TestUnreadableDirectory applies a project whose data belongs to another user, as after it has run in Docker.

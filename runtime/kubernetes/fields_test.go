@@ -135,7 +135,6 @@ func TestSecurityAndVolumes(t *testing.T) {
 		{mounted("persistentVolumeClaim: {claimName: d}", "subPath: b"), "refused", "mounted as a whole"},
 		{mounted("nfs: {server: a}", ""), "refused", "nfs: has no equivalent"},
 		{object("PersistentVolumeClaim", "default", "d", "spec: {volumeMode: Block}"), "refused", "except for Filesystem"},
-		{object("PersistentVolumeClaim", "default", "d", "spec: {volumeName: old}"), "warned", "does not have the data"},
 	})
 }
 

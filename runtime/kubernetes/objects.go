@@ -10,6 +10,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/unfilled"
+	"warren.io/warren/runtime/manifest"
 )
 
 // top converts an object: its metadata, and the fields of its kind.
@@ -126,7 +127,7 @@ func (c *converter) claim(o *v1.Volume) handler {
 			}
 		}),
 		"storageClassName": c.ignored("the data is on the node that uses the volume first"),
-		"volumeName":       c.ignored("the volume does not have the data of that PersistentVolume"),
+		"volumeName":       func(n *yaml.Node, _ string) { o.Metadata.Annotate(manifest.AnnotationPersistentVolume, n.Value) },
 		"volumeMode":       c.only("Filesystem"),
 		"resources":        c.nested(fields{"requests": c.nested(fields{"storage": quantity(c, &o.Spec.Size)})}),
 	})

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -15,8 +16,9 @@ import (
 	"warren.io/warren/runtime/store"
 )
 
-// Abandoned is data that no service would mount any more, while a new and empty volume takes its place. That happens
-// when a volume is renamed, or what its name is derived from: a Compose project, a mounted directory, or a namespace.
+// Abandoned is data that no service would mount any more, while an empty volume or uploaded files take its place.
+// That happens when a volume is renamed, or what its name is derived from: a Compose project, a mounted directory, or a
+// namespace.
 type Abandoned struct {
 	// Service has the data at Path so far, in Volume or else in HostPath.
 	Service, Path, Volume, HostPath string
@@ -24,14 +26,22 @@ type Abandoned struct {
 	Successor, Empty string
 	// Below is the part of Path that lies within Empty, if that is mounted further up.
 	Below string
+	// Files is the Secret or Config that Successor would have at Path instead.
+	Files meta.Key
 	// PerSlot is set if the data is in the volumes of slots, and OfImage if it is in one that the image declares.
 	PerSlot, OfImage bool
 	// Node has the data. For a volume it is "" if there is no other node, or with PerSlot.
 	Node string
+	// isWritten is set if Service mounts Volume for writing.
+	isWritten bool
 }
 
 // String says what would happen, and how to keep the data.
 func (a Abandoned) String() string {
+	if a.Files.Name != "" {
+		return fmt.Sprintf("service %s gets %s at %s, and leaves the data in volume %s behind; to keep the data, keep the mount, "+
+			"or add the data to the files: warrenctl volume export %[4]s", a.Successor, refName(a.Files), a.Path, a.Volume)
+	}
 	gets := fmt.Sprintf("service %s gets %s at %s", a.Successor, strings.TrimSpace("an empty volume "+a.Empty), a.Path)
 	if a.HostPath != "" {
 		return fmt.Sprintf("%s, and leaves the data in %s behind; to keep the data, stop the service, and run on node %s: "+
@@ -161,6 +171,7 @@ type storage struct {
 	known, filled map[string]bool
 	perSlot       map[string]bool
 	mounted       map[string]bool
+	spare         map[string]*v1.Volume   // those of a set that have never had data
 	writtenBy     map[string][]*v1.Volume // by the last service
 	ofImage       map[string][]*v1.Volume // by service
 	nodes         []string
@@ -169,7 +180,8 @@ type storage struct {
 
 func storageOf(before State) *storage {
 	s := &storage{services: map[string]*v1.Service{}, known: map[string]bool{}, filled: map[string]bool{}, perSlot: map[string]bool{},
-		ofImage: map[string][]*v1.Volume{}, nodeOf: map[string]string{}, mounted: map[string]bool{}, writtenBy: map[string][]*v1.Volume{}}
+		ofImage: map[string][]*v1.Volume{}, nodeOf: map[string]string{}, mounted: map[string]bool{}, writtenBy: map[string][]*v1.Volume{},
+		spare: map[string]*v1.Volume{}}
 	for _, o := range slices.Concat(before(v1.ServiceKind), before(v1.VolumeKind), before(v1.NodeKind)) {
 		switch name, present := o.Meta().Name, o.Meta().Deleted.IsZero(); o := o.(type) {
 		case *v1.Service:
@@ -188,6 +200,9 @@ func storageOf(before State) *storage {
 					s.writtenBy[last] = append(s.writtenBy[last], o)
 				}
 			}
+			if present && o.Metadata.Labels[SetLabel] != "" {
+				s.spare[name] = o
+			}
 			if of := o.Metadata.Annotations[v1.AnnotationImageVolumeOf]; of != "" {
 				s.ofImage[of] = append(s.ofImage[of], o)
 			}
@@ -196,10 +211,12 @@ func storageOf(before State) *storage {
 			for _, data := range o.Status.Kept {
 				if volume, _ := v1.ParseDataID(data.ID); data.Form == "" {
 					s.known[volume] = true
+					delete(s.spare, volume)
 				}
 			}
 		}
 	}
+	maps.DeleteFunc(s.spare, func(name string, _ *v1.Volume) bool { return s.filled[name] || s.mounted[name] })
 	return s
 }
 
@@ -209,7 +226,7 @@ func (s *storage) dataOf(of *v1.Service) (all []Abandoned) {
 	for m := range of.Spec.AllMounts() {
 		switch dir := path.Clean(m.HostPath); {
 		case m.Volume != "" && s.filled[m.Volume]:
-			all = append(all, Abandoned{Service: name, Path: m.Target(), Volume: m.Volume, PerSlot: s.perSlot[m.Volume]})
+			all = append(all, Abandoned{Service: name, Path: m.Target(), Volume: m.Volume, PerSlot: s.perSlot[m.Volume], isWritten: !m.ReadOnly})
 		case home != "" && slices.Contains(of.Spec.DataPaths(), dir):
 			all = append(all, Abandoned{Service: name, Path: m.Target(), HostPath: dir, Node: home})
 		}
@@ -249,10 +266,14 @@ func (s *storage) dataOfDeleted(next *v1.Service, set string, wanted map[meta.Ke
 	return all
 }
 
-// beginsEmpty reports whether a service gets a new volume at a.Path, and completes a.
+// beginsEmpty reports whether a service gets an empty volume or other files at a.Path, and completes a.
 func (s *storage) beginsEmpty(a *Abandoned, next *v1.Service, wanted map[meta.Key]meta.Object) bool {
 	covering := mountsAt(next, a.Path)
 	for _, m := range covering {
+		if files, ok := m.Source(); ok && a.isHiddenBy(m) {
+			a.Files = files
+			return true
+		}
 		if !s.isNew(m.Volume, wanted) {
 			continue
 		}
@@ -263,6 +284,11 @@ func (s *storage) beginsEmpty(a *Abandoned, next *v1.Service, wanted map[meta.Ke
 		return a.HostPath == "" || a.Below == "" // a volume does not take the place of a file or a socket within it
 	}
 	return a.OfImage && len(covering) == 0 && a.Service != a.Successor && len(s.ofImage[a.Successor]) == 0
+}
+
+// isHiddenBy reports whether a service would have a mount just where it has written the data.
+func (a Abandoned) isHiddenBy(m *v1.Mount) bool {
+	return a.isWritten && a.Service == a.Successor && m.Target() == a.Path
 }
 
 // mountsAt returns the mounts of a service's containers at a directory, or else the innermost one above it.
@@ -278,10 +304,13 @@ func mountsAt(s *v1.Service, dir string) (all []*v1.Mount) {
 	return all
 }
 
-// isNew reports whether the objects create a volume without data. One that somebody has created or imported is meant.
+// isNew reports whether a volume is without data, and comes from files. One that somebody has created or imported is meant.
 func (s *storage) isNew(name string, wanted map[meta.Key]meta.Object) bool {
 	v, ok := wanted[meta.Key{Kind: v1.VolumeKind.Name, Name: name}].(*v1.Volume)
-	return ok && !v.Spec.Remote() && v.Spec.Adopt == "" && !s.has(v)
+	if !ok || s.has(v) {
+		v = s.spare[name]
+	}
+	return v != nil && !v.Spec.Remote() && v.Spec.Adopt == ""
 }
 
 // has reports whether the cluster has a volume, or data that it would get.

@@ -134,14 +134,13 @@ func check(plan Plan, o Options, before State) ([]Finding, error) {
 type checker struct {
 	before   State
 	steps    []Step
-	twins    []twins
 	byKey    map[meta.Key]Step
 	findings []Finding
 	mistakes Problems
 }
 
 func newChecker(plan Plan, before State) *checker {
-	c := &checker{before: before, steps: plan.Steps, twins: plan.twins, byKey: map[meta.Key]Step{}}
+	c := &checker{before: before, steps: plan.Steps, byKey: map[meta.Key]Step{}}
 	for _, step := range plan.Steps {
 		c.byKey[step.Key] = step
 	}

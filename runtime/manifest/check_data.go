@@ -14,16 +14,13 @@ func (c *checker) data(step Step) {
 	switch to := step.To.(type) {
 	case *v1.Volume:
 		if from, ok := step.From.(*v1.Volume); ok {
-			c.removedSchedules(from, to)
+			c.removedStandby(from, to)
 		}
 		if to.Spec.Standby.Every > 0 {
 			c.plainStorage(to)
 		}
 	case *v1.Service:
 		from, existed := step.From.(*v1.Service)
-		if existed {
-			c.hiddenVolumes(from, to)
-		}
 		if len(to.Spec.Volumes()) == 0 {
 			return
 		}
@@ -51,15 +48,7 @@ func (c *checker) abandonedVolumes(o Options) {
 	}
 }
 
-func (c *checker) removedSchedules(from, to *v1.Volume) {
-	const text = "volume %s loses its schedule of %s every %s, since the files have no spec.%s; " +
-		"to keep it, add it to the manifest"
-	if from.Spec.Backup.Every > 0 && to.Spec.Backup.Every == 0 {
-		c.add(ScheduleRemoved, to.Key(), text, to.Metadata.Name, "backups", from.Spec.Backup.Every, "backup")
-	}
-	if from.Spec.Snapshots.Every > 0 && to.Spec.Snapshots.Every == 0 {
-		c.add(ScheduleRemoved, to.Key(), text, to.Metadata.Name, "snapshots", from.Spec.Snapshots.Every, "snapshots")
-	}
+func (c *checker) removedStandby(from, to *v1.Volume) {
 	if from.Spec.Standby.Every > 0 && to.Spec.Standby.Every == 0 {
 		c.add(ScheduleRemoved, to.Key(), "volume %s loses its standby, which keeps its last copy, since the files have no "+
 			"spec.standby; for further copies, add it (in a Compose file, under x-warren): warrenctl help standby", to.Metadata.Name)
@@ -92,20 +81,6 @@ func mountAbove(s *v1.Service, dir string) (found *v1.Mount) {
 		}
 	}
 	return found
-}
-
-// hiddenVolumes finds files that come along where a service has had a volume, as when a directory becomes read-only.
-func (c *checker) hiddenVolumes(from, to *v1.Service) {
-	for _, was := range from.Spec.Mounts {
-		m := mountAbove(to, was.Target())
-		if was.Volume == "" || m == nil || m.Target() != was.Target() {
-			continue
-		}
-		if key, ok := m.Source(); ok {
-			c.add(DataHidden, to.Key(), "service %s now has %s at %s, and no longer sees the data of volume %s, which stays",
-				to.Metadata.Name, refName(key), m.Target(), was.Volume)
-		}
-	}
 }
 
 // unusedSeeds finds new files that will not arrive, since their volume has data.

@@ -5,12 +5,10 @@ import (
 	"errors"
 	"slices"
 	"testing"
-	"time"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
 )
 
@@ -24,28 +22,30 @@ func TestRenameWithoutPrune(t *testing.T) {
 		return s
 	}
 	for _, c := range []struct {
-		path, image, secret  string
-		oldSet, set          string
-		prune, want, refused bool
+		path, at, image, secret string
+		oldSet, set             string
+		prune, want, refused    bool
 	}{
 		{path: "/srv/db", image: "db:1", refused: true},
 		{path: "/srv/db", image: "example.org:5000/db:2", refused: true},
-		{path: "/srv/db", image: "backup:1", want: true},
-		{path: "/srv/db", image: "db:1", secret: "other", want: true},
-		{path: "/srv/db/17", image: "db:1", want: true},
-		{path: "/srv/", image: "db:1", want: true},
-		{path: "/srv/db", image: "other:1", oldSet: git, set: git, want: true},
+		{path: "/srv/db", image: "fork:1", refused: true},
+		{path: "/srv/db", at: "/from", image: "backup:1", want: true},
+		{path: "/srv/db", at: "/var/db", image: "db:2", refused: true},
+		{path: "/srv/db", image: "db:1", secret: "other", refused: true},
+		{path: "/srv/db/17", image: "db:1", refused: true},
+		{path: "/srv/", image: "db:1", refused: true},
+		{path: "/srv/db", image: "fork:1", oldSet: git, set: git, refused: true},
 		{path: "/srv/db", image: "db:2", secret: "other", oldSet: git, set: git, refused: true},
 		{path: "/srv/db", image: "db:1", set: "store", prune: true, refused: true},
 		{path: "/srv/db", image: "db:2", set: git, refused: true},
-		{path: "/srv/db", image: "db:1", secret: "other", set: "store"},
+		{path: "/srv/db", image: "db:1", secret: "other", set: "store", refused: true},
 		{path: "/srv/db", image: "backup:1", set: "store"},
 		{path: "/srv/db2", image: "db:1"},
 		{path: "/srv/db", image: "db:1", prune: true},
 	} {
 		old, next := writer("db", "/srv/db"), writer("pg", c.path)
 		old.Metadata.Labels[manifest.SetLabel] = cmp.Or(c.oldSet, "shop")
-		next.Spec.Image = c.image
+		next.Spec.Image, next.Spec.Mounts[0].Path = c.image, cmp.Or(c.at, "/data")
 		if c.secret != "" {
 			next.Spec.Env = v1.Env{{Name: "URL", Secret: c.secret, Key: "url"}}
 		}
@@ -67,6 +67,7 @@ func TestRenameWithoutASet(t *testing.T) {
 		s.Spec.Image, s.Spec.Mounts = "db:1", []v1.Mount{{Path: "/data", HostPath: "/srv/db"}}
 		s.SetDefaults()
 	}
+	next.Spec.Env = v1.Env{{Name: "LOG", Value: "debug"}}
 	_, err := manifest.Compare(t.Context(), memstore.New(old), []meta.Object{next}, manifest.Options{Check: true})
 	if !errors.Is(err, manifest.ErrRenamed) {
 		t.Errorf("error = %v, want %v", err, manifest.ErrRenamed)
@@ -86,6 +87,7 @@ func TestRenameOfBuiltService(t *testing.T) {
 	data := v1.Mount{Path: "/data", HostPath: "/srv/db"}
 	for image, want := range map[string]error{"shop-pg": manifest.ErrRenamed, "shop-db": manifest.ErrRenamed, "other": nil} {
 		old, next := composeService("shop", "db", "shop-db", data), composeService("shop", "pg", image, data)
+		next.Spec.Mounts[0].Path = "/var/db"
 		_, err := manifest.Compare(t.Context(), memstore.New(old), []meta.Object{next}, manifest.Options{Set: "shop"})
 		if !errors.Is(err, want) {
 			t.Errorf("with the image %s: error = %v, want %v", image, err, want)
@@ -103,10 +105,12 @@ func TestRenamedProjectWritesHostPath(t *testing.T) {
 		"another built image": {func(old, next *v1.Service) {
 			old.Spec.Image, next.Spec.Image, next.Metadata.Name = "shop-db", "store-web", "store-web"
 		}, nil},
-		"another service": {func(_, next *v1.Service) { next.Metadata.Name = "store-web" }, nil},
-		"backups of two volumes": {func(old, next *v1.Service) {
-			old.Spec.Mounts = append(old.Spec.Mounts, v1.Mount{Path: "/from", Volume: "shop-data", ReadOnly: true})
-			next.Spec.Mounts = append(next.Spec.Mounts, v1.Mount{Path: "/from", Volume: "store-data", ReadOnly: true})
+		"other arguments":   {func(_, next *v1.Service) { next.Spec.Args = []string{"-v"} }, manifest.ErrRenamed},
+		"the service, too":  {func(_, next *v1.Service) { next.Metadata.Name = "store-pg" }, manifest.ErrRenamed},
+		"another program":   {func(_, next *v1.Service) { next.Metadata.Name, next.Spec.Args = "store-dump", []string{"dump"} }, nil},
+		"shared on purpose": {func(_, next *v1.Service) { next.Metadata.Annotate("io.warren.shares-data", "true") }, nil},
+		"on two nodes": {func(old, next *v1.Service) {
+			old.Spec.Placement.Constraints, next.Spec.Placement.Constraints = []string{"node.name == a"}, []string{"node.name == b"}
 		}, nil},
 		"scaled to zero": {func(old, _ *v1.Service) { old.Spec.Replicas = new(0) }, nil},
 		"reader":         {func(_, next *v1.Service) { next.Spec.Mounts[0].ReadOnly = true }, nil},
@@ -147,32 +151,6 @@ func TestRenamedProjectLeavesVolume(t *testing.T) {
 		refused, err := manifest.FindAbandoned(t.Context(), cluster, next, o)
 		if err != nil || len(refused) > 0 {
 			t.Errorf("a source would refuse a second project: %v, %v", refused, err)
-		}
-	}
-}
-
-func TestProjectsDifferInSecret(t *testing.T) {
-	project := func(name, token string) []meta.Object {
-		secret := meta.New[v1.Secret](name + "-token")
-		secret.Spec.StringData.Values = map[string]string{"token": token}
-		svc := composeService(name, "sync", "sync:1", v1.Mount{Path: "/data", HostPath: "/srv/in"})
-		svc.Spec.Mounts = append(svc.Spec.Mounts, v1.Mount{Path: "/run/secrets/token", Secret: name + "-token", Key: "token"})
-		svc.SetDefaults()
-		return []meta.Object{secret, svc}
-	}
-	in := store.Admit(memstore.New(), v1.Kinds, time.Now)
-	first, err := manifest.Compare(t.Context(), in, project("shop", "one"), manifest.Options{Set: "shop"})
-	if err == nil {
-		_, err = first.Commit(t.Context(), in)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	for token, want := range map[string]error{"one": manifest.ErrRenamed, "two": nil} {
-		plan, err := manifest.Compare(t.Context(), in, project("store", token), manifest.Options{Set: "store", Check: true})
-		warns := slices.ContainsFunc(plan.Findings, func(f manifest.Finding) bool { return f.Reason == manifest.SecondWriter })
-		if !errors.Is(err, want) || warns != (want == nil) {
-			t.Errorf("token %s: error = %v with findings %v, want %v, or else a warning", token, err, plan.Findings, want)
 		}
 	}
 }

@@ -50,6 +50,8 @@ func TestNoEmptyVolumeInPlaceOfData(t *testing.T) {
 	keeper.Status.Kept = []v1.KeptData{{ID: "new-7"}}
 	running, renamed := objects{old, service("db", at("/data", "old"))}, objects{empty, service("db", at("/data", "new"))}
 	runningNative, second := objects{old, native("db", at("/data", "old"))}, objects{empty, native("pg", at("/data", "new"))}
+	created := volumeOfShop("new", func(v *v1.Volume) { v.Metadata.Labels = nil })
+	uploaded := objects{service("db", v1.Mount{Path: "/data", Config: "files"})}
 	const copies = "warrenctl volume export old | warrenctl volume import new -"
 
 	for name, c := range map[string]struct {
@@ -68,8 +70,14 @@ func TestNoEmptyVolumeInPlaceOfData(t *testing.T) {
 		"image's, while deleted": {there: objects{ofImage}, files: objects{empty, native("db", at("/srv/data", "new"))}, want: "export of-image"},
 		"for a host path":        {there: objects{onHost}, files: renamed, want: "volume import new /srv/db --node n1"},
 		"unreadable":             {files: objects{unreadable, renamed[1]}, want: "sudo warrenctl volume import new data"},
+		"of an earlier apply":    {there: append(slices.Clone(running), empty), files: renamed, want: "delete volume/new --wait && warrenctl create volume new"},
+		"of another file":        {there: append(slices.Clone(running), empty), files: renamed[1:], want: copies},
+		"uploaded files":         {there: running, files: uploaded, want: "gets config/files at /data, and leaves the data in volume old behind"},
 
-		"created beforehand":   {there: append(slices.Clone(running), empty), files: renamed},
+		"created beforehand":   {there: append(slices.Clone(running), created), files: renamed},
+		"another with data":    {there: append(slices.Clone(running), volumeOfShop("new", written)), files: renamed},
+		"files for a reader":   {there: objects{old, service("db", v1.Mount{Path: "/data", Volume: "old", ReadOnly: true})}, files: uploaded},
+		"files once deleted":   {there: objects{old}, files: uploaded},
 		"no data yet":          {there: objects{volumeOfShop("old"), running[1]}, files: renamed},
 		"another path":         {there: running, files: objects{empty, service("db", at("/media", "new"))}},
 		"one more while down":  {there: objects{old}, files: objects{old, empty, renamed[1]}},

@@ -53,7 +53,7 @@ type Options struct {
 	Stored bool
 	// Revisions are those that some of the objects must have now. Otherwise the error is a *store.ConflictError.
 	Revisions map[meta.Key]store.Revision
-	// Guard limits what pruning may remove.
+	// Guard limits what pruning may remove. With Check, any but GuardNone also keeps what is in use, see ErrPruneBreaks.
 	Guard Guard
 	// EmptyFiles are files that should not be empty. Pruning is refused while there are any, see ErrEmptyFile.
 	EmptyFiles []string
@@ -121,7 +121,6 @@ type Plan struct {
 	Findings []Finding
 	notes    []store.Op
 	kept     []store.Op // for volumes that are deleted with their owners, see keepData
-	twins    []twins    // see checkRenames
 }
 
 // ops returns the operations of the steps, and those that they need.
@@ -223,7 +222,10 @@ func Compare(ctx context.Context, in store.Store, objects []meta.Object, o Optio
 		return plan, err
 	}
 	plan.joinTeam(o, before)
-	wrong = append(wrong, plan.checkStacks(before), plan.checkRenames(ctx, in, o, before), plan.checkEmptyStarts(ctx, in, objects, o))
+	wrong = append(wrong, plan.checkStacks(before), plan.checkRenames(o, before), plan.checkEmptyStarts(ctx, in, objects, o))
+	if o.Check && o.Guard != GuardNone {
+		wrong = append(wrong, plan.checkPruned(o, before))
+	}
 	if o.Check {
 		var mistakes error
 		plan.Findings, mistakes = check(plan, o, before)
@@ -329,6 +331,7 @@ func compare(want, have meta.Object, how Options) (Step, error) {
 	o, set := want.Clone(), how.Set
 	meta.SetInputDefaults(o)
 	delete(o.Meta().Annotations, AnnotationUnreadable)
+	delete(o.Meta().Annotations, AnnotationPersistentVolume)
 	step := Step{Key: o.Key(), Action: Created, From: have, To: o}
 	if have == nil {
 		records.KeepForManifest(&meta.Metadata{}, o.Meta(), how.Stored)

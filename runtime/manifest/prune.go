@@ -30,7 +30,8 @@ const AnnotationProject = "warren.io/compose-project"
 
 // PruneRefused reports whether pruning was refused, so that somebody has to decide.
 func PruneRefused(err error) bool {
-	return errors.Is(err, ErrPruneTooMuch) || errors.Is(err, ErrEmptyFile) || errors.Is(err, ErrSkipped)
+	return slices.ContainsFunc([]error{ErrPruneTooMuch, ErrPruneBreaks, ErrEmptyFile, ErrSkipped},
+		func(refusal error) bool { return errors.Is(err, refusal) })
 }
 
 // Guard is how much pruning may remove before it fails with ErrPruneTooMuch.

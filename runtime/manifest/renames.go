@@ -2,17 +2,14 @@ package manifest
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"path"
-	"reflect"
 	"slices"
 	"strings"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/store"
 )
 
 // ErrRenamed means that a service would run under its old and its new name, and write the same storage under both.
@@ -22,7 +19,7 @@ var ErrRenamed = errors.New("both would run")
 type secondWriter struct {
 	old, next *v1.Service
 	mount     *v1.Mount // of next
-	// isRename is set if the new one evidently replaces the old one, and nothing keeps them from writing at once.
+	// isRename is set if the new one may replace the old one, and nothing keeps them from writing at once.
 	isRename bool
 	// inSet is set if the old one belongs to the set that is applied, so that pruning would remove it.
 	inSet bool
@@ -36,9 +33,9 @@ func (c *checker) secondWriters(o Options) (all []secondWriter) {
 		if !ok || step.Action != Created || !next.Spec.WritesStorage() {
 			continue
 		}
-		for _, x := range c.before(v1.ServiceKind) {
+		for _, x := range c.unplanned(v1.ServiceKind) { // a new task waits for those of a deleted service
 			old := x.(*v1.Service)
-			if _, planned := c.byKey[old.Key()]; planned || !hasTasks(old) || !hasTasks(next) {
+			if !hasTasks(old) || !hasTasks(next) || sharesData(next) || sharesData(old) {
 				continue
 			}
 			w := secondWriter{old: old, next: next, mount: next.Spec.CommonStorage(&old.Spec.TaskTemplate, true)}
@@ -46,12 +43,10 @@ func (c *checker) secondWriters(o Options) (all []secondWriter) {
 			switch {
 			case w.mount == nil, w.inSet && o.Keeps != nil && o.Keeps(old.Key()):
 			case w.inSet:
-				w.isRename = !o.Prune && !c.hasSingleWriter(w.mount) && w.replaces(o.Set)
+				w.isRename = !o.Prune && c.replaces(w, o.Set)
 				all = append(all, w)
-			case !old.Metadata.Deleted.IsZero(): // the new task waits for its tasks
-			case w.sharedData() != nil && (runAlike(old, next) || areNamesakes(old, next)):
-				// A second project on the same data has other settings or ports. A renamed one has not.
-				w.mount, w.isRename = w.sharedData(), o.refusesRenames() && runAlike(old, next) && c.hasSameRole(old, next)
+			case w.sharedData() != nil && runSameProgram(old, next) && !areApart(old, next):
+				w.mount, w.isRename = w.sharedData(), o.refusesRenames()
 				all = append(all, w)
 			case !c.hasSingleWriter(w.mount) && w.sharesMount() && runAlike(old, next): // storage that is made for sharing
 				all = append(all, w)
@@ -61,13 +56,52 @@ func (c *checker) secondWriters(o Options) (all []secondWriter) {
 	return all
 }
 
-// replaces reports whether the new service of a set is meant in place of the old one. A commit or a Compose project has
-// all of its services, so the old one was removed. Other sets may be applied file by file, so those have to be alike.
-func (w secondWriter) replaces(set string) bool {
-	if strings.HasPrefix(set, v1.GitSetPrefix) || isCompose(w.next) {
-		return hasSameImage(w.old, w.next) && w.sharesMount()
+// sharesDataMark is the label or annotation of a service that is meant to write the data of another one.
+const sharesDataMark = "io.warren.shares-data"
+
+func sharesData(s *v1.Service) bool {
+	return cmp.Or(s.Metadata.Labels[sharesDataMark], s.Metadata.Annotations[sharesDataMark]) == "true"
+}
+
+// replaces reports whether the new service of a set may be meant in place of the old one, and could write at the same
+// time. A commit or a Compose project has all of its services, so the old one was removed. Other sets may be applied
+// file by file, so there a volume for many writers says nothing.
+func (c *checker) replaces(w secondWriter, set string) bool {
+	hostDataOf := func(s *v1.Service) *v1.TaskTemplate {
+		return &v1.TaskTemplate{Mounts: slices.DeleteFunc(mountsOf(s), func(m v1.Mount) bool { return m.HostPath == "" || m.SameOnAllNodes })}
+	}
+	isRelated := hasSameImage(w.old, w.next) || w.sharesMount()
+	switch {
+	case hostDataOf(w.next).CommonStorage(hostDataOf(w.old), true) != nil && !areApart(w.old, w.next):
+		return isRelated
+	case c.hasSingleWriter(w.mount):
+		return false
+	case strings.HasPrefix(set, v1.GitSetPrefix) || isCompose(w.next):
+		return isRelated
 	}
 	return runAlike(w.old, w.next)
+}
+
+func mountsOf(s *v1.Service) (all []v1.Mount) {
+	for m := range s.Spec.AllMounts() {
+		all = append(all, *m)
+	}
+	return all
+}
+
+// runSameProgram reports whether one service may be the other under a new name, whatever settings have changed with it.
+func runSameProgram(a, b *v1.Service) bool {
+	return hasSameImage(a, b) && (hasSameCommand(a, b) || nameInSet(a) == nameInSet(b))
+}
+
+func hasSameCommand(a, b *v1.Service) bool {
+	return slices.Equal(a.Spec.Command, b.Spec.Command) && slices.Equal(a.Spec.Args, b.Spec.Args)
+}
+
+// areApart reports whether each of two services is sent to nodes of its own, where a host path has other data.
+func areApart(a, b *v1.Service) bool {
+	x, y := a.Spec.Placement.Constraints, b.Spec.Placement.Constraints
+	return len(x) > 0 && len(y) > 0 && !slices.Equal(x, y)
 }
 
 // sharesMount reports whether both services write some storage at the same path. A backup has it elsewhere.
@@ -124,48 +158,6 @@ func nameInSet(s *v1.Service) string {
 	return strings.TrimPrefix(s.Metadata.Name, s.Metadata.Labels[SetLabel])
 }
 
-// areNamesakes reports whether two services have the same name in their sets, and the same image and placement.
-func areNamesakes(a, b *v1.Service) bool {
-	return nameInSet(a) == nameInSet(b) && hasSameImage(a, b) && a.Spec.Placement.Equal(b.Spec.Placement)
-}
-
-// hasSameRole compares what runAlike leaves out for Compose. Two projects may each back up their own volume to one
-// directory, or differ only in a file.
-func (c *checker) hasSameRole(a, b *v1.Service) bool {
-	sameContent := func(x, y v1.Mount) bool {
-		configOfX, okX := c.after(v1.ConfigKind, x.Config).(*v1.Config)
-		configOfY, okY := c.after(v1.ConfigKind, y.Config).(*v1.Config)
-		sameConfig := !okX || !okY || reflect.DeepEqual(configOfX.Spec, configOfY.Spec)
-		readsOtherVolume := x.ReadOnly && x.Volume != y.Volume
-		return x.Target() == y.Target() && sameConfig && !readsOtherVolume
-	}
-	return !isCompose(b) || nameInSet(a) == nameInSet(b) && slices.EqualFunc(a.Spec.Mounts, b.Spec.Mounts, sameContent)
-}
-
-// twins are services of two projects that differ only in a secret.
-type twins struct{ old, next meta.Key }
-
-// differInSecret reports whether two services are known to get different secrets.
-func (c *checker) differInSecret(ctx context.Context, in store.Store, w secondWriter) bool {
-	return !slices.EqualFunc(w.old.Spec.SourceUses(), w.next.Spec.SourceUses(), func(a, b v1.SourceUse) bool {
-		return a.From == b.From || a.From.Kind != v1.SecretKind.Name || c.mayBeSameSecret(ctx, in, a.From, b.From)
-	})
-}
-
-// mayBeSameSecret asks whether the values of a new Secret would change an old one, since the digests of two Secrets
-// cannot be compared.
-func (c *checker) mayBeSameSecret(ctx context.Context, in store.Store, old, next meta.Key) bool {
-	had, exists := c.after(v1.SecretKind, old.Name).(*v1.Secret)
-	given, isInFiles := c.byKey[next].op.Object.(*v1.Secret)
-	if !exists || !isInFiles { // an external one keeps its name when a project is renamed
-		return isInFiles
-	}
-	probe := meta.New[v1.Secret](old.Name)
-	probe.Spec = given.Clone().(*v1.Secret).Spec
-	result, err := store.Preview(ctx, in, probe)
-	return err != nil || slices.Equal(result.(*v1.Secret).Spec.Keys, had.Spec.Keys)
-}
-
 // imageBase returns the name of a service's image without its registry and version.
 func imageBase(s *v1.Service) string {
 	name, _, _ := strings.Cut(s.Spec.Image, "@")
@@ -178,8 +170,7 @@ func builtAlike(a, b *v1.Service) bool {
 	isBuilt := func(s *v1.Service) bool {
 		return isCompose(s) && strings.ReplaceAll(s.Spec.Image, "_", "-") == s.Metadata.Name
 	}
-	sameCommand := slices.Equal(a.Spec.Command, b.Spec.Command) && slices.Equal(a.Spec.Args, b.Spec.Args)
-	return sameCommand && isBuilt(a) && isBuilt(b)
+	return hasSameCommand(a, b) && isBuilt(a) && isBuilt(b)
 }
 
 // programOf identifies what a service runs, without what follows from its name.
@@ -206,33 +197,28 @@ func settingsOf(s *v1.Service) string {
 func (o Options) refusesRenames() bool { return o.Set != "" || o.Check }
 
 // checkRenames refuses a rename that leaves the old service running. A warning would come too late for its data.
-func (p *Plan) checkRenames(ctx context.Context, in store.Store, o Options, before State) error {
+func (p Plan) checkRenames(o Options, before State) error {
 	if !o.refusesRenames() {
 		return nil
 	}
 	var all []error
-	c := newChecker(*p, before)
-	for _, w := range c.secondWriters(o) {
+	for _, w := range newChecker(p, before).secondWriters(o) {
 		if !w.isRename {
 			continue
 		}
-		if !w.inSet && c.differInSecret(ctx, in, w) {
-			p.twins = append(p.twins, twins{w.old.Key(), w.next.Key()})
-			continue
-		}
+		next, old := w.next.Metadata.Name, w.old.Metadata.Name
 		if !w.inSet {
-			all = append(all, fmt.Errorf("service %s writes %s and is just like service %[3]s, which is not in these files, so %[4]w; "+
+			all = append(all, fmt.Errorf("service %s writes %s and runs the program of service %[3]s, which is not in these files, so %[4]w; "+
 				"if it or its project was renamed, first run: warrenctl delete service/%[3]s, or prune it from its source; "+
-				"to run both, make them differ, as in an environment variable",
-				w.next.Metadata.Name, w.storage(), w.old.Metadata.Name, ErrRenamed))
+				`to run both, give one the label %[5]s: "true"`, next, w.storage(), old, ErrRenamed, sharesDataMark))
 			continue
 		}
-		remedy := "add --prune, or first run: warrenctl delete service/" + w.old.Metadata.Name
+		remedy := "add --prune, or first run: warrenctl delete service/" + old
 		if source, ok := strings.CutPrefix(o.Set, v1.GitSetPrefix); ok { // it would restore a deleted service
 			remedy = "set prune: true in gitsource/" + source
 		}
 		all = append(all, fmt.Errorf("service %s writes %s in place of service %s, which is not pruned, so %w; %s; "+
-			"to run both, keep both in the files", w.next.Metadata.Name, w.storage(), w.old.Metadata.Name, ErrRenamed, remedy))
+			"to run both, keep both in the files", next, w.storage(), old, ErrRenamed, remedy))
 	}
 	return errors.Join(all...)
 }
@@ -240,7 +226,7 @@ func (p *Plan) checkRenames(ctx context.Context, in store.Store, o Options, befo
 // forgottenWriters finds the second writers that may be meant.
 func (c *checker) forgottenWriters(o Options) {
 	for _, w := range c.secondWriters(o) {
-		if w.isRename && !slices.Contains(c.twins, twins{w.old.Key(), w.next.Key()}) { // see checkRenames
+		if w.isRename { // see checkRenames
 			continue
 		}
 		effect := "both run, on the same data or on different nodes"

@@ -57,7 +57,7 @@ func (p Plan) CheckSources(ctx context.Context, s store.Store, set string) []Fin
 	return CheckSources(ctx, s, changed...)
 }
 
-// OutlastsSource reports whether a change concerns only settings that a source leaves to a converted volume. next is nil
+// OutlastsSource reports whether a change concerns only settings that a source leaves to a volume. next is nil
 // for a deletion.
 func OutlastsSource(was, next meta.Object) bool {
 	from, isVolume := was.(*v1.Volume)
@@ -74,7 +74,7 @@ func OutlastsSource(was, next meta.Object) bool {
 	}
 	o := Options{Projects: strings.Fields(from.Metadata.Annotations[AnnotationProject])}
 	applied := o.keepVolumeSettings([]meta.Object{file}, map[meta.Key]meta.Object{next.Key(): next})
-	return o.isConverted(file) && len(Changes(next, applied[0])) == 0
+	return len(Changes(next, applied[0])) == 0
 }
 
 // describeOrigin says which source reverts changes to the objects of a set, or returns "" if none does.

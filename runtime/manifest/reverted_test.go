@@ -19,7 +19,8 @@ func TestOnlyWhatASourceRevertsIsNoted(t *testing.T) {
 		"retain":              {"shop", func(v *v1.Volume) { v.Spec.Retain = v1.RetainDelete }, false},
 		"the file's standby":  {"shop", func(v *v1.Volume) { v.Spec.Standby.Every = 2 * hourly }, true},
 		"a label":             {"shop", func(v *v1.Volume) { v.Metadata.Labels["a"] = "b" }, true},
-		"a complete manifest": {"", func(v *v1.Volume) { v.Spec.Snapshots.Every = hourly }, true},
+		"beside a manifest":   {"", func(v *v1.Volume) { v.Spec.Snapshots.Every = hourly }, false},
+		"a manifest's retain": {"", func(v *v1.Volume) { v.Spec.Retain = v1.RetainDelete }, true},
 	} {
 		was := meta.New[v1.Volume]("shop-data")
 		setLabel(was, v1.KioskSet)

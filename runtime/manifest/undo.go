@@ -11,6 +11,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/policy/fence"
 	"warren.io/warren/runtime/policy/projects"
+	"warren.io/warren/runtime/policy/provenance"
 	"warren.io/warren/runtime/store"
 )
 
@@ -71,7 +72,7 @@ func UndoTarget(s *v1.Service, all []*v1.Revision, to int64) (*v1.Revision, erro
 }
 
 // RestoreRevision changes a service back to a revision, and returns what the user has to know about its data, Secrets
-// and Configs. get returns a Secret, a Config, a ContentRevision, a Service or the Cluster, or nil.
+// and Configs. get returns a Secret, a Config, a ContentRevision, a Service, a Volume or the Cluster, or nil.
 func RestoreRevision(svc *v1.Service, r *v1.Revision, withSources bool,
 	get func(meta.Key) meta.Object) (note string, err error) {
 	if field := fence.Around(svc, get).Loophole(&svc.Spec.TaskTemplate, &r.Spec.Template); field != "" {
@@ -79,7 +80,7 @@ func RestoreRevision(svc *v1.Service, r *v1.Revision, withSources bool,
 		p.Add("spec", "its fence would not hold with the %s of revision %d; if you mean that, apply the earlier manifest", field, r.Spec.Number)
 		return "", &store.InvalidError{Key: svc.Key(), Problems: p}
 	}
-	warning := dataWarning(svc, r)
+	warning := laterData(svc, r, get)
 	note, err = restoreRevision(svc, r, withSources, get)
 	if err != nil || warning == "" {
 		return note, err
@@ -87,16 +88,55 @@ func RestoreRevision(svc *v1.Service, r *v1.Revision, withSources bool,
 	return strings.TrimPrefix(note+"; "+warning, "; "), nil
 }
 
-// dataWarning says that a revision will run on the data of a later one, which only a user may ask for. It may be "".
-func dataWarning(svc *v1.Service, r *v1.Revision) string {
-	now, then := &svc.Spec.TaskTemplate, &r.Spec.Template
+// CheckUndoOnData refuses an undo to a revision that nobody has chosen, if its image would start on the data of a later
+// one with no way back. A service that asks for rollbacks has accepted that. get is that of RestoreRevision.
+func CheckUndoOnData(svc *v1.Service, to *v1.Revision, get func(meta.Key) meta.Object) error {
+	asksForRollbacks := svc.Spec.Update != nil && svc.Spec.Update.FailureAction == v1.Rollback
+	if text := laterData(svc, to, get); text != "" && !asksForRollbacks {
+		return fmt.Errorf("%s: %s; copy the data first", refName(svc.Key()), text)
+	}
+	return nil
+}
+
+// laterData says that a revision brings another image to data of which no node takes a snapshot first. It may be "".
+func laterData(svc *v1.Service, r *v1.Revision, get func(meta.Key) meta.Object) string {
 	runsAlready := svc.Status.Image.Template == r.Spec.Hash
-	hasOwnData := len(svc.Status.ImageVolumes) > 0 || now.HasWritableSources() && then.HasWritableSources()
-	hasData := hasOwnData || v1.HasToComplete(svc) || now.CommonStorage(then, true) != nil
-	if runsAlready || !hasData {
+	if runsAlready || !hasRunOtherImage(svc, r) {
 		return ""
 	}
-	return fmt.Sprintf("revision %d will run on data that a later revision may have changed, since an undo restores no data", r.Spec.Number)
+	if place := outsideOfSnapshots(svc, &r.Spec.Template, get); place != "" {
+		return fmt.Sprintf("revision %d starts an earlier image on what a later one may have changed in %s, "+
+			"of which there is no snapshot", r.Spec.Number, place)
+	}
+	return ""
+}
+
+func hasRunOtherImage(svc *v1.Service, r *v1.Revision) bool {
+	last := provenance.ParseWriters(svc.Metadata.Annotations[provenance.WrittenBy]).LastOf(svc)
+	image, runs, ran := r.Spec.Template.Image, svc.Status.Image.Digest, r.Status.Image.Digest
+	areKnown := runs != "" && ran != ""
+	tagHasMoved := svc.Spec.Image == image && areKnown && runs != ran
+	return tagHasMoved || cmp.Or(last.Image, svc.Spec.Image) != image
+}
+
+// outsideOfSnapshots names a host path, a share or an upload that a service and an earlier template both write, or
+// returns "".
+func outsideOfSnapshots(svc *v1.Service, earlier *v1.TaskTemplate, get func(meta.Key) meta.Object) string {
+	hasChangedFiles := cmp.Or(svc.Status.Nodes...) != "" && earlier.HasWritableSources()
+	for _, m := range mountsOf(svc) {
+		isCommon := earlier.CommonStorage(&v1.TaskTemplate{Mounts: []v1.Mount{m}}, true) != nil
+		switch {
+		case m.Writable && hasChangedFiles:
+			return m.Target()
+		case isCommon && m.HostPath != "":
+			return m.HostPath
+		case isCommon:
+			if v, ok := get(meta.Key{Kind: v1.VolumeKind.Name, Name: m.Volume}).(*v1.Volume); ok && v.Spec.Remote() {
+				return v.Spec.Source
+			}
+		}
+	}
+	return ""
 }
 
 func restoreRevision(svc *v1.Service, r *v1.Revision, withSources bool, get func(meta.Key) meta.Object) (note string, err error) {

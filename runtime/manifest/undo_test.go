@@ -6,26 +6,41 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/policy/provenance"
 )
 
-func TestUndoWarnsOfLaterData(t *testing.T) {
+func TestUndoOnDataWithoutASnapshot(t *testing.T) {
+	share := meta.New[v1.Volume]("nas")
+	share.Spec.Driver, share.Spec.Source = v1.DriverNFS, "nas:/db"
+	get := func(key meta.Key) meta.Object { return map[meta.Key]meta.Object{share.Key(): share}[key] }
+	onHost, asIs := v1.Mount{HostPath: "/srv/db"}, func(*v1.Service) {}
 	for name, c := range map[string]struct {
-		mount   v1.Mount
-		running string
-		warns   bool
+		mount     v1.Mount
+		change    func(*v1.Service)
+		isRefused bool
 	}{
-		"a volume":            {v1.Mount{Volume: "data"}, "later", true},
-		"a host path":         {v1.Mount{HostPath: "/srv/db"}, "later", true},
-		"a writable upload":   {v1.Mount{Secret: "files", Writable: true}, "later", true},
-		"a read-only volume":  {v1.Mount{Volume: "data", ReadOnly: true}, "later", false},
-		"it is restored, too": {v1.Mount{Volume: "data"}, "earlier", false},
+		"a host path":      {onHost, asIs, true},
+		"a share":          {v1.Mount{Volume: "nas"}, asIs, true},
+		"a changed upload": {v1.Mount{Path: "/etc/db", Secret: "files", Writable: true}, func(s *v1.Service) { s.Status.Nodes = []string{"n1"} }, true},
+		"a moved tag":      {onHost, func(s *v1.Service) { s.Spec.Image, s.Status.Image.Digest = "db:1", "later" }, true},
+
+		"a volume":            {v1.Mount{Volume: "data"}, asIs, false},
+		"an unchanged upload": {v1.Mount{Path: "/etc/db", Secret: "files", Writable: true}, asIs, false},
+		"only read":           {v1.Mount{HostPath: "/srv/db", ReadOnly: true}, asIs, false},
+		"the same image":      {onHost, func(s *v1.Service) { s.Spec.Image = "db:1" }, false},
+		"rolled back already": {onHost, func(s *v1.Service) { s.Status.Image.Template = "earlier" }, false},
+		"asks for rollbacks":  {onHost, func(s *v1.Service) { s.Spec.Update = &v1.Update{FailureAction: v1.Rollback} }, false},
+		"never started": {onHost, func(s *v1.Service) {
+			s.Metadata.Annotate(provenance.WrittenBy, provenance.Writers{{Service: "db", Image: "db:1"}}.String())
+		}, false},
 	} {
 		svc, r := meta.New[v1.Service]("db"), meta.New[v1.Revision]("db-1")
-		svc.Spec.Image, svc.Spec.Mounts, svc.Status.Image.Template = "db:2", []v1.Mount{c.mount}, c.running
+		svc.Spec.Image, svc.Spec.Mounts = "db:2", []v1.Mount{c.mount}
 		r.Spec = v1.RevisionSpec{Number: 1, Hash: "earlier", Template: v1.TaskTemplate{Image: "db:1", Mounts: []v1.Mount{c.mount}}}
-		note, err := RestoreRevision(svc, r, false, func(meta.Key) meta.Object { return nil })
-		if warns := strings.HasPrefix(note, "revision 1 will run on data"); err != nil || warns != c.warns {
-			t.Errorf("%s: note = %q, error = %v; want a warning: %t", name, note, err, c.warns)
+		r.Status.Image.Digest = "earlier"
+		c.change(svc)
+		if err := CheckUndoOnData(svc, r, get); (err != nil) != c.isRefused {
+			t.Errorf("%s: error = %v, want a refusal: %t", name, err, c.isRefused)
 		}
 	}
 }

@@ -9,17 +9,17 @@ import (
 	"warren.io/warren/runtime/policy/composename"
 )
 
-// annotationStated on a converted volume lists the protections that its last file has stated, separated by spaces. Only
+// annotationStated on a volume lists the protections that its last file has stated, separated by spaces. Only
 // those end when a file lacks them.
 const annotationStated = "io.warren.stated"
 
-// keepVolumeSettings gives the volumes of Compose files and of Kubernetes what somebody has set by hand, and what those
-// formats have no words for. Only Warren's own manifest of a volume is complete.
+// keepVolumeSettings gives volumes the protections that somebody has set by hand, and those of Compose files also what
+// that format has no words for.
 func (o Options) keepVolumeSettings(objects []meta.Object, there map[meta.Key]meta.Object) []meta.Object {
 	objects = slices.Clone(objects)
 	for i, x := range objects {
 		v, ok := x.(*v1.Volume)
-		if !ok || !o.isConverted(v) {
+		if !ok {
 			continue
 		}
 		stored, exists := there[v.Key()].(*v1.Volume)
@@ -34,10 +34,6 @@ func (o Options) keepVolumeSettings(objects []meta.Object, there map[meta.Key]me
 		objects[i] = v
 	}
 	return objects
-}
-
-func (o Options) isConverted(v *v1.Volume) bool {
-	return o.isOfCompose(v) || v.Metadata.Annotations[v1.AnnotationKubernetes] != ""
 }
 
 // isOfCompose is false for the manifests that warrenctl convert prints, although they have the same annotations.

@@ -26,17 +26,17 @@ func storedAfter(t *testing.T, stored, file *v1.Volume, projects ...string) *v1.
 	return UserPart(plan.Steps[0].To).(*v1.Volume)
 }
 
-func TestVolumeSettingsOutlastConvertedFiles(t *testing.T) {
+func TestVolumeSettingsOutlastFiles(t *testing.T) {
 	for name, c := range map[string]struct {
 		annotation, value string
 		projects          []string
-		keepsCopies       bool
 		retain            v1.VolumeRetain
 	}{
-		"Compose":             {composename.ProjectLabel, "my_shop", []string{"my-shop"}, true, v1.RetainDelete},
-		"a revision of 0.2.6": {AnnotationProject, "shop", []string{"shop"}, true, v1.RetainDelete},
-		"Kubernetes":          {v1.AnnotationKubernetes, "default/PersistentVolumeClaim/data", nil, true, v1.RetainKeep},
-		"printed by convert":  {composename.ProjectLabel, "shop", nil, false, v1.RetainKeep},
+		"Compose":             {composename.ProjectLabel, "my_shop", []string{"my-shop"}, v1.RetainDelete},
+		"a revision of 0.2.6": {AnnotationProject, "shop", []string{"shop"}, v1.RetainDelete},
+		"Kubernetes":          {v1.AnnotationKubernetes, "default/PersistentVolumeClaim/data", nil, v1.RetainKeep},
+		"printed by convert":  {composename.ProjectLabel, "shop", nil, v1.RetainKeep},
+		"Warren's own":        {"team", "shop", nil, v1.RetainKeep},
 	} {
 		file := meta.New[v1.Volume]("data")
 		file.Metadata.Annotate(c.annotation, c.value)
@@ -46,8 +46,8 @@ func TestVolumeSettingsOutlastConvertedFiles(t *testing.T) {
 		byHand.Spec.Retain = v1.RetainDelete
 		got := storedAfter(t, byHand, file, c.projects...).Spec
 		for _, every := range []meta.Duration{got.Backup.Every, got.Snapshots.Every, got.Standby.Every} {
-			if (every == hourly) != c.keepsCopies || got.Retain != c.retain {
-				t.Fatalf("%s: got %+v, want retain %s, and to keep the copies: %t", name, got, c.retain, c.keepsCopies)
+			if every != hourly || got.Retain != c.retain {
+				t.Fatalf("%s: got %+v, want retain %s, and the schedules", name, got, c.retain)
 			}
 		}
 	}
@@ -62,5 +62,16 @@ func TestStandbyOfComposeFileEndsWithIt(t *testing.T) {
 	stored.Spec.Snapshots.Every = hourly
 	if got := storedAfter(t, stored, without, "shop").Spec; got.Standby.Every != 0 || got.Snapshots.Every != hourly {
 		t.Errorf("got %+v, want the snapshots and no standby", got)
+	}
+}
+
+func TestScheduleOfManifestEndsWithIt(t *testing.T) {
+	without := meta.New[v1.Volume]("data")
+	with := meta.CloneOf(without)
+	with.Spec.Backup.Every = hourly
+	stored := storedAfter(t, nil, with)
+	stored.Spec.Snapshots.Every = hourly
+	if got := storedAfter(t, stored, without).Spec; got.Backup.Every != 0 || got.Snapshots.Every != hourly {
+		t.Errorf("got %+v, want the snapshots and no backups", got)
 	}
 }

@@ -67,7 +67,7 @@ func TestNoFurtherAnnotationStandsInForAField(t *testing.T) {
 		// Users write this label themselves.
 		"images.warren.io/site",
 		// It is read from the files that are being applied, never from the store.
-		"kubernetes.warren.io/hook", "manifests.warren.io/unreadable",
+		"kubernetes.warren.io/hook", "kubernetes.warren.io/volume-name", "manifests.warren.io/unreadable",
 		// It is a record, not a setting. Without it a hook counts as unchanged, as it does for the older client.
 		"kubernetes.warren.io/hook-configs",
 		// It matters only to the write that has it. Afterwards the stored value has its variable, which is allowed to stay.

@@ -86,7 +86,7 @@ func (s jsonReads) compare(ctx context.Context, docs []manifest.Document, o mani
 // asConflict classifies the refusals of manifests that depend on the state of the cluster.
 func asConflict(err error) error {
 	switch {
-	case errors.Is(err, manifest.ErrPruneTooMuch):
+	case errors.Is(err, manifest.ErrPruneTooMuch), errors.Is(err, manifest.ErrPruneBreaks):
 		return fmt.Errorf("%w: %w; if you mean it, add force=true", store.ErrConflict, err)
 	case errors.Is(err, manifest.ErrOtherSet), errors.Is(err, manifest.ErrDeleting), errors.Is(err, manifest.ErrRenamed),
 		errors.Is(err, manifest.ErrStartsEmpty):
@@ -171,13 +171,17 @@ func planUndo(ctx context.Context, view store.Store, name string, to int64, with
 		return nil, fmt.Errorf("%w: %w", store.ErrNotFound, err)
 	}
 	var unreadable error
-	note, err := manifest.RestoreRevision(svc, target, withSources, func(key meta.Key) meta.Object {
+	get := func(key meta.Key) meta.Object {
 		o, err := view.Get(ctx, key)
 		if err != nil && !errors.Is(err, store.ErrNotFound) {
 			unreadable = err
 		}
 		return o
-	})
+	}
+	if err := manifest.CheckUndoOnData(svc, target, get); err != nil && to == 0 {
+		return nil, fmt.Errorf("%w: %w; to go back on the present data, add to=%d", store.ErrConflict, err, target.Spec.Number)
+	}
+	note, err := manifest.RestoreRevision(svc, target, withSources, get)
 	if unreadable != nil {
 		return nil, unreadable
 	} else if errors.Is(err, manifest.ErrSourceNotKept) {

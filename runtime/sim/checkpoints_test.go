@@ -13,6 +13,7 @@ import (
 	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/fake"
+	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/store"
 )
 
@@ -152,6 +153,29 @@ func TestSnapshotLastsUntilTheVersionIsProven(t *testing.T) {
 	if got := s.volume("data").Status.Checkpoint; got != (v1.VolumeCheckpoint{}) {
 		t.Errorf("status.checkpoint = %+v, want none", got)
 	}
+}
+
+func TestUndoKeepsASnapshot(t *testing.T) {
+	s := newSchemaSite(t, byApply, nil)
+	s.deploy("till:2")
+	s.expect(7*time.Minute, "till:2 finds 1")
+	s.expectSnapshots()
+
+	stored, err := s.store.Get(t.Context(), meta.Key{Kind: v1.ServiceKind.Name, Name: "till"})
+	must(t, err)
+	svc := stored.Clone().(*v1.Service)
+	revisions, err := manifest.ListKinds(t.Context(), s.store, v1.RevisionKind.Name)
+	must(t, err)
+	to, err := manifest.UndoTarget(svc, manifest.RevisionsOf("till", revisions), 0)
+	must(t, err)
+	_, err = manifest.RestoreRevision(svc, to, false, func(meta.Key) meta.Object { return nil })
+	must(t, err)
+	s.check.writer = nil // it is the user
+	_, err = s.store.Commit(t.Context(), store.UpdateOp(svc))
+	must(t, err)
+	s.publish()
+	s.expect(2*time.Minute, "till:1 finds 2")
+	s.expectSnapshots(2)
 }
 
 func TestRollbackRestoresHalfMigratedData(t *testing.T) {

@@ -64,20 +64,21 @@ var annotations = map[string]class{
 	"run.warren.io/session":             setting,
 
 	// Volume
-	"manifests.warren.io/unreadable": setting,
-	"warren.io/anonymous-volume-of":  state,
-	"warren.io/compose-project":      origin,
-	"warren.io/image-volume-of":      state,
-	"warren.io/image-volume-path":    state,
-	"warren.io/records-of-step":      state,
-	"warren.io/written-by":           state, // also of a Service
-	"warren.io/incoming-records":     state, // of a VolumeOperation
-	"warren.io/restored-with":        state, // likewise
-	"warren.io/written-with":         state,
-	"warren.io/data-time":            state, // likewise
-	"warren.io/proven-by":            state,
-	"warren.io/named-after":          state,
-	"warren.io/restored":             state,
+	"kubernetes.warren.io/volume-name": setting,
+	"manifests.warren.io/unreadable":   setting,
+	"warren.io/anonymous-volume-of":    state,
+	"warren.io/compose-project":        origin,
+	"warren.io/image-volume-of":        state,
+	"warren.io/image-volume-path":      state,
+	"warren.io/records-of-step":        state,
+	"warren.io/written-by":             state, // also of a Service
+	"warren.io/incoming-records":       state, // of a VolumeOperation
+	"warren.io/restored-with":          state, // likewise
+	"warren.io/written-with":           state,
+	"warren.io/data-time":              state, // likewise
+	"warren.io/proven-by":              state,
+	"warren.io/named-after":            state,
+	"warren.io/restored":               state,
 
 	// GitSource, Bundle, Set and Trial
 	"warren.io/after-revision":   state,

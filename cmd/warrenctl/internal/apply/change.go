@@ -196,7 +196,7 @@ func (x *change) warn(ctx context.Context) {
 			deleted = append(deleted, step.Key)
 		}
 	}
-	resource.Warn(x.p, resource.IgnoredLocks(deleted, x.tasks))
+	resource.Warn(x.p, manifest.IgnoredLocks(deleted, x.tasks))
 	resource.NoteFindings(x.p, x.plan.CheckSources(ctx, x.s, x.options.Set))
 	if x.read.Project != nil && !x.options.Prune {
 		resource.WarnOrphans(x.p, ctx, x.s, x.options.Set, x.read, "--prune, or --remove-orphans to compose up")

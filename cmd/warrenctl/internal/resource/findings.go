@@ -38,7 +38,7 @@ func Check(ctx context.Context, s store.Store, steps []manifest.Step) []manifest
 func CheckDeletion(ctx context.Context, s *client.Store, keys []meta.Key) []manifest.Finding {
 	findings := manifest.CheckDeletion(keys, manifest.StateOf(ctx, byKind{s}))
 	if slices.ContainsFunc(keys, isService) {
-		findings = append(findings, IgnoredLocks(keys, TasksIfReadable(ctx, s))...)
+		findings = append(findings, manifest.IgnoredLocks(keys, TasksIfReadable(ctx, s))...)
 	}
 	return findings
 }

@@ -79,6 +79,8 @@ func WithApplyHint(err error) error {
 		return ctl.WithHint(err, "warrenctl why with that name, which shows what the deletion waits for")
 	case errors.Is(err, manifest.ErrPruneTooMuch), errors.Is(err, manifest.ErrSkipped):
 		return ctl.WithHint(err, "warrenctl diff with the same flags; then add --force if that is what you want")
+	case errors.Is(err, manifest.ErrPruneBreaks):
+		return ctl.WithHint(err, "the same command with --force, if that is what you want")
 	case errors.Is(err, manifest.ErrOtherSet):
 		return ctl.WithHint(err, "remove it from the files, or add --set with the name of its set")
 	}

@@ -44,7 +44,7 @@ type Undo struct {
 func NewUndo(p *ctl.Program, c *cli.Context, s *client.Store) *Undo {
 	return &Undo{Ask: p.Interactive && ctl.IsTerminal(p.In) && !c.Bool("yes"), p: p, c: c, s: s,
 		lookUp: rollouts.LookUpIn(c.Context, s, v1.ConfigKind.Name, v1.SecretKind.Name, v1.ContentRevisionKind.Name,
-			v1.ServiceKind.Name, v1.ClusterKind.Name)}
+			v1.ServiceKind.Name, v1.VolumeKind.Name, v1.ClusterKind.Name)}
 }
 
 // Restore changes svc back to a revision, which it returns, and tells the user what that does. When it is called again
@@ -78,6 +78,10 @@ func (u *Undo) Restore(svc *v1.Service) (*v1.Revision, error) {
 		if err := manifest.CheckUndo(was, all, to, lastChange); err != nil {
 			return nil, ctl.WithHint(err, "apply the earlier file; or, to revert only the task template: "+
 				"warrenctl rollout undo service/%s --to %d", svc.Metadata.Name, to.Spec.Number)
+		}
+		if err := manifest.CheckUndoOnData(was, to, u.lookUp); err != nil {
+			return nil, ctl.WithHint(err, "warrenctl rollout undo service/%s --to %d, to go back on the present data",
+				svc.Metadata.Name, to.Spec.Number)
 		}
 	}
 	var text strings.Builder
