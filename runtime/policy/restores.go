@@ -2,6 +2,7 @@ package policy
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 
 	"warren.io/warren/apis/meta"
@@ -40,6 +41,16 @@ func HeedsRestores(t *v1.Task) bool { return t.Metadata.Annotations[annotationRe
 
 // UndoneJobOf returns the migration that has to run again before a task starts, or "".
 func UndoneJobOf(t *v1.Task) string { return t.Metadata.Annotations[annotationUndoneJob] }
+
+// FailoverAsRestore returns the last failover of a volume, which has given it older data as a restore does, or the
+// zero value.
+func FailoverAsRestore(v *v1.Volume) v1.VolumeRestore {
+	f := v.Status.Standby.Failover
+	if f.CopyTime.IsZero() {
+		return v1.VolumeRestore{}
+	}
+	return v1.VolumeRestore{ID: "failover-" + strconv.FormatInt(f.Turn, 10), DataTime: f.CopyTime}
+}
 
 // IsUnexamined reports whether a restore may have undone a migration of a task, for all that its node knows.
 func IsUnexamined(t *v1.Task, r v1.VolumeRestore) bool {

@@ -374,6 +374,36 @@ func TestMigrationFollowsAFailover(t *testing.T) {
 	})
 }
 
+// A migration that has completed runs again before its service starts on a copy that lacks it, and only then.
+func TestCompletedMigrationFollowsAFailover(t *testing.T) {
+	for name, isCopied := range map[string]bool{"copied": true, "not copied": false} {
+		t.Run(name, func(t *testing.T) {
+			s := newStandbySite(t, 1, v1.FailoverManual)
+			if !isCopied {
+				s.CutMesh(0, 7*time.Minute)
+			}
+			migration, on := migrators["job"]("migrate")
+			s.release(shopAfter("shop:1", on), migration)
+			s.awaitStart("shop:1", oldHome, 6*time.Minute)
+			s.pass(30 * time.Second)
+			s.Reboot(0, absence)
+			s.pass(30 * time.Second)
+			s.operate(v1.OperationPromote)
+			s.await("the volume fails over", 3*time.Minute, func() bool { return s.volume().Status.Node == newHome })
+			runs := []string{oldHome}
+			if !isCopied {
+				runs = append(runs, newHome)
+				s.awaitStart("migrate", newHome, followTime)
+				s.pass(5*time.Minute - 5*time.Second)
+				s.wantRuns("shop:1", oldHome)
+			}
+			s.awaitStart("shop:1", newHome, followTime)
+			s.pass(absence)
+			s.wantRuns("migrate", runs...)
+		})
+	}
+}
+
 // A node that returns just after a promotion must not finish a migration on the data that was left behind.
 func TestMigrationOnOldDataIsStopped(t *testing.T) {
 	eachMigrator(t, func(t *testing.T, migrator func(string) (meta.Object, v1.Dependency)) {

@@ -158,7 +158,11 @@ func (g *Gate) Unmigrated(t *v1.Task) string {
 	}
 	for _, name := range meta.SortedKeys(t.Spec.Volumes()) {
 		v, ok := control.Get[v1.Volume](g.tx, name)
-		if ok && (policy.IsUnexamined(t, v.Status.Replaced) || policy.IsUnexamined(t, g.Disk.LastRestore(idOf(v)))) {
+		if !ok {
+			continue
+		}
+		restores := []v1.VolumeRestore{v.Status.Replaced, g.Disk.LastRestore(idOf(v)), policy.FailoverAsRestore(v)}
+		if slices.ContainsFunc(restores, func(r v1.VolumeRestore) bool { return policy.IsUnexamined(t, r) }) {
 			return fmt.Sprintf("waits until the leader has checked whether the restore of volume %s has undone a migration", name)
 		}
 	}

@@ -8,11 +8,12 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/policy"
 )
 
-// RestoresOf returns the last restores of a volume.
+// RestoresOf returns the last restores of a volume, and its last failover.
 func RestoresOf(v *v1.Volume) []v1.VolumeRestore {
-	all := []v1.VolumeRestore{v.Status.Replaced, v.Status.Restored}
+	all := []v1.VolumeRestore{v.Status.Replaced, v.Status.Restored, policy.FailoverAsRestore(v)}
 	return slices.DeleteFunc(all, func(r v1.VolumeRestore) bool { return r.ID == "" })
 }
 
@@ -36,23 +37,25 @@ func VolumesOf(tx *control.Tx, j *v1.Job) []*v1.Volume {
 	})
 }
 
-// UndoneIn returns a volume that lacks the work of a job since a restore, or "". It does not wait for the job's
+// UndoneIn returns a volume that lacks the work of a job since a restore or a failover, or "". It does not wait for the job's
 // controller to say so.
 func UndoneIn(tx *control.Tx, j *v1.Job) string {
 	if j.Status.UndoneIn != "" || v1.JobResult(j).Type != v1.ConditionComplete {
 		return j.Status.UndoneIn
 	}
-	undoes := func(r v1.VolumeRestore) bool {
+	undoes := func(v *v1.Volume, r v1.VolumeRestore) bool {
 		switch {
 		case slices.Contains(j.Status.Restores, r.ID):
 			return false
+		case r == policy.FailoverAsRestore(v) && j.Status.CompletionTime.After(v.Status.Standby.Failover.Time):
+			return false // a leader of 0.2.6 has not noted that the job has seen it
 		case r.Rollback:
 			return slices.Contains(strings.Split(r.Jobs, ","), j.Metadata.Name)
 		}
 		return r.DataTime.Before(j.Status.CompletionTime)
 	}
 	for _, v := range VolumesOf(tx, j) {
-		if slices.ContainsFunc(RestoresOf(v), undoes) {
+		if slices.ContainsFunc(RestoresOf(v), func(r v1.VolumeRestore) bool { return undoes(v, r) }) {
 			return v.Metadata.Name
 		}
 	}
@@ -66,7 +69,7 @@ func AwaitedMigration(tx *control.Tx, on v1.Dependency) string {
 		return why
 	}
 	if volume := UndoneIn(tx, j); volume != "" {
-		return fmt.Sprintf("waits until job %s has run again, since volume %s was restored", on.Job, volume)
+		return fmt.Sprintf("waits until job %s has run again, since volume %s has got older data", on.Job, volume)
 	}
 	return ""
 }
