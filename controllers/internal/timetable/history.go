@@ -11,9 +11,11 @@ func Active(jobs []*v1.Job) []*v1.Job {
 	return slices.DeleteFunc(slices.Clone(jobs), func(j *v1.Job) bool { return j.Status.Finished() })
 }
 
-// Surplus returns the finished jobs beyond the history limits. jobs are in the order in which they were started.
+// Surplus returns the finished jobs beyond the history limits. jobs are in the order in which they were started. If
+// the last one has failed, it stays, since nothing else shows that the CronJob is failing.
 func Surplus(spec *v1.CronJobSpec, jobs []*v1.Job) (surplus []*v1.Job) {
 	succeeded, failed := *spec.SuccessfulJobsHistoryLimit, *spec.FailedJobsHistoryLimit
+	isLast := true
 	for _, j := range slices.Backward(jobs) {
 		left := &failed
 		if !j.Status.Finished() {
@@ -21,9 +23,11 @@ func Surplus(spec *v1.CronJobSpec, jobs []*v1.Job) (surplus []*v1.Job) {
 		} else if !j.Status.CompletionTime.IsZero() {
 			left = &succeeded
 		}
-		if *left--; *left < 0 {
+		showsFailure := isLast && left == &failed
+		if *left--; *left < 0 && !showsFailure {
 			surplus = append(surplus, j)
 		}
+		isLast = false
 	}
 	return surplus
 }
