@@ -52,7 +52,8 @@ func TestSaysItBeforehand(t *testing.T) {
 
 	contains(t, "dry run", apply(1, service("rival", image+"ports: ["+held+"]"), "--dry-run"), "taken by Service/web")
 	contains(t, "dry run", w.try("delete", "service/web", "--dry-run").err, "answers 503")
-	contains(t, "warning", apply(0, secret("other")), "service/web: secret/db has no key password")
+	contains(t, "refusal", apply(1, secret("other")), "would lose the key password, which service/web needs")
+	w.Ctl("patch", "secret/db", "-p", `{"spec": {"keys": null, "stringData": {"other": "x"}}}`)
 	explains("service/web", "secret db has no key password")
 	explains("service/web", "secret/db, which it uses, was changed")
 

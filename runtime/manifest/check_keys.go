@@ -108,7 +108,8 @@ func dropsKey(s Step) bool {
 }
 
 // missingKeys finds the keys that objects need and lack after the plan. It is a mistake, and no finding, if the
-// documents contradict themselves so that tasks cannot start.
+// documents contradict themselves so that tasks cannot start. So is the loss of a Secret's value that is in use, which
+// nobody can read back.
 func (c *checker) missingKeys(docs []Document) {
 	users := c.planned()
 	if slices.ContainsFunc(c.steps, dropsKey) {
@@ -138,6 +139,7 @@ func (c *checker) checkKey(user meta.Key, use keyUse, docs []Document) {
 	wanted := strings.TrimSuffix(use.key+" or "+use.substitute, " or ")
 	reason := fmt.Sprintf("%s has no key %s, which %s needs; its keys: %s",
 		refName(use.source), wanted, use.place, cmp.Or(strings.Join(keys, ", "), "none"))
+	c.checkLostValue(user, use, docs)
 	i := slices.IndexFunc(docs, func(d Document) bool { return d.Object.Key() == user })
 	if i < 0 {
 		c.addAbout(KeyMissing, user, "%s", reason)
@@ -151,4 +153,20 @@ func (c *checker) checkKey(user meta.Key, use keyUse, docs []Document) {
 	} else {
 		c.add(KeyMissing, user, "%s", p)
 	}
+}
+
+// checkLostValue takes a key that is missing after the plan. It is a mistake if a document drops it from a Secret.
+func (c *checker) checkLostValue(user meta.Key, use keyUse, docs []Document) {
+	i := slices.IndexFunc(docs, func(d Document) bool { return d.Object.Key() == use.source })
+	isStored := use.source.Kind == v1.SecretKind.Name && slices.Contains(keysOf(c.byKey[use.source].From), use.key)
+	if i < 0 || !isStored {
+		return
+	}
+	p := Problem{File: docs[i].File, Object: use.source.String()}
+	if p.File == "" { // it comes from flags
+		p.File, p.Object = p.Object, ""
+	}
+	p.Reason = fmt.Sprintf("would lose the key %s, which %s needs for %s; write it again, or change only the other keys with warrenctl patch",
+		use.key, refName(user), use.place)
+	c.mistakes.add(p)
 }
