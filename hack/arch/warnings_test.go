@@ -51,6 +51,21 @@ func TestWarningsAreFound(t *testing.T) {
 	}
 }
 
+func TestWarningsInAStatusAreFound(t *testing.T) {
+	const source = `package a
+		func f() { tx.Warn(o, "Late", "this is an event"); choice.Fallback = "it is from the cache" }
+		func remarks() string { return "it is skipped" }`
+	for _, dir := range []string{"controllers/a", "runtime/host/a"} {
+		tree, err := Load(fstest.MapFS{dir + "/a.go": {Data: []byte(source)}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if found := CheckWarnings(tree, "A reason.\n\tit is from the cache\n\tit is skipped\n"); len(found) > 0 {
+			t.Errorf("%s: findings = %q", dir, found)
+		}
+	}
+}
+
 func TestTableOfWarningsHasNoMistakes(t *testing.T) {
 	tree, err := Load(fstest.MapFS{"cmd/a/a.go": {Data: []byte(`package a; func f() { p.Note("it is late") }`)}})
 	if err != nil {

@@ -15,14 +15,15 @@ var (
 	// printers are functions that take the text of one.
 	printers = regexp.MustCompile(`^([nN]otef?|[wW]arn(f|ing|At)?|Notify|ask|ignored)$`)
 	// holders are variables, fields, types and functions whose texts are printed as such.
-	holders = regexp.MustCompile(`^(ignored|difference|unsupported|Finding)$|([wW]arning|[nN]ote|[rR]emark)s?$|[fF]indings$`)
+	holders = regexp.MustCompile(`^(ignored|difference|unsupported|Finding|Fallback)$|([wW]arning|[nN]ote|[rR]emark)s?$|[fF]indings$`)
 	// errorStreams are where a command writes what is not its result.
 	errorStreams = regexp.MustCompile(`(\.Err|[sS]tderr(\(\))?)$`)
 	// label marks a text as one, wherever it stands.
 	label = regexp.MustCompile(`(^|\n)\s*(warning|note):`)
 )
 
-// reportsState reports whether a file runs in a node, and only records events and status, which commands show as results.
+// reportsState reports whether a file prints nothing itself. Its printers write events and the node's log, but what it
+// puts into holders can reach a command through a status.
 func reportsState(f *File) bool {
 	return below(f.Dir(), "controllers") || below(f.Dir(), "runtime/host")
 }
@@ -58,7 +59,7 @@ func warningsIn(tree *Tree) map[string]string {
 	s := warningSearch{found: map[string]string{}, values: map[declared][]value{}, reasons: map[string]bool{}}
 	for _, visit := range []func(*File, scope, ast.Node){s.declare, s.search} {
 		for _, f := range tree.Files {
-			if isShipped := isProduct(f) && !f.Test && !f.Generated; !isShipped || reportsState(f) {
+			if isShipped := isProduct(f) && !f.Test && !f.Generated; !isShipped {
 				continue
 			}
 			for _, d := range f.AST.Decls {
@@ -110,7 +111,10 @@ func (s warningSearch) search(f *File, in scope, n ast.Node) {
 	})
 	switch n := n.(type) {
 	case *ast.CallExpr:
-		args := s.printed(n)
+		var args []ast.Expr
+		if !reportsState(f) {
+			args = s.printed(n)
+		}
 		if _, isLocal := n.Fun.(*ast.Ident); isLocal && returnsWarnings(in.function) {
 			add(n)
 		}
