@@ -103,7 +103,7 @@ func TestVersionByHandOutlastsRollback(t *testing.T) {
 	w.Ctl("gitops", "suspend", "--object", "service/db")
 	w.Ctl("set", "image", "service/db", "db="+v3)
 	w.Ctl("rollout", "status", "service/db")
-	w.exits(0, v2+", which will start on data that "+v3+" has written", "gitops", "resume", "--object", "service/db")
+	w.exits(1, v2+", which would start on data that "+v3+" has written", "gitops", "resume", "--object", "service/db")
 }
 
 // TestKioskOverride replaces a Secret of the kiosk directory as after a theft, and restarts the node.

@@ -1,7 +1,9 @@
 package gitops
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -36,22 +38,24 @@ func withOverride(p *ctl.Program, suspend *cli.Command) *cli.Command {
 
 // withRelease gives the command resume its form for single objects.
 func withRelease(p *ctl.Program, resume *cli.Command) *cli.Command {
-	resume.Description = "With --object, the source restores that object at once, as the applied revision has it. If that would start an earlier\n" +
-		"version on the data of a later one, the command warns, and on a terminal asks first."
+	resume.Description = "With --object, the source restores that object at once, as the applied revision has it. The command refuses to\n" +
+		"start an earlier version on the data of a later one."
 	resume.Flags = []cli.Flag{&cli.StringSliceFlag{Name: "object", Usage: "release the override of this `KIND/NAME`"}}
 	return forObjects(p, resume, "released", func(c *cli.Context, s *client.Store, keys []meta.Key) error {
-		if warnOfEarlierVersions(p, c, s, keys) && p.Interactive && !p.Confirm(c.Context) {
-			return ctl.WithHint(errors.New("nothing was released"), "commit the version that runs, and wait until it is applied")
+		if err := checkVersions(c.Context, s, keys); err != nil {
+			return err
 		}
 		return manifest.ReleaseOverride(c.Context, s, keys...)
 	})
 }
 
-// warnOfEarlierVersions names the services that their sources would take back past a version that has written their
-// data, and reports whether there are any.
-func warnOfEarlierVersions(p *ctl.Program, c *cli.Context, s *client.Store, keys []meta.Key) (found bool) {
+// checkVersions refuses to release a service that its source would take back past a version that has written its data.
+func checkVersions(ctx context.Context, s *client.Store, keys []meta.Key) error {
 	kinds := []string{v1.ServiceKind.Name, v1.VolumeKind.Name, v1.SetKind.Name}
-	objects, _ := manifest.ListKinds(c.Context, s, kinds...) // the release reports a store that does not answer
+	objects, err := manifest.ListKinds(ctx, s, kinds...)
+	if err != nil {
+		return err
+	}
 	site := provenance.SiteOf(objects)
 	for _, o := range resource.OfKind(v1.SetKind, objects) {
 		for _, svc := range site.Services {
@@ -62,13 +66,13 @@ func warnOfEarlierVersions(p *ctl.Program, c *cli.Context, s *client.Store, keys
 			restored.Spec.Image = provenance.AppliedImage(o.(*v1.Set), svc.Metadata.Name)
 			later, ok := site.LaterWriter(restored, func(w provenance.Writer) bool { return w.Service == svc.Metadata.Name })
 			if ok && restored.Spec.Image != svc.Spec.Image {
-				p.Note("warning: service/%s: the applied revision has %s, which will start on data that %s has written",
-					svc.Metadata.Name, restored.Spec.Image, later.Image)
-				found = true
+				return ctl.WithHint(fmt.Errorf("service/%s: the applied revision has %s, which would start on data that %s has written",
+					svc.Metadata.Name, restored.Spec.Image, later.Image),
+					"commit the version that runs, and wait until it is applied; or first go back with warrenctl rollout undo %s", svc.Metadata.Name)
 			}
 		}
 	}
-	return found
+	return nil
 }
 
 // forObjects makes a command call change if it has the flag --object. done is printed after each of them.
