@@ -286,7 +286,7 @@ func TestFailover(t *testing.T) {
 		if s.losses == 0 {
 			s.fatalf("nothing has failed over")
 		}
-		s.run(time.Minute)
+		s.run(6 * time.Minute) // the last update passes its probation, which ends its checkpoint
 		before := s.volume("data").Metadata.Revision
 		if s.run(5 * time.Minute); s.volume("data").Metadata.Revision != before {
 			s.fatalf("copies that are on time have changed the status")
