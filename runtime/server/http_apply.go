@@ -64,7 +64,7 @@ func (x *writeRequest) applyAll(ctx context.Context) error {
 func (x *writeRequest) followPlan(ctx context.Context, plan manifest.Plan, tags *rollouts.Tags, out *rolloutJSON) error {
 	w, waits := x.newWaiter(ctx, x.to.Store, x.wait), x.wait.isWanted && !x.to.dryRun
 	if waits {
-		w.others = rollouts.OthersOf(plan)
+		w.others = rollouts.OthersOf(plan, x.wait.isProven)
 		if err := w.ExpectPlan(ctx, x.to, plan); err != nil {
 			return err
 		}

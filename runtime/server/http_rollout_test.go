@@ -151,6 +151,54 @@ func TestApplyWaitsForJobs(t *testing.T) {
 	}
 }
 
+func TestApplyWaitsForSourcesAndUpgrades(t *testing.T) {
+	const apply = "POST /v1/apply?wait=true&timeout=0s"
+	const source = `{"apiVersion":"warren.io/v1","kind":"GitSource","metadata":{"name":"site"},"spec":{"url":"https://git.example/site"}}`
+	const upgrade = `{"apiVersion":"warren.io/v1","kind":"Upgrade","metadata":{"name":"` + v1.UpgradeName + `"},"spec":{"version":"9.0.0"}}`
+	f := serve(t, admitting)
+	s := f.site(t)
+	s.expect(t, exchange{apply, "", source, 504, "gitsource/site: the leader has not processed it yet"})
+	for _, c := range []struct {
+		applied, healthy meta.ConditionStatus
+		want             exchange
+	}{
+		{meta.True, meta.False, exchange{apply, "", source, 504, "gitsource/site: commit abc is applied"}},
+		{meta.True, meta.True, exchange{apply, "", source, 200, `"complete":true`}},
+		{meta.True, meta.True, exchange{apply + "&proven=true", "", source, 424, "commit abc is not proven"}},
+	} {
+		stored, _ := f.store.Get(t.Context(), meta.Key{Kind: v1.GitSourceKind.Name, Name: "site"})
+		synced := meta.CloneOf(stored.(*v1.GitSource))
+		synced.Status = v1.GitSourceStatus{ObservedGeneration: synced.Metadata.Generation, Wanted: "abc", Applied: "abc",
+			Conditions: meta.Conditions{{Type: v1.ConditionApplied, Status: c.applied}, {Type: v1.ConditionHealthy, Status: c.healthy}}}
+		commit(t, f.store, put(synced))
+		s.expect(t, c.want)
+	}
+	s.expect(t, exchange{apply, "", upgrade, 504, "upgrade/"})
+}
+
+func TestApplyWaitsForDeclaredKinds(t *testing.T) {
+	const apply = "POST /v1/apply?wait=true&timeout=0s"
+	const kind = `{"apiVersion":"warren.io/v1","kind":"CustomResourceDefinition","metadata":{"name":"door"},` +
+		`"spec":{"kind":"Door","schema":{"type":"object","properties":{"width":{"type":"integer"}}},"columns":[%s]}}`
+	door := func(name string, width int) string {
+		return fmt.Sprintf(`{"apiVersion":"custom.warren.io/v1","kind":"Door","metadata":{"name":%q},"spec":{"width":%d}}`, name, width)
+	}
+	report := func(ready, message string) exchange {
+		status := fmt.Sprintf(`{"status":{"conditions":[{"type":"Ready","status":%q,"message":%q}]}}`, ready, message)
+		return exchange{"PATCH /v1/doors/front/status", "application/merge-patch+json", status, 200, message}
+	}
+	serve(t, admitting).site(t).expect(t,
+		exchange{apply, "", fmt.Sprintf(kind, ""), 200, `"complete":true`},
+		exchange{apply, "", door("front", 1), 200, `"complete":true`},
+		report("False", "jammed"),
+		exchange{apply, "", door("front", 1), 504, "door/front: jammed"},
+		report("True", "narrow"),
+		exchange{apply, "", door("front", 1), 200, `"complete":true`},
+		exchange{apply, "", door("front", 2), 504, "its status is from before the change"},
+		exchange{apply, "", fmt.Sprintf(kind, `{"name":"Ready","field":"status.conditions.Ready"}`), 200, `"complete":true`},
+		exchange{apply, "", door("back", 1), 504, "door/back: no controller has set its condition Ready yet"})
+}
+
 // movedImages is a machine whose registry has moved every tag to sha256:a, unless it is down.
 type movedImages struct {
 	fakeImages

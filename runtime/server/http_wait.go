@@ -131,7 +131,8 @@ func (w *waiter) run(ctx context.Context, out *rolloutJSON) error {
 	timeout := time.NewTimer(w.limit)
 	defer timeout.Stop()
 	if !w.isTotal {
-		w.OnProgress = func() { timeout.Reset(w.limit + w.LongestProbation()) }
+		w.OnProgress = func() { timeout.Reset(w.limit + max(w.LongestProbation(), w.others.LongestProbation(w.Judge))) }
+		w.OnProgress()
 	}
 	err := w.follow(ctx, timeout.C)
 	for (errors.Is(err, errWatchEnded) || errors.Is(err, rollouts.ErrOutdated)) && delay.Sleep(ctx, time.Second) {

@@ -2,7 +2,9 @@ package rollouts
 
 import (
 	"cmp"
+	"reflect"
 	"slices"
+	"time"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -12,11 +14,36 @@ import (
 
 // AssessStep is health.AssessChange for an object of a plan that was committed.
 func AssessStep(in health.Input, plan manifest.Plan, step manifest.Step, o meta.Object) health.Assessment {
+	if r, ok := o.(*v1.CustomResource); ok {
+		return assessCustom(in, step, r)
+	}
 	a := health.AssessChange(in, o)
 	if c, ok := o.(*v1.CronJob); ok && changesSupplies(plan, step, c) {
 		a.Health = min(a.Health, health.Progressing)
 	}
 	return a
+}
+
+// assessCustom needs the definition of the kind. One that announces no condition Ready may be plain data without a controller.
+func assessCustom(in health.Input, step manifest.Step, r *v1.CustomResource) health.Assessment {
+	a := health.AssessChange(in, r)
+	hasReadiness := in.ExpectsReady(r) || health.CustomReady(r).Status != ""
+	switch {
+	case !hasReadiness && health.IsBehind(r):
+		return health.CustomPending
+	case !hasReadiness:
+		return health.Assessment{}
+	case a.Health == health.Healthy && hasEarlierStatus(step, r):
+		return progressing("its status is from before the change; its controller has to set status.observedGeneration")
+	}
+	return a
+}
+
+// hasEarlierStatus reports whether a controller that names no generation has written nothing since a change of the spec.
+func hasEarlierStatus(step manifest.Step, r *v1.CustomResource) bool {
+	old, existed := step.From.(*v1.CustomResource)
+	isChanged := existed && meta.SpecChanged(old, step.To)
+	return isChanged && r.Status.ObservedGeneration == 0 && reflect.DeepEqual(old.Status, r.Status)
 }
 
 // changesSupplies reports whether a plan has changed something that a CronJob uses, and not its spec. Its status may be from before.
@@ -31,28 +58,46 @@ func changesSupplies(plan manifest.Plan, own manifest.Step, c *v1.CronJob) bool 
 type Others struct {
 	plan    manifest.Plan
 	awaited []manifest.Step // those that are not in effect yet
+	sources map[meta.Key]*Deployment
+	seen    map[string]bool // the states of sources; a crash loop repeats them, which is no progress
 	pending []string
 	notes   []string
 }
 
-// OthersOf returns what warrenctl apply --wait waits for in a plan besides services. It leaves out upgrades, which restart
-// the manager that waits, and declared kinds, which need not have a controller.
-func OthersOf(plan manifest.Plan) *Others {
-	o := &Others{plan: plan}
+// awaitedKinds are those besides Service whose effect takes time.
+var awaitedKinds = []string{v1.JobKind.Name, v1.IngressKind.Name, v1.CronJobKind.Name, v1.FloatingAddressKind.Name,
+	v1.UpgradeKind.Name, v1.CustomResourceKind.Name}
+
+// OthersOf returns what warrenctl apply --wait waits for in a plan besides services. proven includes the probation of commits.
+func OthersOf(plan manifest.Plan, proven bool) *Others {
+	o := &Others{plan: plan, sources: map[meta.Key]*Deployment{}, seen: map[string]bool{}}
 	for _, step := range plan.Steps {
 		job, isJob := step.To.(*v1.Job)
-		switch kind := step.Key.Kind; {
+		source, isSource := step.To.(*v1.GitSource)
+		switch {
 		case step.Action == manifest.Deleted:
 			o.awaited = append(o.awaited, step)
 		case isJob && job.Spec.Suspend && v1.JobResult(job).Type == "":
 			o.notes = append(o.notes, refName(step.Key)+" is suspended, so it was not waited for")
-		case isJob, kind == v1.IngressKind.Name, kind == v1.CronJobKind.Name, kind == v1.FloatingAddressKind.Name:
+		case isSource && !v1.IsSuspended(source):
+			o.awaited, o.sources[step.Key] = append(o.awaited, step), &Deployment{Source: step.Key, Proven: proven}
+		case slices.Contains(awaitedKinds, step.Key.Kind):
 			o.awaited = append(o.awaited, step)
-		case kind == v1.UpgradeKind.Name, kind == v1.GitSourceKind.Name, kind == v1.CustomResourceKind.Name:
-			o.notes = append(o.notes, refName(step.Key.Unwrap())+" was not waited for; watch its status")
 		}
 	}
 	return o
+}
+
+// LongestProbation returns how long the wait may see no progress because of the probation of a commit or an upgrade.
+func (o *Others) LongestProbation(j *Judge) (longest time.Duration) {
+	for _, step := range o.awaited {
+		if u, ok := step.To.(*v1.Upgrade); ok {
+			longest = max(longest, time.Duration(u.Spec.Probation))
+		} else if d := o.sources[step.Key]; d != nil {
+			longest = max(longest, d.LongestProbation(j.Input()))
+		}
+	}
+	return longest
 }
 
 // Kinds returns those whose objects the Judge has to take in addition.
@@ -62,6 +107,14 @@ func (o *Others) Kinds() (kinds []string) {
 	}
 	if slices.Contains(kinds, v1.IngressKind.Name) {
 		kinds = append(kinds, v1.SecretKind.Name)
+	}
+	if slices.Contains(kinds, v1.CustomResourceKind.Name) {
+		kinds = append(kinds, v1.CustomResourceDefinitionKind.Name)
+	}
+	if len(o.sources) > 0 { // for their members
+		for _, kind := range health.Kinds() {
+			kinds = append(kinds, kind.Name)
+		}
 	}
 	slices.Sort(kinds)
 	return slices.DeleteFunc(slices.Compact(kinds), func(kind string) bool { return slices.Contains(Kinds, kind) })
@@ -96,25 +149,38 @@ func (o *Others) assess(j *Judge, step manifest.Step) health.Assessment {
 	job, isJob := now.(*v1.Job)
 	switch {
 	case step.Action == manifest.Deleted && exists && now.Meta().UID == step.From.Meta().UID:
-		return health.Assessment{Health: health.Progressing, Message: "it is still being deleted"}
+		return progressing("it is still being deleted")
 	case step.Action == manifest.Deleted:
 		return health.Assessment{}
 	case !exists:
-		return health.Assessment{Health: health.Failing, Message: "it was deleted"}
-	case !isJob:
-		return AssessStep(j.Input(), o.plan, step, now)
+		return failing("it was deleted")
+	case o.sources[step.Key] != nil:
+		return o.assessSource(j, step.Key)
 	}
-	if j.best.Improved(job) {
+	if j.best.Improved(now) {
 		j.OnProgress()
+	}
+	if !isJob {
+		return AssessStep(j.Input(), o.plan, step, now)
 	}
 	switch result := v1.JobResult(job); result.Type {
 	case v1.ConditionComplete:
 		return health.Assessment{}
 	case v1.ConditionFailed:
-		return health.Assessment{Health: health.Failing, Message: "it has failed: " + result.Message}
+		return failing("it has failed: " + result.Message)
 	}
 	blocked := job.Status.Conditions.Find(v1.ConditionJobBlocked)
-	return health.Assessment{Health: health.Progressing, Message: cmp.Or(blocked.Message, "it is not complete")}
+	return progressing(cmp.Or(blocked.Message, "it is not complete"))
+}
+
+func (o *Others) assessSource(j *Judge, key meta.Key) health.Assessment {
+	a := o.sources[key].Assess(j.Input())
+	a.Message = cmp.Or(a.Message, "the leader has not processed it yet")
+	if state := key.Name + " " + a.Message; !o.seen[state] {
+		o.seen[state] = true
+		j.OnProgress()
+	}
+	return a
 }
 
 // Pending says what the last verdict still waited for.

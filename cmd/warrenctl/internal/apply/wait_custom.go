@@ -12,15 +12,16 @@ import (
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/policy/health"
+	"warren.io/warren/runtime/policy/rollouts"
 )
 
 // waitForCustom waits until the objects of declared kinds in a plan are Ready. A kind may be plain data without a
-// controller, so it waits only where the definition announces that condition with a column.
+// controller, so it waits only where the definition announces that condition with a column, or a controller has answered.
 func waitForCustom(ctx context.Context, p *ctl.Program, s *client.Store, plan manifest.Plan, most time.Duration) error {
 	catalog := resource.NewCatalog(ctx, func() (*client.Store, error) { return s, nil })
 	const ready = "status.conditions." + v1.ConditionReady
 	var keys []meta.Key
-	skipped := map[string]bool{}
+	steps, skipped := map[meta.Key]manifest.Step{}, map[string]bool{}
 	for _, step := range plan.Steps {
 		if !resource.IsCustom(step.Key) || step.Action == manifest.Deleted {
 			continue
@@ -30,26 +31,24 @@ func waitForCustom(ctx context.Context, p *ctl.Program, s *client.Store, plan ma
 		if err != nil {
 			return err
 		}
-		switch {
-		case d == nil || !slices.ContainsFunc(d.Spec.Columns, func(c v1.CustomColumn) bool { return c.Field == ready }):
+		hasColumn := d != nil && slices.ContainsFunc(d.Spec.Columns, func(c v1.CustomColumn) bool { return c.Field == ready })
+		if hasColumn || hasAnswer(step.From) {
+			keys, steps[step.Key] = append(keys, step.Key), step
+		} else {
 			skipped[kind] = true
-		case looksReadyAtOnce(step):
-			p.Note("--wait does not wait for %s: its controller sets no status.observedGeneration", ctl.RefName(step.Key.Kind, step.Key.Name))
-		default:
-			keys = append(keys, step.Key)
 		}
 	}
 	for _, kind := range meta.SortedKeys(skipped) {
 		p.Note("--wait does not wait for the kind %s, which declares no column for %s", kind, ready)
 	}
-	return resource.WaitReady(ctx, p, s.Only(v1.CustomResourceKind.Name), keys, most, health.AssessChange)
+	watched := s.Only(v1.CustomResourceKind.Name, v1.CustomResourceDefinitionKind.Name)
+	return resource.WaitReady(ctx, p, watched, keys, most, func(in health.Input, o meta.Object) health.Assessment {
+		return rollouts.AssessStep(in, plan, steps[o.Key()], o)
+	})
 }
 
-// looksReadyAtOnce reports whether the condition Ready of the earlier spec would pass for that of the new one.
-func looksReadyAtOnce(step manifest.Step) bool {
-	old, ok := step.From.(*v1.CustomResource)
-	if !ok || !meta.SpecChanged(old, step.To) {
-		return false
-	}
-	return old.Status.ObservedGeneration == 0 && old.Status.Conditions.Find(v1.ConditionReady).Status == meta.True
+// hasAnswer reports whether a controller has said of an object, which may be nil, how far it is.
+func hasAnswer(o meta.Object) bool {
+	r, ok := o.(*v1.CustomResource)
+	return ok && (r.Status.ObservedGeneration != 0 || health.CustomReady(r).Status != "")
 }

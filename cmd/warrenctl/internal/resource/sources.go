@@ -14,6 +14,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/policy/health"
+	"warren.io/warren/runtime/policy/rollouts"
 )
 
 // Remarks returns the lines in which the condition Applied of a source lists the files that are passed over, and its warnings.
@@ -40,16 +41,10 @@ func KindsToWatch(keys []meta.Key) []string {
 	return slices.Compact(kinds)
 }
 
-// Deployment is a revision of a GitSource or a Bundle that somebody waits for.
+// Deployment is the state of the wait for a revision.
 type Deployment struct {
-	Source meta.Key
-	// Revision is the number of the bundle. For a repository it is the first commit that is reported once Requested holds.
-	Revision  string
-	Requested func(meta.Object) bool
-	// Proven makes the wait last until the probation is over.
-	Proven bool
+	rollouts.Deployment
 
-	uid      int64
 	progress string
 	ended    bool
 	err      error
@@ -70,7 +65,7 @@ func AwaitDeployments(p *ctl.Program, ctx context.Context, s *client.Store, most
 				p.Note("%s: %s", d.ref(), d.progress)
 				if line := d.ref() + d.progress; !seen[line] {
 					seen[line] = true
-					pause = max(pause, d.longestProbation(in))
+					pause = max(pause, d.LongestProbation(in))
 					further(pause)
 				}
 			}
@@ -105,87 +100,27 @@ func AwaitDeployments(p *ctl.Program, ctx context.Context, s *client.Store, most
 
 func (d *Deployment) ref() string { return ctl.RefName(d.Source.Kind, d.Source.Name) }
 
-func (d *Deployment) title(revision string) string {
-	if d.Source.Kind == v1.BundleKind.Name {
-		return "bundle " + revision
-	}
-	if d.Source.Kind == v1.SetKind.Name {
-		return "revision " + revision
-	}
-	return "commit " + v1.ShortCommit(revision)
-}
-
-func (d *Deployment) goal() string {
-	if d.Proven {
-		return "proven"
-	}
-	return "healthy"
-}
-
 // look takes in the present state, and reports whether the wait goes on.
 func (d *Deployment) look(p *ctl.Program, in health.Input) bool {
-	end := func(format string, args ...any) {
-		d.ended, d.err = true, fmt.Errorf("%s: %s", d.ref(), strings.Join(ctl.Lines(fmt.Sprintf(format, args...)), "\n"))
-	}
+	a := d.Assess(in)
 	o, _ := in.Snapshot.Get(d.Source)
-	if o == nil || d.uid != 0 && d.uid != o.Meta().UID {
-		end("it was deleted")
-		return false
-	}
-	d.uid = o.Meta().UID
-	state, _ := health.StateOfSource(in, o)
-	git, isGit := o.(*v1.GitSource)
 	switch {
-	case d.Requested != nil && !d.Requested(o):
-	case isGit && v1.IsSuspended(git) && !revisionRuns(state):
-		end("it was suspended")
-	case state.Applied.Status == "":
-	case state.Revision == "" && d.Revision != "": // a later fetch or another bundle has failed, which decides nothing
-		d.progress = ctl.Sanitize(state.Applied.Message)
-	case state.Revision != d.Revision && d.Revision != "":
-		end("%s was replaced by %s before it was %s", d.title(d.Revision), d.title(state.Revision), d.goal())
-	case state.Failed:
-		d.mayLackGrant = isGit && git.Spec.IsLimited() && state.Applied.Reason == v1.SourceRefused
-		end("%s", state.Applied.Message)
-	case revisionRuns(state):
-		d.Revision = state.Revision
-		if err := d.takeHealthy(p, in, state, isGit && v1.IsSuspended(git)); err != nil {
-			end("%s is not proven: %v", d.title(d.Revision), err)
+	case a.Health == health.Failing:
+		git, isGit := o.(*v1.GitSource)
+		d.mayLackGrant = isGit && git.Spec.IsLimited() && a.Reason == v1.SourceRefused
+		d.ended, d.err = true, fmt.Errorf("%s: %s", d.ref(), strings.Join(ctl.Lines(a.Message), "\n"))
+	case a.Health == health.Healthy:
+		d.ended = true
+		state, _ := health.StateOfSource(in, o)
+		for _, remark := range Remarks(state.Applied) {
+			p.Note("%s", remark)
 		}
-	case state.Applied.Status == meta.True:
-		d.Revision = state.Revision
-		d.progress = ctl.Sanitize(d.title(d.Revision) + " is applied; " + cmp.Or(state.Healthy.Message, "the health of its services is not known yet"))
-	default:
-		d.Revision, d.progress = state.Revision, ctl.Sanitize(state.Applied.Message)
+		p.Printf("%s: %s\n", d.ref(), a.Message)
+		if state.Healthy.Status != meta.True {
+			p.Note("warning: %s", ctl.Sanitize(state.Healthy.Message))
+		}
+	case a.Message != "":
+		d.progress = ctl.Sanitize(a.Message)
 	}
 	return !d.ended
-}
-
-// revisionRuns reports whether all of a revision serves. What a member would lack at its next start is no reason to wait.
-func revisionRuns(state v1.SourceState) bool {
-	return state.Healthy.Status == meta.True || state.Healthy.Reason == health.ReasonRequirementMissing
-}
-
-// takeHealthy ends the wait for a healthy revision, unless that has yet to be proven.
-func (d *Deployment) takeHealthy(p *ctl.Program, in health.Input, state v1.SourceState, suspended bool) error {
-	switch probation, err := d.probation(in); {
-	case err != nil:
-		return err
-	case probation != "" && suspended:
-		return errors.New("its source was suspended")
-	case probation != "":
-		d.progress = d.title(d.Revision) + " is healthy, and " + probation
-		return nil
-	}
-	d.ended = true
-	for _, remark := range Remarks(state.Applied) {
-		p.Note("%s", remark)
-	}
-	if state.Healthy.Status != meta.True {
-		p.Printf("%s: %s runs\n", d.ref(), d.title(d.Revision))
-		p.Note("warning: %s", ctl.Sanitize(state.Healthy.Message))
-		return nil
-	}
-	p.Printf("%s: %s is %s\n", d.ref(), d.title(d.Revision), d.goal())
-	return nil
 }

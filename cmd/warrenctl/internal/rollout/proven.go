@@ -10,13 +10,14 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/policy/rollouts"
 )
 
 // waitProven is the verb wait with --proven.
 func waitProven(p *ctl.Program, c *cli.Context, s *client.Store, keys []meta.Key) error {
 	var sources []*resource.Deployment
 	for _, key := range keys {
-		if _, isSource := resource.SetOf(key); isSource {
+		if _, isSource := rollouts.SetOf(key); isSource {
 			sources = append(sources, &resource.Deployment{Source: key, Proven: true})
 		} else if key.Kind != v1.ServiceKind.Name {
 			return ctl.Usagef("a %s has no probation; use a service, gitsource, bundle or set", strings.ToLower(key.Kind))

@@ -1,4 +1,4 @@
-package resource
+package rollouts
 
 import (
 	"testing"
@@ -8,7 +8,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy/health"
-	"warren.io/warren/runtime/policy/rollouts"
 )
 
 func TestIgnoredCrashesAreNoProof(t *testing.T) {
@@ -24,11 +23,11 @@ func TestIgnoredCrashesAreNoProof(t *testing.T) {
 		uptime           time.Duration
 		proven           bool
 	}{
-		{"a crash loop", "", rollouts.FatalCrashes, 1, time.Minute, false},
+		{"a crash loop", "", FatalCrashes, 1, time.Minute, false},
 		{"one crash", "", 1, 1, time.Minute, true},
-		{"crashes long ago", "", rollouts.FatalCrashes, 1, time.Hour, true},
-		{"rounds that succeed", "", rollouts.FatalCrashes, 0, time.Minute, true},
-		{"an earlier revision", "old", rollouts.FatalCrashes, 1, time.Minute, true},
+		{"crashes long ago", "", FatalCrashes, 1, time.Hour, true},
+		{"rounds that succeed", "", FatalCrashes, 0, time.Minute, true},
+		{"an earlier revision", "old", FatalCrashes, 1, time.Minute, true},
 	} {
 		task.Spec.TemplateHash = c.template
 		task.Status = v1.TaskStatus{Ready: true, Restarts: c.restarts, ExitCode: &c.exited, StartedAt: now.Add(-c.uptime)}
