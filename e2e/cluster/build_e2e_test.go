@@ -147,7 +147,7 @@ func TestBuildWithBuildah(t *testing.T) {
 	w.Check(w.dev, 3)
 }
 
-func TestInterruptedSendingIsNamed(t *testing.T) {
+func TestInterruptedSendingChangesNothing(t *testing.T) {
 	t.Parallel()
 	w := newWorkshop(t, "WARREN_BUILDER=buildah")
 	const name = "127.0.0.1:1/worker:1" // no registry listens there
@@ -156,11 +156,20 @@ func TestInterruptedSendingIsNamed(t *testing.T) {
 	w.Edit(2)
 	w.Write("bin/buildah", "#!/bin/sh\ncase $* in push*worker:sent*) kill -INT $PPID; exec sleep 60;; esac\nexec buildah \"$@\"\n")
 	interrupting := w.program("bin/buildah")
-	w.fails("has the new build of shop-web, and not of "+name, "apply", "-f", w.File(), "--build", "--builder", interrupting)
-	w.fails("newer build for service/shop-web, but not for service/shop-worker", "diff", "-f", w.File())
+	w.changesNothing("an interrupted build", func() {
+		w.fails("nothing was applied", "apply", "-f", w.File(), "--build", "--builder", interrupting)
+	})
+	w.apply()
+	w.Check(w.dev, 1)
+	if out := w.apply("--build"); !sendsLittle.MatchString(out) {
+		t.Errorf("the changed layers have not gone as deltas:\n%s", out)
+	}
+	w.Check(w.dev, 2)
 
 	t.Log("the way back to the registry")
-	w.fails("does not pull "+name, "diff", "-f", w.File())
+	if _, said, _ := w.dev.Try("diff", "-f", w.File()); !strings.Contains(said, "does not pull "+name) {
+		t.Errorf("nothing says that the build takes precedence:\n%s", said)
+	}
 	w.dev.Ctl("compose", "-f", w.File(), "down")
 	w.m.Ctl("image", "rm", "--all", name)
 	if said := w.fails("shop-worker", "diff", "-f", w.File()); strings.Contains(said, "does not pull") {

@@ -26,7 +26,7 @@ func (h recorded) ImportImage(ctx context.Context, from io.Reader, o host.Import
 	}
 	images, err := h.API.ImportImage(ctx, from, o)
 	if err == nil {
-		h.records.Imported(ctx, images)
+		h.records.Imported(context.WithoutCancel(ctx), images) // all of them, since they may be one release
 	}
 	return images, err
 }

@@ -163,7 +163,6 @@ func (x *change) pinBuilds(ctx context.Context, built *build.Images, pullsAll bo
 	if err != nil {
 		return err
 	}
-	var moved, kept []string // the services that were not built now, by whether they get other code
 	for _, svc := range resource.All[*v1.Service](x.objects) {
 		tag := v1.Tag{Image: svc.Spec.Image}
 		if v1.ImageDigest(tag.Image) != "" || !slices.ContainsFunc(builds, func(b compose.Build) bool { return isBuiltBy(svc, b) }) {
@@ -178,14 +177,8 @@ func (x *change) pinBuilds(ctx context.Context, built *build.Images, pullsAll bo
 		isBare := was.Spec.Image == tag.Image
 		digest := tags.History(was).Imported(tag)
 		needsPin := strings.HasPrefix(was.Spec.Image, tag.Image+"@") || isBare && tags.Moved(was, tag) != ""
-		name := ctl.RefName(v1.ServiceKind.Name, svc.Metadata.Name)
-		switch now := built.Digests[v1.ImageName(tag.Image)]; {
-		case now != "":
+		if now := built.Digests[v1.ImageName(tag.Image)]; now != "" {
 			digest, needsPin = now, !isBare || was.Status.Image.Digest != now || manifest.RollbackOf(was) != nil
-		case needsPin && digest != "" && digest != v1.ImageDigest(was.Spec.Image):
-			moved = append(moved, name)
-		case digest != "":
-			kept = append(kept, name)
 		}
 		if digest != "" {
 			x.warnOfUnaskedRegistry(svc, builds, pullsAll)
@@ -194,10 +187,6 @@ func (x *change) pinBuilds(ctx context.Context, built *build.Images, pullsAll bo
 			svc.Spec.Image += "@" + digest
 			x.pinned = append(x.pinned, svc.Key())
 		}
-	}
-	if len(moved) > 0 && len(kept) > 0 {
-		x.p.Note("warning: the cluster has a newer build for %s, but not for %s; if --build was cut short, this is half a release: "+
-			"repeat it", strings.Join(moved, ", "), strings.Join(kept, ", "))
 	}
 	return nil
 }

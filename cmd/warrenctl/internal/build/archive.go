@@ -67,11 +67,12 @@ func (s saved) decode(name string, into any) error {
 	return json.NewDecoder(f).Decode(into)
 }
 
-// layout writes one image with several platforms as an OCI archive. Its digest depends only on the configurations and
+// layout writes images with several platforms as an OCI archive. The digest of one depends only on its configurations and
 // layers, so it is known before the import, and is the same for each site. After an error, nothing more is written.
 type layout struct {
 	w        *tar.Writer
-	variants []ocispec.Descriptor
+	images   []ocispec.Descriptor
+	variants []ocispec.Descriptor // of the next image
 	written  map[digest.Digest]bool
 	err      error
 }
@@ -131,15 +132,26 @@ func layerType(layer io.ReaderAt) string {
 	return ocispec.MediaTypeImageLayer
 }
 
-// finish completes the archive, and returns the digest of its image.
-func (l *layout) finish() (string, error) {
-	index := ocispec.Index{Versioned: version, MediaType: ocispec.MediaTypeImageIndex, Manifests: l.variants}
-	image := l.blob(index.MediaType, encoded(index))
-	image.Annotations = map[string]string{imagechoice.AnnotationAllPlatforms: "true"}
-	index.Manifests = []ocispec.Descriptor{image}
+// nameAnnotation holds the full name of an image in an archive.
+const nameAnnotation = "io.containerd.image.name"
+
+// endImage makes an image of the variants that were added since the last one, and returns its digest.
+func (l *layout) endImage(name string) string {
+	image := l.blob(ocispec.MediaTypeImageIndex, indexOf(l.variants))
+	image.Annotations = map[string]string{nameAnnotation: name, imagechoice.AnnotationAllPlatforms: "true"}
+	l.images, l.variants = append(l.images, image), nil
+	return image.Digest.String()
+}
+
+// finish completes the archive.
+func (l *layout) finish() error {
 	l.file(ocispec.ImageLayoutFile, encoded(ocispec.ImageLayout{Version: ocispec.ImageLayoutVersion}))
-	l.file(ocispec.ImageIndexFile, encoded(index))
-	return image.Digest.String(), errors.Join(l.err, l.w.Close())
+	l.file(ocispec.ImageIndexFile, indexOf(l.images))
+	return errors.Join(l.err, l.w.Close())
+}
+
+func indexOf(manifests []ocispec.Descriptor) *io.SectionReader {
+	return encoded(ocispec.Index{Versioned: version, MediaType: ocispec.MediaTypeImageIndex, Manifests: manifests})
 }
 
 func (l *layout) blob(mediaType string, content *io.SectionReader) ocispec.Descriptor {

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"runtime"
 	"slices"
@@ -51,7 +52,8 @@ type Images struct {
 	dir     string
 	files   []*os.File
 	list    []builtImage
-	loads   bool // the builder needs --load
+	archive *os.File // has all of the list
+	loads   bool     // the builder needs --load
 	// ownState is in tags that no other command uses, and ids has the image that each of them got.
 	ownState string
 	ids      map[string]string
@@ -60,7 +62,6 @@ type Images struct {
 type builtImage struct {
 	compose.Build
 	platforms []string
-	archive   *os.File
 }
 
 // building makes the sites of site each take turns, so that the later ones get the same image from the builder's cache.
@@ -82,14 +83,12 @@ func Run(p *ctl.Program, ctx context.Context, r Request) (_ *Images, err error) 
 	building.Lock()
 	defer building.Unlock()
 	defer x.removeOwnTags(ctx)
-	for i := range x.list {
-		if err := x.pack(ctx, &x.list[i]); err != nil {
-			if ctx.Err() != nil { // the error of an interrupted command is not shown
-				p.Note("nothing was sent or applied")
-			}
-			x.Close()
-			return nil, err
+	if err := x.packAll(ctx); err != nil {
+		if ctx.Err() != nil { // the error of an interrupted command is not shown
+			p.Note("nothing was sent or applied")
 		}
+		x.Close()
+		return nil, err
 	}
 	return x, nil
 }
@@ -194,12 +193,22 @@ func (x *Images) build(ctx context.Context, b compose.Build, platform string, na
 	return err
 }
 
-// pack builds an image for all its platforms, and writes its archive.
-func (x *Images) pack(ctx context.Context, i *builtImage) (err error) {
-	if i.archive, err = x.newFile(); err != nil {
+// packAll builds the images, and writes their archive.
+func (x *Images) packAll(ctx context.Context) (err error) {
+	if x.archive, err = x.newFile(); err != nil {
 		return err
 	}
-	archive := newLayout(i.archive)
+	archive := newLayout(x.archive)
+	for _, i := range x.list {
+		if err := x.pack(ctx, archive, i); err != nil {
+			return err
+		}
+	}
+	return archive.finish()
+}
+
+// pack builds an image for all its platforms, and adds it to the archive.
+func (x *Images) pack(ctx context.Context, archive *layout, i builtImage) (err error) {
 	for n, platform := range i.platforms {
 		var names []string
 		if n == 0 && !x.DryRun {
@@ -216,8 +225,8 @@ func (x *Images) pack(ctx context.Context, i *builtImage) (err error) {
 			return explain(fmt.Errorf("cannot build %s for %s, so nothing was applied: %w", i.Image, platform, err), platform)
 		}
 	}
-	x.Digests[v1.ImageName(i.Image)], err = archive.finish()
-	return err
+	x.Digests[v1.ImageName(i.Image)] = archive.endImage(v1.FullImageName(i.Image))
+	return nil
 }
 
 func explain(err error, platform string) error {
@@ -245,11 +254,15 @@ func (x *Images) save(ctx context.Context, idOrTag string) (*os.File, error) {
 
 // Send imports the images. The builder keeps each under a tag, as the base for the deltas of the next time.
 func (x *Images) Send(ctx context.Context, s *client.Store) error {
-	for n, i := range x.list {
-		if err := x.send(ctx, s, i); err != nil {
-			x.noteUnsent(n)
-			return fmt.Errorf("send %s: %w", i.Image, err)
-		}
+	if len(x.list) == 0 {
+		return nil
+	}
+	names := ctl.CommaList(x.list, func(i builtImage) string { return i.Image })
+	if err := x.send(ctx, s, names); err != nil {
+		x.p.Note("nothing was applied") // the error is not shown after Ctrl-C
+		return fmt.Errorf("send %s: %w", names, err)
+	}
+	for _, i := range x.list {
 		for _, platform := range i.platforms {
 			if err := x.builder.run(ctx, nil, "tag", x.idOf(i.Service, platform), x.tag("sent", i.Service, platform)); err != nil {
 				x.p.Note("warning: the next build of %s gets no deltas from this one: %v", i.Image, err)
@@ -259,46 +272,48 @@ func (x *Images) Send(ctx context.Context, s *client.Store) error {
 	return nil
 }
 
-// noteUnsent says what is left when sending has ended at an index of the list. An error would not be shown after Ctrl-C.
-func (x *Images) noteUnsent(first int) {
-	if first == 0 {
-		x.p.Note("nothing was applied")
-		return
-	}
-	names := ctl.Collect(x.list, func(i builtImage) string { return i.Image })
-	x.p.Note("warning: nothing was applied, but the cluster has the new build of %s, and not of %s; repeat this command, "+
-		"since one without --build would run half a release", strings.Join(names[:first], ", "), strings.Join(names[first:], ", "))
-}
-
-func (x *Images) send(ctx context.Context, s *client.Store, i builtImage) error {
-	archive, err := whole(i.archive)
-	if err != nil {
-		return err
-	}
-	var earlier []*io.SectionReader
-	for _, platform := range i.platforms {
-		if f, err := x.save(ctx, x.tag("sent", i.Service, platform)); err == nil { // the first build has none
-			if before, err := whole(f); err == nil {
-				earlier = append(earlier, before)
+// earlier returns the archives of the images that were last sent to this cluster.
+func (x *Images) earlier(ctx context.Context) (all []*io.SectionReader) {
+	for _, i := range x.list {
+		for _, platform := range i.platforms {
+			if f, err := x.save(ctx, x.tag("sent", i.Service, platform)); err == nil { // the first build has none
+				if before, err := whole(f); err == nil {
+					all = append(all, before)
+				}
 			}
 		}
 	}
-	progress := printer.Progress{Program: x.p, What: i.Image}
+	return all
+}
+
+// send makes one import. The node names its images only when it has all of them, so an interruption leaves no half of a release.
+func (x *Images) send(ctx context.Context, s *client.Store, names string) error {
+	archive, err := whole(x.archive)
+	if err != nil {
+		return err
+	}
+	progress := printer.Progress{Program: x.p, What: names}
 	images, transfer, err := s.Host.ImportWithDeltas(ctx, client.DeltaImport{
-		Archive: archive, Plain: archive, Earlier: earlier, TempDir: x.dir,
+		Archive: archive, Plain: archive, Earlier: x.earlier(ctx), TempDir: x.dir,
 		Reached: func(position, size int64) { progress.Show(position, " of "+v1.Size(meta.Bytes(size))) },
 		SendsWhole: func(what string, cause error) {
 			progress.End()
-			x.p.Note("%s: %s is sent without a delta: %v", i.Image, what, cause)
+			x.p.Note("%s: %s is sent without a delta: %v", names, what, cause)
 		},
-	}, host.ImportOptions{Name: i.Image})
+	}, host.ImportOptions{})
 	if progress.End(); err != nil {
 		return err
 	}
-	digest := x.Digests[v1.ImageName(i.Image)]
-	if len(images) != 1 || images[0].Digest != digest {
+	stored := map[string]string{}
+	for _, i := range images {
+		stored[v1.ImageName(i.Name)] = i.Digest
+	}
+	if !maps.Equal(stored, x.Digests) {
 		return errors.New("the node has stored another image than was built")
 	}
-	x.p.Printf("image %s built: %.19s; sent %s\n", i.Image, digest, v1.Size(meta.Bytes(transfer.Sent)))
+	lines := ctl.Collect(x.list, func(i builtImage) string {
+		return fmt.Sprintf("image %s built: %.19s", i.Image, x.Digests[v1.ImageName(i.Image)])
+	})
+	x.p.Printf("%s; sent %s\n", strings.Join(lines, "\n"), v1.Size(meta.Bytes(transfer.Sent)))
 	return nil
 }
