@@ -55,12 +55,17 @@ func shows(ts *testscript.TestScript, _ bool, args []string) {
 }
 
 // interrupts is Ctrl-C. What was printed is what stdout and stderr are about from then on.
-func interrupts(ts *testscript.TestScript, _ bool, _ []string) {
+// With ! the command has to fail instead.
+func interrupts(ts *testscript.TestScript, fails bool, _ []string) {
+	want := ctl.CodeInterrupted
+	if fails {
+		want = ctl.CodeFailed
+	}
 	r := ts.Value("node").(*node).running
 	r.stop()
 	select {
 	case code := <-r.code:
-		if code != ctl.CodeInterrupted {
+		if code != want {
 			ts.Fatalf("exit code %d after an interruption: %s%s", code, &r.out, &r.err)
 		}
 	case <-time.After(ctltest.Soon):

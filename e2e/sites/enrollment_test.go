@@ -149,7 +149,7 @@ func TestEnrollment(t *testing.T) {
 	must(t, one.Reboot())
 	anna.fails("goes on by itself", "site", "approve", one.mac, "typo", "--timeout", "2s")
 	anna.fails("site cancel "+one.code, approve...)
-	anna.Ctl("site", "cancel", one.code)
+	anna.fails("has dropped the approval .* is not connected", "site", "cancel", one.code)
 	command := anna.Program(anna.Binary("warrenctl"), approve...)
 	must(t, command.Start())
 	anna.awaits("^"+one.code+" +Approved .* shop ", "site", "ls")

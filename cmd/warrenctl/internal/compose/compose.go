@@ -2,6 +2,7 @@
 package compose
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strconv"
@@ -163,7 +164,7 @@ func (x *call) up() error {
 		err = x.run([]string{"logs", "--follow", "--tail=100", "--project=" + string(up.Project)}, x.services()...)
 	}
 	if x.c.Context.Err() != nil {
-		x.stop(up.Services)
+		return cmp.Or(x.stop(up.Services), err)
 	}
 	return err
 }
@@ -172,14 +173,16 @@ func (x *call) up() error {
 const cleanupTimeout = 10 * time.Second
 
 // stop scales services to zero after an interrupt. It prints its own error, since those of an interrupted verb are not shown.
-func (x *call) stop(services []meta.Key) {
+func (x *call) stop(services []meta.Key) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(x.c.Context), cleanupTimeout)
 	defer cancel()
 	x.c.Context = ctx
 	refs := ctl.Collect(services, func(key meta.Key) string { return ctl.RefName(key.Kind, key.Name) })
 	if err := x.run([]string{"scale", "--replicas=0"}, refs...); err != nil {
-		x.p.Note("warning: the services may still be running: %v", err)
+		x.p.Note("warrenctl: cannot stop the services: %v\ntry: warrenctl compose down", err)
+		return &ctl.ExitError{Code: ctl.CodeFailed}
 	}
+	return nil
 }
 
 func (x *call) ps() error {

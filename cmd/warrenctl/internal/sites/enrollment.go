@@ -43,10 +43,11 @@ func (o *office) cancel(c *cli.Context) error {
 	if err := o.relay.CancelApproval(c.Context, box.Code); err != nil {
 		return err
 	}
-	o.Printf("the approval of box %s for site/%s is canceled\n", box.Code, box.Site)
 	if !box.Connected {
-		o.Note("warning: the box is not connected; if it has its approval already, it may finish before it hears of this")
+		return ctl.WithHint(fmt.Errorf("the relay has dropped the approval for site/%s, but box %s is not connected, and may finish "+
+			"with what it has got", box.Site, box.Code), "warrenctl site list, until the box is connected and Waiting; or keep it switched off")
 	}
+	o.Printf("the approval of box %s for site/%s is canceled\n", box.Code, box.Site)
 	return nil
 }
 
