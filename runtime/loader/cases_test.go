@@ -40,6 +40,15 @@ func TestManifestsMayHaveAnyName(t *testing.T) {
 	holds(t, "Service/a web:1\nService/b web:1\n", "compose.yaml", service("a"), "kustomization.yaml", service("b"))
 }
 
+func TestManifestsThatEndInTxt(t *testing.T) {
+	const shop = "services: {db: {image: db}}"
+	for name, text := range map[string]string{"b.YAML.txt": service("b"), "shop/compose.yaml.TXT": shop, "kustomization.yaml.txt": "resources: [a.yaml]"} {
+		refuses(t, tree("a.yaml", service("a"), name, text), name+": is not read, since its name ends in .txt")
+		holds(t, "Service/a web:1\n", "a.yaml", service("a"), name, text, ".warrenignore", name)
+	}
+	holds(t, "Service/a web:1\n", "a.yaml", service("a"), "sample.json.txt", `{"color": "red"}`)
+}
+
 func TestComposeFileInEnv(t *testing.T) {
 	files := []string{"shop/compose.yaml", "services: {db: {image: db}}", "shop/compose.override.yaml", "services: {db: {image: debug}}",
 		"shop/prod.yaml", "services: {db: {environment: {A: b}}}", "shop/more/compose.yaml", "services: {web: {image: web}}", "shop/.env"}

@@ -119,17 +119,23 @@ func (s *search) sort(dir string, entries []fs.DirEntry, rules rules) (files []s
 				s.others = append(s.others, other{name: name})
 			}
 		}
-		switch ext := filepath.Ext(name); {
+		switch {
 		case mode.IsDir() && s.recursive && !rules.exclude(s.tree.abs(name), true):
 			dirs = append(dirs, e)
 		case !mode.IsRegular():
-		case (manifest.IsManifest(name) || isKustomization(name)) && s.count(name):
+		case (manifest.IsManifest(withoutTxt(name)) || isKustomization(name)) && s.count(name):
 			files = append(files, name)
-		case strings.EqualFold(ext, ".txt") && manifest.IsManifest(strings.TrimSuffix(name, ext)):
-			s.warn(name, "is left out: its name ends in .txt, which Windows may not show")
 		}
 	}
 	return files, dirs
+}
+
+// withoutTxt removes the extension that Notepad adds, and that Windows may not show.
+func withoutTxt(name string) string {
+	if ext := filepath.Ext(name); strings.EqualFold(ext, ".txt") {
+		return strings.TrimSuffix(name, ext)
+	}
+	return name
 }
 
 // files sorts the files of a directory into manifests, a Compose project, and others.
@@ -137,8 +143,12 @@ func (s *search) files(dir string, names []string) {
 	var composed []string
 	for _, name := range names {
 		data, err := s.tree.peek(name)
-		t := manifest.Text{Name: name, Data: data}
+		t := manifest.Text{Name: withoutTxt(name), Data: data}
 		switch format := formatOf(t); {
+		case t.Name != name:
+			if format > ofComments || isKustomization(t.Name) {
+				s.others = append(s.others, other{name: name, misnamed: true})
+			}
 		case isTooLargeForManifest(err) && isJSON(name):
 			s.others = append(s.others, other{name: name})
 		case err != nil:
@@ -226,6 +236,8 @@ type other struct {
 	unreadable bool
 	// stray is set for a Compose file in a directory without a project, and unlisted for any file beside a kustomization.
 	stray, unlisted bool
+	// misnamed is set if it would be read without the .txt at the end of its name.
+	misnamed bool
 	// blank is set if it has only white space, and empty if it has not even that.
 	blank, empty bool
 }
@@ -244,6 +256,11 @@ func (l *loader) settleOthers() {
 		case o.unlisted:
 			if !used && !failed {
 				l.warn(o.name, "is left out: the kustomization beside it does not name it")
+			}
+			continue
+		case o.misnamed:
+			if !used && !failed {
+				l.fail(o.name, 0, "is not read, since its name ends in .txt, which Windows may not show; rename it, or name it in %s", IgnoreFile)
 			}
 			continue
 		case o.empty:

@@ -318,7 +318,7 @@ func TestFollowWhatWindowsSaves(t *testing.T) {
 	k.await("api=a:1 web=a:1")
 
 	write(t, "m/more.yaml.txt", strings.Replace(web, "web", "more", 1))
-	k.expect("2 objects applied; m/more.yaml.txt: is left out", "api=a:1 web=a:1")
+	k.expect("m/more.yaml.txt: is not read, since its name ends in .txt", "api=a:1 web=a:1")
 }
 
 // No file changes when the store can give the key for encrypted files again.

@@ -142,7 +142,7 @@ func TestWhatPeopleBring(t *testing.T) {
 
 func TestWarnings(t *testing.T) {
 	tree(t, map[string]string{"d/a.yaml": strings.Replace(web, "a:1", "a:1\n  workingDir: /${DIR}\n  args: [--name, '${NAME:-x}']", 1) + "  env: {A: 'x${B}', C: \"a\\n${D}\", D: $E}\n",
-		"d/b.YAML.txt": api, "d/c.yaml": api + "  command: [sh, -ec, 'echo ${HOME}']\n", "d/notes.txt": "x"})
+		"d/c.yaml": api + "  command: [sh, -ec, 'echo ${HOME}']\n", "d/notes.txt": "x"})
 	var got []string
 	docs, err := Reader{Warn: func(p Problem) { got = append(got, p.String()) }}.Read("d")
 	if err != nil {
@@ -150,7 +150,7 @@ func TestWarnings(t *testing.T) {
 	}
 	const literally = " is used literally; give it a value with --env-file, or with the substitute field of a GitSource"
 	want := []string{"d/a.yaml:7: Service/web: spec.workingDir: ${DIR}" + literally, "d/a.yaml:8: Service/web: spec.args[1]: ${NAME:-x}" + literally,
-		"d/a.yaml:9: Service/web: spec.env.A: ${B}" + literally, "d/b.YAML.txt: is left out: its name ends in .txt, which Windows may not show"}
+		"d/a.yaml:9: Service/web: spec.env.A: ${B}" + literally}
 	if !slices.Equal(got, want) || keys(docs) != "Service/web at d/a.yaml:1, Service/api at d/c.yaml:1" {
 		t.Errorf("%s\n got %q\nwant %q", keys(docs), got, want)
 	}

@@ -126,8 +126,8 @@ func (r *reader) directory(dir string) {
 	for _, name := range names {
 		if IsManifest(name) {
 			r.file(name)
-		} else if r.Warn != nil {
-			r.Warn(Problem{File: name, Problem: meta.Problem{Reason: "is left out: its name ends in .txt, which Windows may not show"}})
+		} else {
+			r.fail(name, 0, "is not read, since its name ends in .txt, which Windows may not show; rename it")
 		}
 	}
 }

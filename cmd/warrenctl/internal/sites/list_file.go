@@ -15,7 +15,6 @@ import (
 	"unicode"
 
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/textfile"
 )
 
@@ -25,7 +24,7 @@ type row struct {
 	line int
 	// empty names the variables whose cells are empty.
 	empty []string
-	// refusal is set if a cell has a spreadsheet's error, which would take the place of a real value.
+	// refusal is set if a cell has a spreadsheet's error or rewritten number, which would take the place of a real value.
 	refusal error
 }
 
@@ -79,7 +78,6 @@ func parseList(text []byte, base candidate) (l fleetList, _ error) {
 	}
 	blanked := bytes.Repeat([]byte("\n"), bytes.Count(text[:title], []byte("\n"))) // keeps the numbers of the lines
 	r := newListReader(append(blanked, text[title:]...), separator)
-	var long []int
 	for {
 		cells, err := r.Read()
 		if errors.Is(err, io.EOF) {
@@ -97,13 +95,6 @@ func parseList(text []byte, base candidate) (l fleetList, _ error) {
 		if err != nil {
 			return l, fmt.Errorf("%d: %w", line, err)
 		}
-		if len(cells) > len(l.columns) && !isBlank(cells) {
-			long = append(long, line)
-		}
-	}
-	if len(long) > 0 {
-		l.warn(long[0], "there are more cells than columns (lines %s); if a value has a %q, put it in quotes",
-			manifest.Enumerate(ctl.Collect(long, strconv.Itoa)), separator)
 	}
 	return l, nil
 }
@@ -175,19 +166,18 @@ func (l *fleetList) setColumns(line int, cells []string) error {
 func isBlank(cells []string) bool { return strings.TrimSpace(strings.Join(cells, "")) == "" }
 
 func (l *fleetList) addRow(line int, cells []string, base candidate) error {
-	named := cells[:min(len(cells), len(l.columns))]
-	if !isBlank(cells[len(named):]) {
-		return fmt.Errorf("has %d cells, but there are %d columns; put a value with a separator in quotes",
+	if len(cells) > len(l.columns) && !isBlank(cells) { // even if the last are empty, values may be in the wrong columns
+		return fmt.Errorf("has %d cells, but there are %d columns; put a value with a separator in quotes, or remove the empty cells at the end",
 			len(cells), len(l.columns))
 	}
-	if isRepeatedHeader := slices.Equal(ctl.Collect(named, columnOf), l.columns); isRepeatedHeader || isBlank(named) {
+	if isRepeatedHeader := slices.Equal(ctl.Collect(cells, columnOf), l.columns); isRepeatedHeader || isBlank(cells) {
 		return nil
 	}
 	next := row{candidate: base, line: line}
 	next.labels, next.values = map[string]string{}, map[string]string{}
 	maps.Copy(next.labels, base.labels)
 	maps.Copy(next.values, base.values)
-	for i, cell := range named {
+	for i, cell := range cells {
 		column, cell := l.columns[i], strings.TrimSpace(cell)
 		next.setCell(column, cell)
 		if cell == "" && variableName.MatchString(column) {
@@ -195,9 +185,8 @@ func (l *fleetList) addRow(line int, cells []string, base candidate) error {
 		}
 		if column != "" && column != "serial" && formulaError.MatchString(cell) {
 			next.refusal = fmt.Errorf("%s has a spreadsheet's error in line %d of the list; %s", column, line, formatAsText)
-		}
-		if looksRewritten(column, cell) {
-			l.warn(line, "%s looks like a number or a formula that a spreadsheet has rewritten; %s", column, formatAsText)
+		} else if looksRewritten(column, cell) {
+			next.refusal = fmt.Errorf("%s has a number that a spreadsheet has rewritten in line %d of the list; %s", column, line, formatAsText)
 		}
 	}
 	if next.site == "" {
@@ -219,7 +208,7 @@ func looksRewritten(column, cell string) bool {
 		return false
 	}
 	isFormatted := decorated.MatchString(cell) && strings.Trim(cell, "0123456789") != ""
-	return scientific.MatchString(cell) || formulaError.MatchString(cell) || isFormatted && secretColumn.MatchString(column)
+	return scientific.MatchString(cell) || isFormatted && secretColumn.MatchString(column)
 }
 
 const formatAsText = "format the column as text, and enter the value again"

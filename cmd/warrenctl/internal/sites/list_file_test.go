@@ -39,7 +39,7 @@ func TestListsOfSpreadsheets(t *testing.T) {
 		"serial,site,role,label.wave,KEY,Street name,\nA1,north,,pilot,\"a,b;c\",High Street,\nB2,north,worker,,,,\n",
 		"sep=;\nserial;site;role;label.wave;KEY\nA1;north;;pilot;\"a,b;c\"\nB2;north;worker;;\n",
 		"serial\tsite\trole\tlabel.wave\tKEY\nA1\tnorth\t\tpilot\ta,b;c\n\nB2\tnorth\tworker\t\t\n",
-		"Our 12\" tills; by site,,\nSite,all\n\nSerial,Site,Role,Label.wave,KEY\nA1,north,,pilot,\"a,b;c\",,\n  \nB2,north,Worker\n",
+		"Our 12\" tills; by site,,\nSite,all\n\nSerial,Site,Role,Label.wave,KEY\nA1,north,,pilot,\"a,b;c\"\n  \nB2,north,Worker\n",
 		"serial,site,role,label.wave,KEY\nA1,north,,pilot,\"a,b;c\"\nSerial,Site,Role,Label.wave,KEY\nB2,north,worker\n2 boxes\n",
 	} {
 		var got []string
@@ -60,15 +60,18 @@ func TestMistakesInLists(t *testing.T) {
 		"serial,site,KEY\nA1,north,sesame,more\n":           "^2: has 4 cells, but there are 3 columns",
 		"serial,site,KEY\nA1,north,\"sesame\nB2,a\n":        "^2: extraneous or missing \"",
 		"serial,site\nA1,north\nB2,north\n":                 "^3: line 2 has the first box of north",
-		"serial,site,A,B\nA1,north,sesame,more,\n":          "^2: there are more cells than columns",
+		"serial,site,A,B\nA1,north,sesame,more,\n":          "^2: has 5 cells, but there are 4 columns",
 		"serial,site,KEY\nA1,,sesame\n":                     "^2: skipping a line without a site",
-		"site;KEY\nnorth;1,2E+11\n":                         "^2: KEY looks like a number or a formula",
-		"site;KEY\nnorth;#NAME?\n":                          "^2: KEY looks like a number or a formula",
-		"site;IP;KEY\nnorth;192.168.100.200;120\u00a0000\n": "\\A2: KEY looks like",
+		"site;KEY\nnorth;1,2E+11\n":                         "KEY has a number that a spreadsheet has rewritten in line 2",
+		"site;KEY\nnorth;#NAME?\n":                          "KEY has a spreadsheet's error in line 2",
+		"site;IP;KEY\nnorth;192.168.100.200;120\u00a0000\n": "KEY has a number",
 		"site,Key\nnorth,sesame\n":                          `^1: ignoring the column "Key"`,
 	} {
 		l, err := parseText(t, text)
 		got := strings.Join(append(l.warnings, fmt.Sprint(err)), "\n")
+		for _, r := range l.rows {
+			got += fmt.Sprint("\n", r.refusal)
+		}
 		wantAll(t, got, want)
 		if strings.Contains(got, "sesame") {
 			t.Errorf("a value is quoted: %s", got)
