@@ -25,8 +25,8 @@ var unprobed = map[string]string{
 	"Docker needs a swarm or Windows": `secrets.*.external configs.*.external credential_spec
 		deploy.resources.reservations.generic_resources`,
 	"they need a GPU": "gpus deploy.resources.reservations.devices",
-	"Warren warns that it ignores them, and Docker needs a certain disk or kernel": `blkio_config storage_opt
-		cpu_rt_period cpu_rt_runtime`,
+	"Warren warns that it ignores them, and Docker needs a certain disk or kernel": "blkio_config cpu_rt_period cpu_rt_runtime",
+	"Docker needs a certain disk": "storage_opt",
 	"Warren warns that it ignores it, and the container would leave the testbed": "cgroup_parent",
 	"the test's Docker is too old": `umask healthcheck.start_interval volumes.volume.subpath
 		networks.*.interface_name networks.*.mac_address networks.*.use_service_name_alias`,

@@ -5,6 +5,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/docker/go-units"
+
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 )
 
@@ -14,8 +17,36 @@ const minCPUShares, maxCPUShares = 2, 1 << 18
 // The shares of a container, and of a task, that sets none.
 const dockerCPUShares, taskCPUShares = 1024, 10
 
-// processors converts cpuset and cpu_shares.
+// defaultCPUPeriod is the kernel's, in microseconds.
+const defaultCPUPeriod = 100_000
+
+// cpuQuota converts cpu_quota and cpu_period to the share of time that they allow.
+func (c *serviceConverter) cpuQuota() {
+	limit := &c.spec.Resources.Limits.CPU
+	switch {
+	case c.in.CPUQuota <= 0:
+	case *limit > 0:
+		c.refuse(at("services", c.in.Name, "cpu_quota"), "conflicts with cpus, as in Docker; keep one")
+	default:
+		*limit = max(cores(float32(c.in.CPUQuota)/float32(cmp.Or(c.in.CPUPeriod, defaultCPUPeriod))), v1.MinCPU)
+	}
+}
+
+// diskLimit converts storage_opt.
+func (c *serviceConverter) diskLimit() {
+	for _, name := range meta.SortedKeys(c.in.StorageOpt) {
+		size, err := units.RAMInBytes(c.in.StorageOpt[name])
+		if err != nil || !strings.EqualFold(name, "size") {
+			c.refuse(at("services", c.in.Name, "storage_opt", name), "the only option here is a size, like size: 10G")
+			return
+		}
+		c.spec.Resources.Limits.Disk = meta.Bytes(size)
+	}
+}
+
+// processors converts cpu_quota, cpuset and cpu_shares.
 func (c *serviceConverter) processors() {
+	c.cpuQuota()
 	if c.in.CPUSet != "" {
 		c.setIfValid(at("cpuset"), func(x *v1.ServiceSpec) { x.Resources.CPUSet = c.in.CPUSet })
 	}
@@ -49,6 +80,11 @@ func (c *serviceConverter) deviceAccess() {
 	for i, d := range c.in.Devices {
 		if d.Target != d.Source {
 			paths[i] = d.Target
+		}
+		isRestricted := d.Permissions != "" && !strings.Contains(d.Permissions, "w")
+		if isRestricted && !c.in.Privileged { // which lifts that in Docker, too
+			c.refuse(at("services", c.in.Name, "devices", d.Source, "permissions"),
+				"cannot be enforced here: a task may read and write its devices; if that is right, write rw")
 		}
 	}
 	if strings.Join(paths, "") != "" {

@@ -34,6 +34,7 @@ func (c *serviceConverter) ignoredKeys() {
 	health := cmp.Or(s.HealthCheck, &types.HealthCheckConfig{})
 	c.warnIgnored(here, []ignored{
 		{"attach", s.Attach != nil, "apply shows no logs: warrenctl logs"},
+		{"cpu_period", s.CPUPeriod > 0 && s.CPUQuota <= 0, "it limits nothing without cpu_quota"},
 		{"develop", s.Develop != nil, "nothing watches files here"},
 		{"expose", len(s.Expose) > 0, "all ports are reachable anyway; an Ingress has to name the port in its rule"},
 		{"pull_refresh_after", s.PullRefreshAfter != "", "tags are not pulled on a schedule: warrenctl help images"},
@@ -43,11 +44,6 @@ func (c *serviceConverter) ignoredKeys() {
 		c.warnIgnored(append(here, "ports", strconv.Itoa(int(p.Target))), []ignored{
 			{"name", p.Name != "", "nothing reads it here"},
 			{"app_protocol", p.AppProtocol != "", "nothing reads it here"},
-		})
-	}
-	for _, d := range s.Devices {
-		c.warnIgnored(append(here, "devices", d.Source), []ignored{
-			{"permissions", d.Permissions != "" && !strings.Contains(d.Permissions, "w"), "the task may read and write the device"},
 		})
 	}
 	for _, m := range s.Volumes {

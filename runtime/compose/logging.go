@@ -3,6 +3,7 @@ package compose
 import (
 	"cmp"
 	"strconv"
+	"strings"
 
 	"github.com/docker/go-units"
 
@@ -34,12 +35,25 @@ func (c *serviceConverter) logging() {
 			c.warn(at("services", c.in.Name, "logging", "options", "max-file"), "is left out: it needs max-size")
 		}
 	default:
-		c.warn(at("services", c.in.Name, "logging"), "is left out: each node keeps the logs and limits their size: "+
-			"warrenctl logs; a LogTarget sends them on: warrenctl help log-shipping")
+		c.foreignDriver()
 	}
 	if out != (v1.Logging{}) {
 		c.setIfValid(at("logging"), func(x *v1.ServiceSpec) { x.Logging = out })
 	}
+}
+
+// foreignDriver refuses a driver that sends the log to a server. Without it, the log would go with the machine.
+func (c *serviceConverter) foreignDriver() {
+	in, here := c.in.Logging, at("services", c.in.Name, "logging")
+	address := in.Options["syslog-address"]
+	isLocalSyslog := in.Driver == "syslog" && (address == "" || strings.HasPrefix(address, "unix"))
+	if isLocalSyslog || in.Driver == "journald" {
+		c.warn(here, "is left out: each node keeps the logs and limits their size: "+
+			"warrenctl logs; a LogTarget sends them on: warrenctl help log-shipping")
+		return
+	}
+	c.refuse(append(here, "driver"), "%s is not available here; remove it, and have a LogTarget send the logs on: "+
+		"warrenctl help log-shipping", in.Driver)
 }
 
 func (c *serviceConverter) logOptions() (out v1.Logging) {

@@ -26,7 +26,7 @@ func TestLogging(t *testing.T) {
 		"options: {max-size: large}":             {warning: "like 10m"},
 		"options: {max-size: '10'}":              {warning: "out of range"},
 		"options: {tag: a}":                      {warning: "options.tag"},
-		"driver: loki, options: {max-size: 1m}":  {warning: "LogTarget"},
+		"driver: journald":                       {warning: "LogTarget"},
 	} {
 		text := fmt.Appendf(nil, "name: shop\nservices: {till: {image: a, logging: {%s}}}", keys)
 		p, err := compose.Load(t.Context(), []manifest.Text{{Name: "stdin", Data: text}}, compose.Options{})

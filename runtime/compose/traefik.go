@@ -205,11 +205,10 @@ func (t *traefik) router(name string, options traefikLabels) {
 		case options[key].ambiguous:
 			t.refuse(options[key].here, "is given twice, with different values; keep one")
 		case slices.Contains([]string{"rule", "entrypoints", "service", "middlewares", "tls", "tls.certresolver", "rulesyntax"}, key):
+		case key == "priority": // checkOverlaps refuses one that would make a difference
 		case key == "tls.options" && options[key].value == "default": // as without the label
 		case strings.HasPrefix(key, "observability."):
 			t.warn(options[key].here, "is left out: warrenctl help ingress")
-		case key == "priority":
-			t.warn(options[key].here, "is left out: the most specific host wins, and then the longest path")
 		case strings.HasPrefix(key, "tls.domains"):
 			t.warn(options[key].here, "is left out: certificates are for the hosts of the rule")
 		default:
@@ -309,8 +308,8 @@ func (t *traefik) backend(named traefikLabel, rule *v1.IngressRule) {
 			others[0].backend(named, rule)
 			return
 		case all[names[0]] != nil && len(others) > 0:
-			t.warn(all[names[0]].place(), "Traefik would also send requests to %s, which defines the same service; "+
-				"here a route has one service", others[0].in.Name)
+			t.refuse(all[names[0]].place(), "Traefik would also send requests to %s, which defines the same service; "+
+				"here a route has one service, so give each its own name, or use replicas", others[0].in.Name)
 		}
 	}
 	rule.Service = t.name(t.in.Name)
@@ -344,7 +343,7 @@ func (t *traefik) backend(named traefikLabel, rule *v1.IngressRule) {
 		}
 	}
 	if port == 0 {
-		port = t.lowestPort()
+		port = t.defaultPort()
 	}
 	rule.Port = t.servicePort(port)
 }
@@ -354,8 +353,12 @@ func (t *traefik) othersDefining(name string) []*traefik {
 	return slices.DeleteFunc(slices.Clone(t.backends[name]), func(other *traefik) bool { return other == t })
 }
 
-// lowestPort returns the port that Traefik takes of those that a service exposes or publishes, or 0.
-func (t *traefik) lowestPort() int {
+// httpPort is the lowest port on which images serve HTTP.
+const httpPort = 80
+
+// defaultPort returns the port that Traefik takes without a label, or 0 if the file leaves that open. Traefik takes the
+// lowest, and also sees those of the image.
+func (t *traefik) defaultPort() int {
 	var all []int
 	for _, text := range t.in.Expose {
 		n, _ := strconv.Atoi(strings.TrimSuffix(text, "/tcp"))
@@ -367,12 +370,10 @@ func (t *traefik) lowestPort() int {
 	if len(all) == 0 {
 		return 0
 	}
-	lowest := slices.Min(all)
-	if lowest != slices.Max(all) {
-		t.warn(at("services", t.in.Name, "labels"), "requests go to the lowest port, %d; if the image exposes "+
-			"a lower one, Traefik took that: add loadbalancer.server.port", lowest)
+	if lowest := slices.Min(all); lowest == httpPort || lowest == slices.Max(all) {
+		return lowest
 	}
-	return lowest
+	return 0
 }
 
 // servicePort returns the port of the service that leads to a port of its tasks, and adds it if necessary.

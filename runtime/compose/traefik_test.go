@@ -102,6 +102,23 @@ func TestTraefik(t *testing.T) {
 	}
 }
 
+func TestTraefikBackends(t *testing.T) {
+	const route = `traefik.enable=true, 'traefik.http.routers.a.rule=Host("a.org")'`
+	const backend = "traefik.http.services.x.loadbalancer.server.port=80"
+	for services, want := range map[string]string{
+		"a: {image: a, ports: ['8080:3000'], labels: [" + route + "]}":                                                           "Ingress/shop-a",
+		"a: {image: a, expose: [80, 443], labels: [" + route + "]}":                                                              "service:shop-a,port:80}",
+		"a: {image: a, expose: [8443, 9000], labels: [" + route + "]}":                                                           "refused: stdin:3: services.a.labels: do not say which port",
+		"a: {image: a, labels: [" + route + ", " + backend + "]}, b: {image: b, labels: [traefik.enable=true, " + backend + "]}": "give each its own name",
+	} {
+		text := askForTraefik + "name: shop\nservices: {" + services + "}"
+		got := summary(compose.Load(t.Context(), []manifest.Text{{Name: "stdin", Data: []byte(text)}}, compose.Options{}))
+		if !strings.Contains(got, want) {
+			t.Errorf("%s\ngives %s\nwant %s", services, got, want)
+		}
+	}
+}
+
 // Whatever a rule consists of, one that asks for more than hosts and paths opens nothing.
 func TestTraefikRules(t *testing.T) {
 	words := strings.Fields("Host('a.org') Host('b.org') PathPrefix('/x') Path('/y') Header('a','b') && && || || ! ( ) & , '")

@@ -18,7 +18,6 @@ type candidate struct {
 	served          bool // it becomes a rule
 	router, service string
 	priority        int64
-	warned          bool
 	steps           v1.IngressRule
 	here            []string
 }
@@ -29,14 +28,11 @@ func priorityOf(options traefikLabels) int64 {
 	return cmp.Or(given, int64(len(options["rule"].value)))
 }
 
-// checkOverlaps refuses a protected router if some of its requests would go to a route without that protection.
-// It warns of a router that would get requests which Traefik gives to another.
+// checkOverlaps refuses a router that would get requests which Traefik gives to another, and a protected router if some
+// of its requests would go to a route without that protection.
 func (c *converter) checkOverlaps(all []candidate) {
-	first := slices.IndexFunc(all, func(a candidate) bool { return a.steps.IsProtected() })
 	if len(all) > v1.MaxIngressRules {
-		if first >= 0 {
-			c.refuse(all[first].here, "the project has too many routes to check that none bypasses this one; split it")
-		}
+		c.refuse(all[0].here, "the project has too many routes to check that none bypasses this one; split it")
 		return
 	}
 	byHost := map[string][]*candidate{}
@@ -58,7 +54,7 @@ func (c *converter) checkOverlaps(all []candidate) {
 	}
 }
 
-// checkRequest reports whether a request is as protected here as in Traefik.
+// checkRequest reports whether a request is routed and protected here as in Traefik.
 func (c *converter) checkRequest(request match, rivals []*candidate) bool {
 	var ours *candidate
 	var theirs []*candidate // of several with one priority, Traefik may take any
@@ -75,7 +71,6 @@ func (c *converter) checkRequest(request match, rivals []*candidate) bool {
 			theirs = append(theirs, a)
 		}
 	}
-	c.warnOutranked(request, ours, theirs)
 	for _, a := range theirs {
 		if ours == nil || protectsLike(ours.steps, a.steps) {
 			continue
@@ -93,23 +88,20 @@ func (c *converter) checkRequest(request match, rivals []*candidate) bool {
 			request.host, request.path, ours.router, advice)
 		return false
 	}
+	if isOutranked(request, ours, theirs) {
+		c.refuse(ours.here, "would get %s%s, which Traefik gives to the router %s for its priority or longer rule; "+
+			"if that is right, give %s a higher priority, or else remove it", request.host, request.path, theirs[0].router, ours.router)
+		return false
+	}
 	return true
 }
 
-// warnOutranked warns if a request is served differently here because priorities do not count.
-func (c *converter) warnOutranked(request match, ours *candidate, theirs []*candidate) {
-	if ours == nil || ours.warned || len(theirs) == 0 {
-		return
-	}
-	for _, a := range theirs {
+// isOutranked reports whether a request would be served differently here because priorities do not count.
+func isOutranked(request match, ours *candidate, theirs []*candidate) bool {
+	return ours != nil && len(theirs) > 0 && !slices.ContainsFunc(theirs, func(a *candidate) bool {
 		outranks := a.served && a.priority > ours.priority && request.within(a.route)
-		if !outranks || reflect.DeepEqual(a.steps, ours.steps) {
-			return
-		}
-	}
-	ours.warned = true
-	c.warn(ours.here, "gets %s%s here, which Traefik gives to the router %s for its priority or longer rule",
-		request.host, request.path, theirs[0].router)
+		return !outranks || reflect.DeepEqual(a.steps, ours.steps)
+	})
 }
 
 // protectsLike reports whether a rule has all the protection of another.
