@@ -69,6 +69,7 @@ func (all *converter) service(s *types.ServiceConfig) *v1.Service {
 	c.respell()
 	c.namespaces()
 	c.processors()
+	c.diskLimit()
 	c.deviceAccess()
 	c.logging()
 	c.templates()
@@ -315,14 +316,19 @@ func (c *serviceConverter) hook() {
 	}
 }
 
+// unrestricting are the values in security_opt that confine a container no more than Docker does by default.
+var unrestricting = []string{"unconfined", "builtin", "docker-default", "disable", "type:spc_t", "type:container_runtime_t"}
+
 func (c *serviceConverter) security() {
 	here := at("services", c.in.Name, "security_opt")
 	for _, option := range c.in.SecurityOpt {
 		switch name, value, _ := strings.Cut(strings.Replace(option, "=", ":", 1), ":"); {
 		case name == "no-new-privileges":
 			c.spec.AllowPrivilegeEscalation = value == "false"
-		default:
+		case slices.Contains(unrestricting, value) || name == "writable-cgroups":
 			c.warn(append(here, option), "%s is left out: tasks have the profiles that Docker has by default", option)
+		default:
+			c.refuse(append(here, option), "cannot be enforced here; remove it to run with the profiles that Docker has by default")
 		}
 	}
 	if c.in.Runtime != "" && !slices.Contains([]string{"runc", "nvidia", "io.containerd.runc.v2"}, c.in.Runtime) {

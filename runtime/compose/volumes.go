@@ -50,8 +50,8 @@ func (c *serviceConverter) named(m types.ServiceVolumeConfig, out v1.Mount) (v1.
 	kind, device, options := v.DriverOpts["type"], v.DriverOpts["device"], splitOptions(v.DriverOpts["o"])
 	for _, key := range meta.SortedKeys(v.DriverOpts) {
 		if !slices.Contains([]string{"type", "device", "o"}, key) || device == "" && kind != "tmpfs" {
-			c.refuse(append(here, "driver_opts", key), "has no effect here: only type, device and o count, and only with a device; "+
-				"add the device, or remove it")
+			c.refuse(append(here, "driver_opts"), "%s has no effect here: only type, device and o count, and only with a device; "+
+				"add the device, or remove the option", key)
 		}
 	}
 	switch {
