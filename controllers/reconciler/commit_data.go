@@ -60,7 +60,8 @@ func (d *decision) recordProofs(tx *control.Tx, o *observed) bool {
 	}
 	isDone := map[string]bool{}
 	for _, t := range o.live {
-		if !t.Status.Ready || t.Spec.TemplateHash != o.history.hash || !t.Spec.WritesStorage() {
+		hasSucceeded := t.Status.Ready || t.Status.Phase == v1.TaskComplete && !policy.IsServer(o.svc)
+		if !hasSucceeded || t.Spec.TemplateHash != o.history.hash || !t.Spec.WritesStorage() {
 			continue
 		}
 		for _, v := range o.writtenVolumes(t) {

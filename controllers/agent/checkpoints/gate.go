@@ -194,7 +194,7 @@ func (g *Gate) useOf(t datagate.Task, v *v1.Volume) (u checkpoint.Use, ok bool) 
 	if s := t.State; s != nil {
 		digest, isReady = cmp.Or(s.ImageDigest, digest), s.Phase == host.Running && s.Reason == ""
 	}
-	u.Writer = g.writerOf(t.Task, digest, []*v1.Volume{v})
+	u.Writer = g.writerOf(t.Task, digest, g.volumesOf(t.Task))
 	isOver := t.Status.Phase.Terminal() || !t.Metadata.Deleted.IsZero()
 	switch isServer := u.Role == checkpoint.Server; {
 	case isReady && isServer && provenance.IsProvenBy(v, t.Task):
@@ -203,8 +203,8 @@ func (g *Gate) useOf(t datagate.Task, v *v1.Volume) (u checkpoint.Use, ok bool) 
 		u.Progress = checkpoint.Serving
 	case t.IsRunning, u.Role == checkpoint.Bystander && !isOver: // the node may miss a short job
 		u.Progress = checkpoint.Running
-	case t.Status.Phase == v1.TaskComplete && !isServer:
-		u.Progress = checkpoint.Completed
+	case t.Status.Phase == v1.TaskComplete:
+		u.Progress = progressOfCompleted(t.Task, u.Writer, v)
 	case isOver, t.HasBegun:
 		return u, false
 	}

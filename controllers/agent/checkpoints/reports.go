@@ -69,7 +69,7 @@ func (c *Controller) followed(id string, uses []checkpoint.Use, err error) {
 	if err != nil {
 		n.events = append(n.events, control.Event{Reason: "SnapshotFailed", Message: err.Error()})
 	}
-	if slices.ContainsFunc(uses, func(u checkpoint.Use) bool { return u.Progress == checkpoint.Proven && u.Task >= n.unsaved.Task }) {
+	if slices.ContainsFunc(uses, func(u checkpoint.Use) bool { return u.IsProof() && u.Task >= n.unsaved.Task }) {
 		n.unsaved, n.isProven = v1.VolumeCheckpoint{}, true
 	}
 }
@@ -137,7 +137,7 @@ func (r Reports) report(tx *control.Tx, v *v1.Volume) {
 // proved itself: a later checkpoint has only what the unproven version has made of the data.
 func (r Reports) statusOf(v *v1.Volume, n *news) v1.VolumeCheckpoint {
 	was := v.Status.Checkpoint
-	c, exists := checkpoint.Current(r.Disk, idOf(v))
+	c, exists := checkpoint.Unsettled(r.Disk, idOf(v))
 	isElsewhere := was.Node != r.Node && !exists
 	switch {
 	case n.unsaved.Error != "":

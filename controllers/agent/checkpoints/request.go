@@ -80,6 +80,19 @@ func (g *Gate) writerOf(t *v1.Task, digest string, volumes []*v1.Volume) checkpo
 	return w
 }
 
+// progressOfCompleted returns how far a one-shot has got on a volume. Nobody proves a migration whose client does not
+// write the volume.
+func progressOfCompleted(t *v1.Task, w checkpoint.Writer, v *v1.Volume) checkpoint.Progress {
+	_, hasProver := lastOf(writersOf(v), w.Service)
+	c := v.Status.Checkpoint
+	isOwn := w.Role != checkpoint.Bystander && c.Service == w.Service && c.Task <= w.Task
+	isLastWord := w.Role != checkpoint.Server && !hasProver
+	if isOwn && (isLastWord || provenance.IsProvenBy(v, t)) {
+		return checkpoint.Final
+	}
+	return checkpoint.Completed
+}
+
 // clientOf returns the service whose data a task migrates, or "". A job that nothing waits for counts if it has the
 // image to which a writer is being updated.
 func (g *Gate) clientOf(t *v1.Task, writers provenance.Writers) string {

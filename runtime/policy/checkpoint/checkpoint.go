@@ -136,3 +136,13 @@ func Current(d Disk, id string) (c Checkpoint, ok bool) {
 	}
 	return all[len(all)-1], true
 }
+
+// Unsettled returns the newest checkpoint of a volume that waits for a proof. Another service may have a later one.
+func Unsettled(d Disk, id string) (_ Checkpoint, ok bool) {
+	for _, c := range slices.Backward(d.Checkpoints(id)) {
+		if !c.IsSettled {
+			return c, true
+		}
+	}
+	return Checkpoint{}, false
+}
