@@ -205,8 +205,14 @@ func changeRanges(d *day, _ *app) {
 	for _, a := range d.installed() {
 		a.rows.expectGap()
 	}
-	d.ctl("patch", "cluster/"+v1.ClusterName, "-p",
-		fmt.Sprintf(`{"spec": {"taskNetwork": "%s0.0/16", "serviceNetwork": "%s0.0/16"}}`, tasks, services))
+	patch := fmt.Sprintf(`{"spec": {"taskNetwork": "%s0.0/16", "serviceNetwork": "%s0.0/16"}}`, tasks, services)
+	d.await("no run of a CronJob is in the way", func() bool {
+		_, errs, err := d.manager.Try("patch", "cluster/"+v1.ClusterName, "-p", patch)
+		if err != nil && !strings.Contains(errs, "would interrupt") {
+			d.t.Fatalf("patch: %v: %s", err, errs)
+		}
+		return err == nil
+	})
 	isBehind := func(t v1.Task) bool { return !strings.HasPrefix(t.Status.Address, tasks) }
 	for _, a := range d.installed() {
 		d.await(a.service()+" is in the new range", func() bool { return !slices.ContainsFunc(d.tasks(a), isBehind) })

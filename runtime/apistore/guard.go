@@ -99,6 +99,9 @@ func (g Guard) check(ctx context.Context, op store.Op) error {
 		if err := g.checkPromotion(ctx, op.Object); err != nil {
 			return err
 		}
+		if err := g.checkNewRanges(ctx, op.Object); err != nil {
+			return err
+		}
 		return CheckReleases(ctx, g.Store, g.Node, op.Object)
 	}
 	return nil

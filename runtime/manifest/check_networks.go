@@ -28,8 +28,8 @@ func (c *checker) changedNetworks() {
 			changes = append(changes, "virtual IPs move from "+was.ServiceNetwork+" to "+is.ServiceNetwork)
 		}
 		if len(changes) > 0 {
-			c.add(NetworksChanged, step.Key, "%s: all tasks restart at once, and running jobs are interrupted; "+
-				"volumes and host paths keep their data", strings.Join(changes, ", and "))
+			c.add(NetworksChanged, step.Key, "%s: all tasks restart at once; volumes and host paths keep their data",
+				strings.Join(changes, ", and "))
 		}
 	}
 }

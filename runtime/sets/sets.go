@@ -11,6 +11,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/apistore"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/internal/retry"
 	"warren.io/warren/runtime/manifest"
@@ -50,7 +51,8 @@ func (s Store) Revision(ctx context.Context) (store.Revision, error) { return s.
 // IsTemporary reports whether an error says nothing about manifests, and passes by itself.
 func IsTemporary(err error) bool {
 	return slices.ContainsFunc([]error{store.ErrUnavailable, store.ErrUnknown, store.ErrConflict, store.ErrFenced, store.ErrNoSpace,
-		manifest.ErrDeleting, encryption.ErrLocked, context.Canceled, context.DeadlineExceeded}, func(e error) bool { return errors.Is(err, e) })
+		manifest.ErrDeleting, encryption.ErrLocked, apistore.ErrJobRuns, context.Canceled, context.DeadlineExceeded},
+		func(e error) bool { return errors.Is(err, e) })
 }
 
 // attempts is how often a commit is planned while others write the same objects, or answers are lost.
