@@ -183,7 +183,9 @@ func (y *year) restoreRelay(from, closed, opened string) {
 	}
 	y.follow("Restore the site relay")
 	y.awaitSite(opened, " Connected .* Yes .*wave=stable")
-	y.laptop.Ctl("site", "rm", closed, "--yes")
+	if out := y.laptop.Ctl("site", "ls"); strings.Contains(out, closed) {
+		y.T.Errorf("%s was not removed again:\n%s", closed, out)
+	}
 }
 
 // loseInReboot returns the successor of a box that has not come back from the reboot in its window.

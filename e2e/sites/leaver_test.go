@@ -43,6 +43,11 @@ func TestLeaver(t *testing.T) {
 	anna.sees(`was refused Membership.Login on","key":"Token/`, shipped)
 	eve.at("carl").Ctl(ofAnna...)
 
+	anna.Ctl("site", "add", "boxed")
+	anna.Ctl("site", "revoke", "bob", "boxed") // all tokens are hers, so that site will obey
+	o.laptop("dora").Ctl("site", "login", anna.token("site", "invite", "dora", "--admin"))
+	anna.fails("the tokens of boxed may still give bob", "site", "revoke", "bob", "boxed")
+
 	anna.awaits(`user/eve \(admin\) has logged in with a token of bob`, "site", "revoke", "bob", "shop")
 	eve.awaits(`user/carl \(admin\) has logged in with a token of anna`, "user", "rm", "anna")
 }

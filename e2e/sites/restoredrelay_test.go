@@ -102,9 +102,10 @@ func TestRestoredRelay(t *testing.T) {
 		t.Errorf("the stolen site is listed:\n%s", out)
 	}
 
-	t.Log("what was removed is removed again, and the lost token works again")
-	anna.Ctl("site", "revoke", "carl", "all")
-	anna.Ctl("site", "token", "leaked", "--revoke")
+	t.Log("what was removed is gone again, and the lost token works again")
+	if out := anna.Ctl("site", "users") + anna.Ctl("site", "tokens"); matches("carl|leaked", out) {
+		t.Errorf("the restore has undone a removal:\n%s", out)
+	}
 	if _, errs, err := anna.Try("site", "ls"); err != nil || errs != "" {
 		t.Errorf("site ls: %v, want no warning:\n%s", err, errs)
 	}

@@ -56,6 +56,13 @@ const (
 	SiteRevoking = relay.Revoking
 )
 
+// The kinds of a RelayRemoval that an administrator can repeat.
+const (
+	RemovedSite  = relay.RemovedSite
+	RemovedUser  = relay.RemovedUser
+	RemovedToken = relay.RemovedToken
+)
+
 // RelayReasonOf returns why a relay has failed or refused, or "" for other errors.
 func RelayReasonOf(err error) relay.Reason { return relay.ReasonOf(err) }
 

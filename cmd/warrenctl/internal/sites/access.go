@@ -1,10 +1,13 @@
 package sites
 
 import (
+	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/runtime/client"
 )
 
@@ -24,6 +27,22 @@ func grantError(u client.RelayUser, err error) error {
 		return nil
 	}
 	return err
+}
+
+// pendingError returns the error for sites that are not installed, and whose tokens may give a user the earlier role.
+func pendingError(sites []string, user string) error {
+	if len(sites) == 0 {
+		return nil
+	}
+	return ctl.WithHint(fmt.Errorf("the tokens of %s may still give %s the earlier role", strings.Join(sites, ","), user),
+		"the same command after their installation; or new tokens: warrenctl site add SITE --replace")
+}
+
+// hasIssuedAllTokens reports whether the caller is the only administrator of the relay. A site token works only while
+// its issuer is one, and makes the issuer an admin of the site.
+func (o *office) hasIssuedAllTokens(ctx context.Context) bool {
+	users, err := o.relay.Users(ctx)
+	return err == nil && !slices.ContainsFunc(users, func(u client.RelayUser) bool { return u.Admin && u.Name != o.login.User })
 }
 
 // accessByUser returns the sites that each user was granted, and those that a revocation has not reached.

@@ -109,7 +109,6 @@ func (o *office) adopt(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	defer o.warnOfRevived(c.Context, lost, sites)
 	var chosen []client.SiteClaimant
 	var undecided error
 	if isAll {
@@ -123,6 +122,9 @@ func (o *office) adopt(c *cli.Context) error {
 		if !o.Confirm(c.Context) {
 			return ctl.WithHint(errors.New("not confirmed; nothing was changed"), "the same command with --yes")
 		}
+	}
+	if err := o.repeatRemovals(c.Context, lost); err != nil {
+		return err
 	}
 	for _, x := range chosen {
 		if err := o.adoptOne(c, x); err != nil {

@@ -2,6 +2,7 @@ package sites
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -81,6 +82,39 @@ func (o *office) warnOfRevived(ctx context.Context, lost []client.RelayRemoval, 
 	for _, text := range client.RevivedAtRelay(lost, sites, users, tokens) {
 		o.Note("warning: %s", ctl.Sanitize(text))
 	}
+}
+
+// repeatRemovals removes again what a restore of the relay has brought back.
+func (o *office) repeatRemovals(ctx context.Context, lost []client.RelayRemoval) error {
+	if len(lost) == 0 {
+		return nil
+	}
+	sites, err1 := o.relay.Sites(ctx)
+	users, err2 := o.relay.Users(ctx)
+	tokens, err3 := o.relay.EnrollmentTokens(ctx)
+	if err := errors.Join(err1, err2, err3); err != nil {
+		return err
+	}
+	defer o.fetchRemovals(ctx)
+	for i, r := range lost {
+		if len(client.RevivedAtRelay(lost[i:i+1], sites, users, tokens)) == 0 {
+			continue
+		}
+		var err error
+		switch r.Kind {
+		case client.RemovedSite:
+			err = o.relay.RemoveSite(ctx, r.Name)
+		case client.RemovedUser:
+			err = o.relay.RemoveUser(ctx, r.Name)
+		case client.RemovedToken:
+			err = o.relay.RevokeEnrollmentToken(ctx, r.Name)
+		}
+		if err != nil && client.RelayReasonOf(err) != client.RelayNotFound { // tokens go with their issuer
+			return fmt.Errorf("remove the %s %s again: %w", r.Kind, ctl.Sanitize(r.Name), err)
+		}
+		o.Printf("%s/%s removed again\n", r.Kind, ctl.Sanitize(r.Name))
+	}
+	return nil
 }
 
 // warnOfMove names what still depends on a former address of the relay.

@@ -134,6 +134,7 @@ func (o *office) grant(c *cli.Context) error {
 		return ctl.WithHint(fmt.Errorf("%s has not logged in with an invitation from you or a colleague", name),
 			"warrenctl site invite %s", name)
 	}
+	inTokens := o.login.Secret.Granted(users[i])
 	if selection == allSites {
 		if err := o.grantNewSites(c.Context, users[i], role.LimitedTo(c.String("project"))); err != nil {
 			return err
@@ -145,7 +146,7 @@ func (o *office) grant(c *cli.Context) error {
 		}
 	}
 	member := client.SiteMember{Name: name, Role: role, Project: c.String("project"), Key: users[i].Key}
-	done, err := o.changeUsers(c, selection, func(p *ctl.Program, s *client.Store, _ string) error {
+	done, pending, err := o.changeUsers(c, selection, func(p *ctl.Program, s *client.Store, _ string) error {
 		op, err := member.Op(c.Context, s)
 		if err != nil {
 			return err
@@ -158,6 +159,13 @@ func (o *office) grant(c *cli.Context) error {
 		p.Printf("user/%s is %s%s\n", op.Key.Name, role, ctl.When(isLimited, " for project "+project))
 		return nil
 	})
+	switch {
+	case len(pending) == 0:
+	case inTokens == "" || inTokens == role.LimitedTo(member.Project):
+		o.Note("no role is granted at %s before the installation; repeat this then", strings.Join(pending, ","))
+	default:
+		err = errors.Join(err, pendingError(pending, name))
+	}
 	return errors.Join(err, grantError(users[i], o.relay.SetAccess(c.Context, name, client.SiteGranted, done)))
 }
 
@@ -213,7 +221,7 @@ func (o *office) revoke(c *cli.Context) error {
 			removed.Store(true)
 		}
 	}
-	done, err := o.changeUsers(c, selection, func(p *ctl.Program, s *client.Store, site string) error {
+	done, pending, err := o.changeUsers(c, selection, func(p *ctl.Program, s *client.Store, site string) error {
 		result := "no user " + name + " of the relay"
 		hadAccess := slices.Contains(granted[name], site) || slices.Contains(revoking[name], site)
 		for _, local := range client.SiteUserNames(name) {
@@ -242,14 +250,18 @@ func (o *office) revoke(c *cli.Context) error {
 		}
 		return o.confirmRevocation(c.Context, s, site, name)
 	})
+	var left []string
 	if unrecorded == nil {
-		o.leaveRevocations(c.Context, name, sites, done)
+		left = o.leaveRevocations(c.Context, name, sites, done)
 		err = errors.Join(err, o.relay.SetAccess(c.Context, name, client.SiteNoAccess, done))
 	}
 	if err == nil && !removed.Load() && !isRepeated {
 		return ctl.WithHint(fmt.Errorf("found no user %s to revoke; nothing was changed", name), "warrenctl site users")
 	}
-	return err
+	if len(pending) > 0 && o.hasIssuedAllTokens(c.Context) { // so these sites will obey
+		pending = slices.DeleteFunc(pending, func(site string) bool { return slices.Contains(left, site) })
+	}
+	return errors.Join(err, pendingError(pending, name))
 }
 
 // confirmRevocation lets the relay remove a user again whom a recovery of the site brings back.
@@ -264,9 +276,8 @@ func (o *office) confirmRevocation(ctx context.Context, s *client.Store, site, u
 	return nil
 }
 
-// leaveRevocations has the relay tell the sites that the command has missed.
-func (o *office) leaveRevocations(ctx context.Context, user string, sites []client.SiteStatus, done []string) {
-	var left []string
+// leaveRevocations has the relay tell the sites that the command has missed, and returns those that it will tell.
+func (o *office) leaveRevocations(ctx context.Context, user string, sites []client.SiteStatus, done []string) (left []string) {
 	for _, site := range sites {
 		if slices.Contains(done, site.Name) {
 			continue
@@ -281,6 +292,7 @@ func (o *office) leaveRevocations(ctx context.Context, user string, sites []clie
 	if len(left) > 0 {
 		o.Note("the relay will pass the revocation on to %s at the next contact", strings.Join(left, ","))
 	}
+	return left
 }
 
 // removeFromRelay also names the pending sites that have gone with the user's tokens.
@@ -306,19 +318,15 @@ func (o *office) removeFromRelay(ctx context.Context, name string) error {
 	return nil
 }
 
-// changeUsers returns the sites at which the change has succeeded, even with an error.
+// changeUsers returns the sites at which the change has succeeded, even with an error, and those that are not installed.
 func (o *office) changeUsers(
 	c *cli.Context, selection string, change func(p *ctl.Program, s *client.Store, site string) error,
-) (done []string, err error) {
+) (done, pending []string, err error) {
 	sites, err := o.selectSites(c.Context, selection)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	installed, pending := splitPending(sites)
-	if len(pending) > 0 {
-		o.Note("warning: the tokens of %s keep their users; repeat this after the installation, or add these sites again",
-			strings.Join(pending, ","))
-	}
 	var mu sync.Mutex // for done
 	var anyAway atomic.Bool
 	r := round{sites: installed, parallel: defaultParallel}
@@ -340,9 +348,9 @@ func (o *office) changeUsers(
 		return p.Finish(c.Context, err)
 	})
 	if err != nil && anyAway.Load() {
-		return done, ctl.WithHint(err, "the same command again, once the sites that did not answer are back")
+		return done, pending, ctl.WithHint(err, "the same command again, once the sites that did not answer are back")
 	}
-	return done, err
+	return done, pending, err
 }
 
 func (o *office) users(c *cli.Context) error {
