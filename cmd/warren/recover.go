@@ -1,12 +1,14 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"time"
 
 	"github.com/urfave/cli/v2"
+	"golang.org/x/term"
 
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/encryption"
@@ -35,6 +37,9 @@ func recoverCommand() *cli.Command {
 			r.WithoutDisk, r.AcceptHardware = c.Bool("without-disk"), c.Bool("accept-hardware")
 			if r.Standing, err = readStanding(c); err != nil {
 				return err
+			}
+			if term.IsTerminal(int(os.Stdin.Fd())) && term.IsTerminal(int(os.Stderr.Fd())) {
+				r.Confirm = confirmLoss
 			}
 			site, err := readSiteFlags(c)
 			if err != nil {
@@ -65,6 +70,19 @@ func recoverCommand() *cli.Command {
 			}
 			return r.Run(c.Context)
 		}}
+}
+
+func confirmLoss(ctx context.Context) bool {
+	fmt.Fprint(os.Stderr, "This machine will act as the site, also towards its servers. To try a backup, use --rehearse.\n"+
+		"Type yes if the site is lost: ")
+	answer := make(chan bool, 1)
+	go func() { answer <- readsYes() }()
+	select {
+	case yes := <-answer:
+		return yes
+	case <-ctx.Done():
+		return false
+	}
 }
 
 // readStanding returns what the user restores a backup for, or "".

@@ -51,6 +51,10 @@ func resetCommand() *cli.Command {
 
 func confirmed(data string) bool {
 	fmt.Fprintf(os.Stderr, "This removes all tasks, images and state of the node in %s. Type yes to continue: ", data)
+	return readsYes()
+}
+
+func readsYes() bool {
 	line, err := bufio.NewReader(os.Stdin).ReadString('\n')
 	return err == nil && strings.TrimSpace(line) == "yes"
 }

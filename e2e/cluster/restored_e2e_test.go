@@ -28,13 +28,19 @@ func newRecovery(t *testing.T) (c *cluster, x, m1, m2, m3 *machine, recovery []s
 	m3.JoinAsManager(m1)
 	c.awaitQuorum(m1, m1, m2, m3)
 	m1.AwaitNodes(v1.NodeReady, "m2", "m3")
-	dir := t.TempDir()
+	return c, x, m1, m2, m3, m1.backUpForRecovery()
+}
+
+// backUpForRecovery makes a backup file, and returns the command that recovers from it.
+func (m *machine) backUpForRecovery() []string {
+	m.T.Helper()
+	dir := m.T.TempDir()
 	file, phrase := filepath.Join(dir, "backup"), filepath.Join(dir, "passphrase")
 	if err := os.WriteFile(phrase, []byte("correct horse\n"), 0o600); err != nil {
-		t.Fatal(err)
+		m.T.Fatal(err)
 	}
-	m1.Ctl("backup", "create", "-o", file, "--passphrase-file", phrase)
-	return c, x, m1, m2, m3, []string{"recover", "--from", file, "--passphrase-file", phrase}
+	m.Ctl("backup", "create", "-o", file, "--passphrase-file", phrase)
+	return []string{"recover", "--from", file, "--passphrase-file", phrase}
 }
 
 // recoverAndRun runs a recovery on a stopped machine, and marks the store that it serves then.
@@ -127,8 +133,63 @@ func TestRestoredBesideTheSite(t *testing.T) {
 	m1.awaitOutput("replaced this one", "get", "nodes")
 }
 
+// TestLockedCopy has no key to ask the site with, until it is unlocked.
+func TestLockedCopy(t *testing.T) {
+	c := newCluster(t)
+	m1, x := c.machine("m1"), c.machine("x")
+	m1.Start("run", "--node-name", "m1", "--listen", "0.0.0.0:7070")
+	m1.AwaitNodes(v1.NodeReady, "m1")
+	key := strings.TrimSpace(m1.Ctl("cluster", "update", "--autolock"))
+	m1.checkNoKeyOnDisk(key)
+	recovery := m1.backUpForRecovery()
+	if out, err := x.Warren(recovery...).CombinedOutput(); err == nil || !strings.Contains(string(out), "--rehearse") {
+		t.Fatalf("recover = %v, want a refusal:\n%s", err, out)
+	}
+	x.suffer((*testbed.Host).Cut)
+	if out, err := x.Warren(recovery...).CombinedOutput(); err != nil {
+		t.Fatalf("recover: %v\n%s", err, out)
+	}
+	x.Start("run")
+	c.Await("the copy is unlocked", func() bool {
+		_, _, err := x.unlock(key)
+		return err == nil
+	})
+	x.suffer((*testbed.Host).Heal)
+	x.awaitReadyz("is a rehearsal")
+}
+
+// TestJobSurvivesRangesAndRecovery runs a job that is newer than the backup. It is neither cut short nor repeated.
+func TestJobSurvivesRangesAndRecovery(t *testing.T) {
+	c := newCluster(t)
+	m, dir := c.machine("m1"), t.TempDir()
+	write := func(name, text string) {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("a.yaml", "{apiVersion: warren.io/v1, kind: Config, metadata: {name: a}, spec: {data: {a: b}}}")
+	run := []string{"run", "--node-name", "m1", "--manifests", dir}
+	m.Start(run...)
+	m.AwaitNodes(v1.NodeReady, "m1")
+	m.ImportImage(m)
+	m.awaitOutput("config/a", "get", "configs", "-o", "name")
+	recovery := m.backUpForRecovery()
+	write("b.yaml", "{apiVersion: warren.io/v1, kind: Job, metadata: {name: pay}, spec: {image: 'warren.io/hello:1'}}")
+	m.awaitOutput("Running", "get", "task/pay.1", "-o", "jsonpath={.status.phase}")
+	_, errs, err := m.Try("patch", "cluster/warren", "-p", `{"spec": {"taskNetwork": "10.80.0.0/16"}}`)
+	if err == nil || !strings.Contains(errs, "would interrupt job/pay") {
+		t.Errorf("new ranges: %v, want a refusal:\n%s", err, errs)
+	}
+	m.KillWarren()
+	if out, err := m.Warren(append(recovery, "--force")...).CombinedOutput(); err != nil {
+		t.Fatalf("recover: %v\n%s", err, out)
+	}
+	m.Start(run...)
+	m.awaitOutput("may have done its work", "why", "job/pay")
+}
+
 // TestRestoredElsewhere brings managers back that were off during a recovery: a majority keeps its store, and a
-// manager that stays alone follows.
+// manager that stays alone follows, or stands down if the recovered one has its name.
 func TestRestoredElsewhere(t *testing.T) {
 	c, x, m1, m2, m3, recovery := newRecovery(t)
 	c.killWarren(m1, m2, m3)
@@ -139,6 +200,8 @@ func TestRestoredElsewhere(t *testing.T) {
 	c.checkOriginal(m2, m3)
 	c.killWarren(x, m2, m3)
 	x.recoverAndRun(append(recovery, "--force")...)
+	m1.Start("run")
+	m1.awaitOutput("replaced this one", "get", "nodes")
 	m2.Start("run")
 	c.awaitRecovered(x, m2)
 	x.AwaitNodes(v1.NodeReady, "m2")

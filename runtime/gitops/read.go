@@ -27,7 +27,8 @@ func (r *Repositories) submit(ctx context.Context, c *localCopy, s *v1.GitSource
 	was := set.Spec.Wanted
 	v := versionOf(s, commit, revisionName(commit.Hash, dirOf(s), values))
 	if v.Retry = v.Request != s.Status.Synced && v.Request != was.Request; v.Name == was.Name && v.Request == was.Request {
-		if v.Retry = was.Retry && set.Status.FailureOf(was) == nil; v.Generation == was.Generation {
+		v.Retry = was.Retry && set.Status.FailureOf(was) == nil
+		if v.Generation == was.Generation && !sets.CatchesUp(set, was) {
 			return was.Number, nil
 		}
 	}

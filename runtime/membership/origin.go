@@ -30,6 +30,15 @@ func (o Origin) continued(epoch int64) Origin {
 	return Origin{Standing: succession.TakesOver, Epoch: epoch}
 }
 
+// contested returns the origin of a store that has met an original which has started after it. Managers are asked at
+// once, and another one may just have shown that the site has outlived the recovery.
+func (o Origin) contested() Origin {
+	if o.Standing != succession.Rehearsal {
+		o.Standing = succession.Contested
+	}
+	return o
+}
+
 // started is about when this process began.
 var started = time.Now()
 
@@ -73,8 +82,6 @@ func (s *Service) checkFollow(c succession.Claim) error {
 	switch {
 	case c.Standing == succession.TakesOver:
 		return nil
-	case c.Node == s.Name:
-		return fmt.Errorf("that manager was restored from a backup, and is called %s, too", s.Name)
 	case isWaiting:
 		return succession.ErrSiteWorks
 	}
@@ -90,7 +97,7 @@ func (s *Service) meetOriginal(address string, original succession.Claim) error 
 		if own.Standing == succession.Restored {
 			s.Log.Error(succession.ErrSiteWorks, "the managers from before the recovery run, too; "+takeOverRemedy, "address", address)
 		}
-		return s.Update(func(id *Identity) { id.Origin.Standing = succession.Contested })
+		return s.Update(func(id *Identity) { id.Origin = id.Origin.contested() })
 	}
 	// Its tasks stop first, since some may not start again.
 	if err := s.Update(func(id *Identity) { id.Origin.Standing, id.Superseded = succession.Rehearsal, true }); err != nil {

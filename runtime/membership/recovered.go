@@ -53,10 +53,6 @@ func asRecovered(all []meta.Object, now time.Time) []meta.Object {
 	return out
 }
 
-func isJobOfASet(o meta.Object) bool {
-	return o.Key().Kind == v1.JobKind.Name && o.Meta().Labels[v1.SetLabel] != ""
-}
-
 // withoutStandbyClaims returns a volume without what its nodes promised for as long as they could report: that its
 // writers hold leases, and that its copy is fresh. asOf is a time at which the report still held.
 func withoutStandbyClaims(v *v1.Volume, asOf time.Time) *v1.Volume {

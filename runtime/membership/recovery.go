@@ -27,6 +27,7 @@ import (
 	"warren.io/warren/runtime/internal/trust/removal"
 	"warren.io/warren/runtime/internal/volume/pool"
 	"warren.io/warren/runtime/pki"
+	"warren.io/warren/runtime/sets"
 	"warren.io/warren/runtime/store"
 )
 
@@ -42,6 +43,8 @@ type Recovery struct {
 	Alone bool
 	// Standing, if set, is Rehearsal or TakesOver: what the backup is restored for. Without From, it changes that.
 	Standing succession.Standing
+	// Confirm, if not nil, asks a person whether the site of the backup is lost.
+	Confirm func(context.Context) bool
 	// StopUnknown lets the next run stop the tasks that the recovered store does not know.
 	StopUnknown bool
 	// WithoutDisk gives up a missing disk. The node starts with the backup, or with what its data directory has now.
@@ -265,6 +268,9 @@ func (r Recovery) recoverBackup(ctx context.Context) error {
 		if err := r.checkSiteOfFileLost(ctx, b, all); err != nil {
 			return err
 		}
+		if err := r.confirmLoss(ctx, b); err != nil {
+			return err
+		}
 		if err := r.install(ctx, b, all, func(Identity) error { return nil }); err != nil {
 			return err
 		}
@@ -331,7 +337,7 @@ func (r Recovery) install(ctx context.Context, b *backup.Backup, all []meta.Obje
 			return err
 		}
 	}
-	all = former.Recovered(all, id.Name, b.Created, time.Now())
+	all = sets.Recovered(former.Recovered(all, id.Name, b.Created, time.Now()), b.Created, time.Now())
 	if err := r.restore(ctx, id, withoutBrowsers(withoutUpgradeTurns(all))); err != nil {
 		return err
 	}
@@ -359,10 +365,6 @@ func (r Recovery) install(ctx context.Context, b *backup.Backup, all []meta.Obje
 	r.printStanding(id)
 	if old != "" {
 		_, _ = fmt.Fprintf(r.stderr(), "the previous store is kept in %s; remove it when all is well\n", old)
-	}
-	if slices.ContainsFunc(all, isJobOfASet) {
-		r.warn("jobs that are newer than the backup run again as soon as their repository, bundle or directory is " +
-			"applied; take them out of it first")
 	}
 	_, _ = fmt.Fprint(r.stderr(), accessWarning(all), nodesWarning(all, id.Name))
 	if r.Progress == nil { // somebody at a terminal has started the recovery

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"slices"
@@ -17,7 +16,6 @@ import (
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/internal/backup/restore"
 	"warren.io/warren/runtime/internal/sites/succession"
-	"warren.io/warren/runtime/pki"
 )
 
 // Standing is what a backup is restored for.
@@ -50,7 +48,7 @@ func (r Recovery) origin(all []meta.Object, epoch int64) Origin {
 
 // checkSiteLost fails if managers of a backup answer, unless the user has said what the copy is for. A minority may
 // run if all of it is among the kept nodes. Silence proves nothing, so the live nodes have a check of their own.
-func (r Recovery) checkSiteLost(ctx context.Context, b *backup.Backup, all []meta.Object, kept []string) error {
+func (r Recovery) checkSiteLost(ctx context.Context, all []meta.Object, kept []string) error {
 	if r.Standing != "" {
 		return nil
 	}
@@ -58,7 +56,7 @@ func (r Recovery) checkSiteLost(ctx context.Context, b *backup.Backup, all []met
 	answers := make([]bool, len(managers))
 	var probes sync.WaitGroup
 	for i, n := range managers {
-		probes.Go(func() { answers[i] = isManagerOf(ctx, b, n.Status.Address) })
+		probes.Go(func() { answers[i] = isOneOf(ctx, managers, n.Status.Address) })
 	}
 	probes.Wait()
 	var running []string
@@ -102,25 +100,37 @@ func (r Recovery) checkSiteOfFileLost(ctx context.Context, b *backup.Backup, all
 			}
 		}
 	}
-	return r.checkSiteLost(ctx, b, all, nil)
+	return r.checkSiteLost(ctx, all, nil)
 }
 
-// isManagerOf reports whether a manager with the authority of a backup is at an address.
-func isManagerOf(ctx context.Context, b *backup.Backup, address string) bool {
-	authorities := x509.NewCertPool()
-	for _, f := range b.Files {
-		if f.Name == "ca.crt" {
-			authorities.AppendCertsFromPEM(f.Data)
-		}
-	}
+// isOneOf reports whether one of some managers is at an address. It goes by the name in the certificate, and verifies
+// nothing: the site may have replaced its authority since the backup, and the clock of a spare is often wrong.
+func isOneOf(ctx context.Context, managers []*v1.Node, address string) bool {
 	ctx, cancel := context.WithTimeout(ctx, lostTimeout)
 	defer cancel()
-	dialer := tls.Dialer{Config: &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: authorities, ServerName: v1.ManagerName, Time: pki.Now}}
+	dialer := tls.Dialer{Config: &tls.Config{MinVersion: tls.VersionTLS13, ServerName: v1.ManagerName, InsecureSkipVerify: true}}
 	conn, err := dialer.DialContext(ctx, "tcp", address)
-	if err == nil {
-		_ = conn.Close() // nothing was sent
+	if err != nil {
+		return false
 	}
-	return err == nil
+	defer conn.Close() // nothing is sent
+	cert := conn.(*tls.Conn).ConnectionState().PeerCertificates[0]
+	isNamed := func(n *v1.Node) bool { return n.Metadata.Name == cert.Subject.CommonName }
+	return slices.Contains(cert.DNSNames, v1.ManagerName) && slices.ContainsFunc(managers, isNamed)
+}
+
+// confirmLoss asks a person whether the site is lost. Only they can tell that from a site which this machine does not
+// reach, and whose servers the copy would use beside it.
+func (r Recovery) confirmLoss(ctx context.Context, b *backup.Backup) error {
+	id, err := ReadIdentity(r.DataDir)
+	isOfSite := err == nil && id.Cluster == b.Cluster && id.Origin.Standing != succession.Rehearsal
+	if r.Confirm == nil || r.Standing != "" || isOfSite {
+		return nil
+	}
+	if r.Confirm(ctx) {
+		return nil
+	}
+	return errors.New("not confirmed; nothing was restored\n" + chooseStanding)
 }
 
 // setStanding says what a store is for that this machine has restored earlier.

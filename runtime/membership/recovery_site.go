@@ -99,6 +99,9 @@ func (r SiteRecovery) run(ctx context.Context) error {
 		if err := r.review(ctx, plan, area); err != nil {
 			return err
 		}
+		if err := r.confirmLoss(ctx, plan.State); err != nil {
+			return err
+		}
 		if err := area.Fetch(ctx, source, plan.Plan, r.stderr()); err != nil {
 			return err
 		}
@@ -157,7 +160,7 @@ func (r SiteRecovery) review(ctx context.Context, plan *backup.RecoveryPlan, are
 	}
 	plan.Print(r.stdout(), r.stderr(), time.Now())
 	if !r.Succeed {
-		if err := r.checkSiteLost(ctx, plan.State, plan.Objects, r.KeepNodes); err != nil {
+		if err := r.checkSiteLost(ctx, plan.Objects, r.KeepNodes); err != nil {
 			return err
 		}
 	}

@@ -123,8 +123,8 @@ func (s *Service) missingManagers() []string {
 // dialManager connects to a manager that may have another store.
 func (s *Service) dialManager(address string) (_ *client.Store, isAdmin bool, _ error) {
 	// The others know another key of a recovered manager, but the administrator's key is the same.
-	config, err := pki.ClientConfig(s.KeysDir())
-	if isAdmin = err == nil; !isAdmin { // managers that start locked have only their own key, so each has to give way by itself
+	config, err := pki.AdminConfig(s.KeysDir())
+	if isAdmin = err == nil; !isAdmin { // a locked manager has only its own key, so each has to give way by itself
 		own, err := pki.OpenNode(s.KeysDir())
 		if err != nil {
 			return nil, false, err
@@ -228,7 +228,7 @@ func (s *Service) follow(ctx context.Context, address string, other *client.Stor
 	if err := s.checkFollow(claim); err != nil {
 		return fmt.Errorf("%w: %s does not follow %s: %w", store.ErrForbidden, s.Name, address, err)
 	}
-	if claim.Node == s.Name {
+	if claim.Node == s.Name && claim.Epoch > s.Identity().Epoch {
 		s.standDown(context.WithoutCancel(ctx), claim.Epoch, 0)
 		return nil
 	}

@@ -135,10 +135,35 @@ func ClientConfig(dir string) (*tls.Config, error) {
 	if err := checkAdminCert(admin.cert, all); err != nil {
 		return nil, fmt.Errorf("keys in %s: %w", dir, err)
 	}
+	return adminConfig(admin, all), nil
+}
+
+// AdminConfig is ClientConfig for a manager. One that starts locked has no such key on its disk, so it makes one in
+// memory once it is unlocked.
+func AdminConfig(dir string) (*tls.Config, error) {
+	if !Autolock(dir) {
+		return ClientConfig(dir)
+	}
+	all, err := readTrustBundle(dir)
+	if err != nil {
+		return nil, fmt.Errorf("keys in %s: %w", dir, err)
+	}
+	ca, err := openAuthority(dir)
+	if err != nil {
+		return nil, err
+	}
+	admin, err := issueAdmin(ca)
+	if err != nil {
+		return nil, err
+	}
+	return adminConfig(admin, all), nil
+}
+
+func adminConfig(admin pair, trusted []*x509.Certificate) *tls.Config {
 	return &tls.Config{
-		MinVersion: tls.VersionTLS13, RootCAs: certPool(all...), Time: Now,
+		MinVersion: tls.VersionTLS13, RootCAs: certPool(trusted...), Time: Now,
 		Certificates: []tls.Certificate{{Certificate: [][]byte{admin.cert.Raw}, PrivateKey: admin.key}},
-	}, nil
+	}
 }
 
 // checkAdminCert fails if a node would refuse the certificate. The node's own error may not arrive.
@@ -190,10 +215,14 @@ func openAuthority(dir string) (pair, error) {
 	return ca, ca.save(dir, authorityFile)
 }
 
-func createAdmin(dir string, ca pair) error {
+func issueAdmin(ca pair) (pair, error) {
 	t := template("admin", v1.RoleAdmin)
 	t.KeyUsage, t.ExtKeyUsage = x509.KeyUsageDigitalSignature, []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
-	admin, err := issue(ca, asOldAs(ca.cert, t))
+	return issue(ca, asOldAs(ca.cert, t))
+}
+
+func createAdmin(dir string, ca pair) error {
+	admin, err := issueAdmin(ca)
 	if err != nil {
 		return err
 	}

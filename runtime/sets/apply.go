@@ -116,6 +116,8 @@ func (s Store) commit(ctx context.Context, j sets.Job, to revision) error {
 		return err
 	}
 	retryJobs(j, plan)
+	catchesUp := isFirstAfterRecovery(j, set)
+	holdsJobs := catchesUp && mayPredateRecovery(set, j.Version)
 	c, whole := to.Commit, plan
 	c.Revision, c.Released = rev, released(plan)
 	if j.Back {
@@ -140,6 +142,9 @@ func (s Store) commit(ctx context.Context, j sets.Job, to revision) error {
 		set = meta.CloneOf(set)
 		j.Record(&set.Status, c)
 		set.Status.Commits++
+		if catchesUp && !c.More {
+			set.Metadata.Annotate(annotationRecovered, "")
+		}
 		sets.RecordMembers(set, resultsOf(whole))
 		sets.ForgetReleases(set, c, to.objects)
 		if len(to.objects) > 0 {
@@ -162,7 +167,7 @@ func (s Store) commit(ctx context.Context, j sets.Job, to revision) error {
 	}
 	extra := slices.Concat([]store.Op{own}, note(source, set, plan), inherited)
 	if !plan.IsEmpty() {
-		_, err = plan.Commit(ctx, s.Admit(withOps{s.Store, extra}))
+		_, err = plan.Commit(ctx, s.Admit(withOps{Store: s.Store, ops: extra, holdsJobs: holdsJobs}))
 	} else if j.Record != nil {
 		_, err = s.Store.Commit(ctx, extra...)
 	}
@@ -337,13 +342,17 @@ func released(plan manifest.Plan) (names []string) {
 // withOps adds operations, which admission would not allow, to each commit that has passed it.
 type withOps struct {
 	store.Store
-	ops []store.Op
+	ops       []store.Op
+	holdsJobs bool
 }
 
 // Commit implements store.Store.
 func (s withOps) Commit(ctx context.Context, ops ...store.Op) (store.Revision, error) {
 	if len(ops) == 0 { // admission asks for the revision before it checks a published port
 		return s.Store.Commit(ctx)
+	}
+	if s.holdsJobs {
+		ops = withHeldJobs(ops)
 	}
 	return s.Store.Commit(ctx, slices.Concat(ops, s.ops)...)
 }

@@ -29,7 +29,7 @@ func (cleanupError) Unwrap() error { return manifest.ErrDeleting }
 
 // cleanUp deletes custom objects ahead of their controller, and fails while the rest of the plan has to wait for them.
 func (s Store) cleanUp(ctx context.Context, j sets.Job, plan manifest.Plan, guard store.Op) error {
-	awaited, err := plan.StartCleanup(ctx, s.Admit(withOps{s.Store, []store.Op{guard}}))
+	awaited, err := plan.StartCleanup(ctx, s.Admit(withOps{Store: s.Store, ops: []store.Op{guard}}))
 	if err != nil {
 		return err
 	}

@@ -74,7 +74,7 @@ func (s Store) keepJobs(ctx context.Context, j sets.Job, set *v1.Set, objects []
 			kept[job.Key()] = true
 		} else if complete && room > 0 {
 			kept[job.Key()], room = true, room-1
-		} else if job.Status.Finished() && (j.Back || earlier[job.Key()]) {
+		} else if mayHaveRun := job.Status.Finished() || job.Status.Held; mayHaveRun && (j.Back || earlier[job.Key()]) {
 			kept[job.Key()] = true
 		}
 	}

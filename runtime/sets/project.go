@@ -29,8 +29,9 @@ func (s Store) within(owner meta.Object) Store {
 	s.project, s.Store = view.Projects[0], confined{view}
 	s.Admit = func(inner store.Store) store.Store {
 		own, _ := inner.(withOps)
+		own.Store = all // admission has to see the claims of others, too
 		people := view
-		people.Inner = admit(withOps{all, own.ops}) // admission has to see the claims of others, too
+		people.Inner = admit(own)
 		return people
 	}
 	return s

@@ -103,10 +103,16 @@ func (s Store) submit(ctx context.Context, set *v1.Set, r Request, c content, gu
 		v.Files.Warnings = append(s.warnings(ctx, set, r), v.Files.Warnings...)
 	}
 	next := meta.CloneOf(set)
-	if next.Spec = (v1.SetSpec{Wanted: v, OnFailure: r.OnFailure, HealthTimeout: r.HealthTimeout}); !meta.SpecChanged(set, next) {
+	next.Spec = v1.SetSpec{Wanted: v, OnFailure: r.OnFailure, HealthTimeout: r.HealthTimeout}
+	catchesUp := CatchesUp(set, v)
+	if catchesUp {
+		next.Metadata.Annotate(annotationRecovered, "")
+	}
+	if meta.SpecChanged(set, next) {
+		next.Metadata.Generation++
+	} else if !catchesUp {
 		return v.Number, nil
 	}
-	next.Metadata.Generation++
 	_, err = s.Store.Commit(ctx, append(guards, store.UpdateOp(next))...)
 	return v.Number, err
 }

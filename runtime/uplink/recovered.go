@@ -3,6 +3,9 @@ package uplink
 import (
 	"context"
 	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
 
 	"warren.io/warren/runtime/store"
 )
@@ -24,8 +27,15 @@ func (u *Uplink) checkRecovered(ctx context.Context, rev store.Revision) error {
 	if err != nil || !claim.IsUnasked(seen) {
 		return err
 	}
+	siteWorks := u.hasMajorityBefore(ctx, claim.Epoch)
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
+	if siteWorks {
+		u.worked = time.Now()
+	}
 	if err = claim.CheckFollow(u.worked); err == nil {
 		return nil
 	}
@@ -36,4 +46,31 @@ func (u *Uplink) checkRecovered(ctx context.Context, rev store.Revision) error {
 		u.advance()
 	}
 	return fmt.Errorf("%w: %s: %w; to make it the site, run warren recover --take-over there", store.ErrUnavailable, address, err)
+}
+
+// hasMajorityBefore reports whether one of the saved managers has a working majority of a store from before an epoch.
+// A node that has just started has heard from none of them yet.
+func (u *Uplink) hasMajorityBefore(ctx context.Context, epoch store.Revision) bool {
+	u.mu.Lock()
+	saved := u.saved
+	u.mu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, proxyTimeout)
+	defer cancel()
+	var found atomic.Bool
+	var probes sync.WaitGroup
+	for _, address := range saved {
+		probes.Go(func() {
+			api, err := u.Dial(address)
+			if err != nil {
+				return
+			}
+			defer api.Close()
+			if rev, err := api.Commit(ctx); err == nil && rev < epoch { // an empty commit asks a majority for the revision
+				found.Store(true)
+				cancel()
+			}
+		})
+	}
+	probes.Wait()
+	return found.Load()
 }

@@ -17,6 +17,7 @@ func TestWorkerOfAWorkingSiteFollowsNoBackup(t *testing.T) {
 	const seen, epoch, other = 100, 5_000_000, "127.0.0.1:1"
 	dir := t.TempDir()
 	m := managersOf(t, dir, 1)[0]
+	m.revision.Store(epoch)
 	for _, c := range []struct {
 		name     string
 		standing succession.Standing
@@ -46,6 +47,29 @@ func TestWorkerOfAWorkingSiteFollowsNoBackup(t *testing.T) {
 		}
 		if !slices.Contains(u.Managers(), other) {
 			t.Errorf("%s: the other manager is forgotten before a list was taken", c.name)
+		}
+		_ = u.Close()
+	}
+}
+
+func TestStartingWorkerAsksItsOtherManagers(t *testing.T) {
+	const seen, epoch = 100, 5_000_000
+	dir := t.TempDir()
+	all := managersOf(t, dir, 2)
+	restored, other := all[0], all[1]
+	restored.revision.Store(epoch)
+	restored.set(func() {
+		restored.claim = succession.Claim{Standing: succession.Restored, Epoch: epoch, Uptime: time.Minute}
+	})
+	for revision, want := range map[int64]error{seen: succession.ErrSiteWorks, epoch: nil} {
+		other.revision.Store(revision)
+		u, err := Open([]string{restored.address, other.address}, dir+"/keys", "", func([]string) error { return nil }, logr.Discard())
+		if err != nil {
+			t.Fatal(err)
+		}
+		u.Seen = func() store.Revision { return seen }
+		if err := u.checkRecovered(t.Context(), epoch); !errors.Is(err, want) {
+			t.Errorf("beside a manager at revision %d: error = %v, want %v", revision, err, want)
 		}
 		_ = u.Close()
 	}

@@ -29,21 +29,22 @@ import (
 
 // boss is a manager behind a proxy that can be closed, or get stuck.
 type boss struct {
-	address string
-	beats   atomic.Int64
-	reached atomic.Int64
-	epoch   atomic.Int64 // as a successor
-	mu      sync.Mutex
-	told    []string
-	claim   succession.Claim
-	useless error
-	stuck   bool
-	conns   []net.Conn
-	proxy   net.Listener
-	behind  string // where the proxy connects to
-	desk    *keys.Issuer
-	api     *server.Server
-	service *membership.Service // that keeps the connections to workers, or nil
+	address  string
+	beats    atomic.Int64
+	reached  atomic.Int64
+	epoch    atomic.Int64 // as a successor
+	revision atomic.Int64 // what it adds to that of its store
+	mu       sync.Mutex
+	told     []string
+	claim    succession.Claim
+	useless  error
+	stuck    bool
+	conns    []net.Conn
+	proxy    net.Listener
+	behind   string // where the proxy connects to
+	desk     *keys.Issuer
+	api      *server.Server
+	service  *membership.Service // that keeps the connections to workers, or nil
 }
 
 func (m *boss) CreateToken(context.Context, server.TokenParams) (server.IssuedToken, error) {
@@ -114,6 +115,16 @@ func (m *boss) set(f func()) {
 	f()
 }
 
+type aheadStore struct {
+	store.Store
+	of *boss
+}
+
+func (s aheadStore) Commit(ctx context.Context, ops ...store.Op) (store.Revision, error) {
+	rev, err := s.Store.Commit(ctx, ops...)
+	return rev + s.of.revision.Load(), err
+}
+
 // managersOf makes managers with one authority, and a directory with the keys of one of their workers.
 func managersOf(t *testing.T, dir string, count int) (all []*boss) {
 	t.Helper()
@@ -162,7 +173,7 @@ func newManager(t *testing.T, authority string, s store.Store) *boss {
 		m.set(func() { c = m.claim })
 		return c
 	}
-	api := server.New(server.Config{Store: memstore.New(), Kinds: v1.Kinds, Membership: m, SuccessorEpoch: m.epoch.Load, Claim: claim,
+	api := server.New(server.Config{Store: aheadStore{memstore.New(), m}, Kinds: v1.Kinds, Membership: m, SuccessorEpoch: m.epoch.Load, Claim: claim,
 		Nodes: &access.Nodes{Store: s, IsManager: func(string) bool { return false }}, Log: logr.Discard()})
 	m.api = api
 	c, err := keys.ServerConfig(authority, "m", "127.0.0.1")
