@@ -173,8 +173,8 @@ func newManager(t *testing.T, authority string, s store.Store) *boss {
 		m.set(func() { c = m.claim })
 		return c
 	}
-	api := server.New(server.Config{Store: aheadStore{memstore.New(), m}, Kinds: v1.Kinds, Membership: m, SuccessorEpoch: m.epoch.Load, Claim: claim,
-		Nodes: &access.Nodes{Store: s, IsManager: func(string) bool { return false }}, Log: logr.Discard()})
+	api := server.New(server.Config{Store: memstore.New(), Kinds: v1.Kinds, Membership: m, SuccessorEpoch: m.epoch.Load, Claim: claim,
+		Nodes: &access.Nodes{Store: aheadStore{s, m}, IsManager: func(string) bool { return false }}, Log: logr.Discard()})
 	m.api = api
 	c, err := keys.ServerConfig(authority, "m", "127.0.0.1")
 	if err != nil {
