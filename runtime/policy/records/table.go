@@ -92,6 +92,7 @@ var annotations = map[string]class{
 	"warren.io/members":          state,
 	"warren.io/overridden":       state,
 	"warren.io/pushed-at":        state,
+	"warren.io/recovered":        state,
 	"warren.io/released":         state,
 	"warren.io/retry-at":         state,
 	"warren.io/revision":         state,
