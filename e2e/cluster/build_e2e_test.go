@@ -147,7 +147,7 @@ func TestBuildWithBuildah(t *testing.T) {
 	w.Check(w.dev, 3)
 }
 
-func TestInterruptedSendingIsNamed(t *testing.T) {
+func TestInterruptedSendingChangesNothing(t *testing.T) {
 	t.Parallel()
 	w := newWorkshop(t, "WARREN_BUILDER=buildah")
 	const name = "127.0.0.1:1/worker:1" // no registry listens there
