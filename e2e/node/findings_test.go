@@ -18,7 +18,7 @@ func TestFindingsByEveryWayIn(t *testing.T) {
 	t.Parallel()
 	files := func(name string) string {
 		return "apiVersion: warren.io/v1\nkind: Volume\nmetadata: {name: " + name + "}\nspec: {access: SingleWriter}\n" +
-			service(name, image+"replicas: 2\nmounts: [{volume: "+name+", path: /data}, {hostPath: /srv/menu, path: /menu}]") +
+			service(name, image+"replicas: 2\nmounts: [{volume: "+name+", path: /data}, {hostPath: /srv/menu, path: /menu, readOnly: true}]") +
 			service(name+"-broken", image+"command: [/no/such/program]")
 	}
 	kiosk, dir := t.TempDir(), t.TempDir()
