@@ -10,6 +10,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/jobplan"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/policy/ties"
 )
 
 // references are the Secrets, Configs and volumes that a template names.
@@ -149,7 +150,18 @@ func (s *references) checkVolumes(tx *control.Tx, svc *v1.Service) {
 			s.checkSlotVolumes(tx, svc, v)
 		case writes[name] && v.Spec.Access == v1.SingleWriter:
 			s.exclusive = append(s.exclusive, name)
+			s.checkSuperseded(tx, svc, v)
 		}
+	}
+}
+
+// checkSuperseded keeps a service from a volume that it has left, beside one that it has written since.
+func (s *references) checkSuperseded(tx *control.Tx, svc *v1.Service, v *v1.Volume) {
+	get := func(name string) (*v1.Volume, bool) { return control.Get[v1.Volume](tx, name) }
+	companion, successor := ties.Superseded(v, svc.Metadata.Name, get)
+	if companion != "" && svc.Spec.Volumes()[companion] {
+		s.setMissing("volume %[1]s is older than volume %[2]s, which was since written with volume %[3]s; mount that one, or stop "+
+			"the service and copy it: warrenctl volume export %[3]s | warrenctl volume import %[1]s -", v.Metadata.Name, companion, successor)
 	}
 }
 

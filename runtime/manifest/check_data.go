@@ -42,8 +42,11 @@ func (c *checker) data(step Step) {
 // abandonedVolumes finds the services that get an empty volume in place of their data.
 func (c *checker) abandonedVolumes(o Options) {
 	for _, a := range findAbandoned(c.before, c.planned(), o, true) {
-		if !a.OfImage || a.Service != a.Successor { // see coveredVolume
-			c.add(DataAbandoned, meta.Key{Kind: v1.ServiceKind.Name, Name: a.Successor}, "%s", a)
+		switch key := (meta.Key{Kind: v1.ServiceKind.Name, Name: a.Successor}); {
+		case a.Service != a.Successor:
+			c.add(DataAbandoned, key, "if it is to replace service %s, which stays: %s", a.Service, a)
+		case !a.OfImage: // see coveredVolume
+			c.add(DataAbandoned, key, "%s", a)
 		}
 	}
 }

@@ -89,13 +89,37 @@ func RestoreRevision(svc *v1.Service, r *v1.Revision, withSources bool,
 }
 
 // CheckUndoOnData refuses an undo to a revision that nobody has chosen, if its image would start on the data of a later
-// one with no way back. A service that asks for rollbacks has accepted that. get is that of RestoreRevision.
+// one with no way back, which a service that asks for rollbacks has accepted, or if it would return to a volume that the
+// service has left. get is that of RestoreRevision.
 func CheckUndoOnData(svc *v1.Service, to *v1.Revision, get func(meta.Key) meta.Object) error {
+	if left, present := formerVolume(svc, to); left != "" {
+		return fmt.Errorf("%s: revision %d has volume %s, which lacks what was written to volume %s; copy the data first",
+			refName(svc.Key()), to.Spec.Number, left, present)
+	}
 	asksForRollbacks := svc.Spec.Update != nil && svc.Spec.Update.FailureAction == v1.Rollback
 	if text := laterData(svc, to, get); text != "" && !asksForRollbacks {
 		return fmt.Errorf("%s: %s; copy the data first", refName(svc.Key()), text)
 	}
 	return nil
+}
+
+// formerVolume returns a volume that a revision writes where the service has another one now, and that one.
+func formerVolume(svc *v1.Service, r *v1.Revision) (former, present string) {
+	if svc.Status.Image.Template == r.Spec.Hash { // it runs already
+		return "", ""
+	}
+	mounted := svc.Spec.Volumes()
+	for then := range r.Spec.Template.AllMounts() {
+		if _, stays := mounted[then.Volume]; stays || then.Volume == "" || then.ReadOnly {
+			continue
+		}
+		for _, now := range mountsAt(svc, then.Target()) {
+			if mounted[now.Volume] {
+				return then.Volume, now.Volume
+			}
+		}
+	}
+	return "", ""
 }
 
 // laterData says that a revision brings another image to data of which no node takes a snapshot first. It may be "".

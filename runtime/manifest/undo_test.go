@@ -23,6 +23,7 @@ func TestUndoOnDataWithoutASnapshot(t *testing.T) {
 		"a share":          {v1.Mount{Volume: "nas"}, asIs, true},
 		"a changed upload": {v1.Mount{Path: "/etc/db", Secret: "files", Writable: true}, func(s *v1.Service) { s.Status.Nodes = []string{"n1"} }, true},
 		"a moved tag":      {onHost, func(s *v1.Service) { s.Spec.Image, s.Status.Image.Digest = "db:1", "later" }, true},
+		"a renamed volume": {v1.Mount{Path: "/data", Volume: "data"}, func(s *v1.Service) { s.Spec.Mounts[0].Volume = "pgdata" }, true},
 
 		"a volume":            {v1.Mount{Volume: "data"}, asIs, false},
 		"an unchanged upload": {v1.Mount{Path: "/etc/db", Secret: "files", Writable: true}, asIs, false},

@@ -238,13 +238,7 @@ func TestMigrationRunsAgainAfterARestore(t *testing.T) {
 				s.Reboot(slices.Index(s.nodes, n), time.Second)
 			}
 		},
-		"backup": func(s *schemaSite, volume string, data int64, made time.Time) {
-			op := meta.New[v1.VolumeOperation](fmt.Sprint(volume, "-", data))
-			op.Spec = v1.VolumeOperationSpec{Type: v1.OperationRestore, Volume: volume, Node: s.home().name, Data: "restore." + op.Metadata.Name}
-			op.Metadata.Annotate("warren.io/data-time", made.Format(time.RFC3339Nano))
-			s.home().machine.Keep(op.Spec.Data, data)
-			s.mustCommit(store.CreateOp(op))
-		},
+		"backup": (*schemaSite).restoreBackup,
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSchemaSite(t, byApply, nil)

@@ -96,6 +96,24 @@ func Belonging(v *v1.Volume, get Lookup) []*v1.Volume {
 	return all
 }
 
+// Superseded returns a volume that a service has written with v and then without it, and the one that it has written
+// instead, as after a rename. What v has is then older than what goes with it. Both are "" if there is none.
+func Superseded(v *v1.Volume, service string, get Lookup) (companion, successor string) {
+	former := CompanionsOf(v)[service]
+	for _, name := range former {
+		other, exists := get(name)
+		if !exists {
+			continue
+		}
+		present := CompanionsOf(other)[service]
+		i := slices.IndexFunc(present, func(x string) bool { return !slices.Contains(former, x) })
+		if i >= 0 && !slices.Contains(present, v.Metadata.Name) {
+			return name, present[i]
+		}
+	}
+	return "", ""
+}
+
 // Together returns v and those of Belonging that have their data on its node, sorted by name.
 func Together(v *v1.Volume, get Lookup) []*v1.Volume {
 	return slices.DeleteFunc(Belonging(v, get), func(other *v1.Volume) bool {

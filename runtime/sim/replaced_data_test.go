@@ -1,0 +1,42 @@
+package sim
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/store"
+)
+
+// restoreBackup gives a volume a version of the data, which dates from a time.
+func (s *schemaSite) restoreBackup(volume string, data int64, made time.Time) {
+	op := meta.New[v1.VolumeOperation](fmt.Sprint(volume, "-", data))
+	op.Spec = v1.VolumeOperationSpec{Type: v1.OperationRestore, Volume: volume, Node: s.home().name, Data: "restore." + op.Metadata.Name}
+	op.Metadata.Annotate("warren.io/data-time", made.Format(time.RFC3339Nano))
+	s.home().machine.Keep(op.Spec.Data, data)
+	s.mustCommit(store.CreateOp(op))
+}
+
+func TestNoTaskReturnsToARenamedVolume(t *testing.T) {
+	s := newSchemaSite(t, byApply, nil)
+	renamed := meta.New[v1.Volume]("data2")
+	renamed.SetDefaults()
+	s.mustCommit(store.CreateOp(renamed))
+	s.restoreBackup("data2", 1, s.now)
+	s.expect(time.Minute)
+	s.edit = func(svc *v1.Service) { svc.Spec.Mounts[0].Volume = "data2" }
+	s.deploy("till:2")
+	s.expect(7*time.Minute, "till:2 finds 1")
+
+	s.edit = nil
+	s.deploy("till:2")
+	s.expect(7 * time.Minute)
+	if why := s.check.services["till"].Status.Conditions.Find(v1.ConditionUpdated).Message; !strings.Contains(why, "volume export data2") {
+		t.Errorf("the update waits because %q", why)
+	}
+	s.restoreBackup("data", 2, s.now)
+	s.expect(7*time.Minute, "till:2 finds 2")
+}
