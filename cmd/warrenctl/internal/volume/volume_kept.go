@@ -25,17 +25,6 @@ func volumeKeptCommand(p *ctl.Program) *cli.Command {
 	}
 }
 
-func volumeAdoptCommand(p *ctl.Program) *cli.Command {
-	return &cli.Command{
-		Name: "adopt", Usage: "assign kept data to a volume; its current data becomes a snapshot", ArgsUsage: "VOLUME DATA",
-		Action: p.Action(adoptKept),
-		Description: "DATA is a name that warrenctl volume kept lists. The volume is created if it does not exist.\n" +
-			"To go on with a damaged volume as it is, give the name of its own data, which warrenctl why shows.",
-		Flags: []cli.Flag{&cli.StringFlag{Name: "node", Usage: "`NAME` of the node, if several keep data of this name"},
-			ctl.TimeoutFlag(untilReplaced)},
-	}
-}
-
 func volumeResetCommand(p *ctl.Program) *cli.Command {
 	return &cli.Command{
 		Name: "reset", Usage: "start a volume empty; its current data becomes a snapshot", ArgsUsage: "VOLUME", Action: p.Action(resetVolume),
@@ -168,52 +157,6 @@ func removeKept(p *ctl.Program, c *cli.Context) error {
 			p.Note("node %s still has snapshots of a volume %s: warrenctl volume rm --kept %s --node %[1]s", k.Node, k.Volume, k.ID)
 		}
 	}
-	return nil
-}
-
-// findAdoptable returns the kept data with an ID, or the volume's own data if that is damaged.
-func (x Site) findAdoptable(volume, id, node string) (keptRow, error) {
-	if v := resource.Named(x.volumes, volume); v != nil && id == v1.DataID(volume, v.Metadata.UID) {
-		isDamaged := v.Status.Conditions.Find(v1.ConditionDiskFault).Reason == v1.ReasonDamaged
-		if isDamaged && (node == "" || node == v.Status.Node) {
-			return keptRow{ID: id, Volume: volume, Node: v.Status.Node}, nil
-		}
-	}
-	found, err := x.findKept(id, node)
-	if err != nil {
-		return keptRow{}, err
-	}
-	return found[0], nil
-}
-
-func adoptKept(p *ctl.Program, c *cli.Context) error {
-	name, id, err := parseVolumeArg(c.Args().Slice())
-	if err == nil && id == "" {
-		err = ctl.WithHint(ctl.Usagef("missing name of the kept data"), "warrenctl volume kept")
-	}
-	if err != nil {
-		return err
-	}
-	s, x, err := dialSite(p, c)
-	if err != nil {
-		return err
-	}
-	k, err := x.findAdoptable(name, id, c.String("node"))
-	if err != nil {
-		return err
-	}
-	if k.Form == v1.KeptSnapshots {
-		return ctl.WithHint(fmt.Errorf("node %s has only snapshots of %s", k.Node, id), "warrenctl volume snapshots %s --node %s", k.Volume,
-			k.Node)
-	}
-	t := target{site: x, volume: resource.Named(x.volumes, name), node: k.Node, dataTime: cmp.Or(k.Since, p.Now())} // damaged data is the volume's own
-	if t.exists = t.volume != nil; !t.exists {
-		t.volume = x.newVolume(name)
-	}
-	if err := t.put(p, c, s, id, ""); err != nil {
-		return fmt.Errorf("volume adopt %s: %w", name, err)
-	}
-	p.Printf("volume/%s has the data of %s\n", name, id)
 	return nil
 }
 

@@ -103,25 +103,33 @@ func restoreSet(all []transfer) (err error) {
 		op, with := t.withDataOf(t.backup).operation(t.backup.staged, t.backup.name)
 		operations, writes = append(operations, op), append(writes, with...)
 	}
-	names := ctl.Collect(operations, func(op *v1.VolumeOperation) string { return op.Metadata.Name })
-	for _, op := range operations {
-		op.Metadata.Annotate(ties.AnnotationRestoredWith, strings.Join(names, " "))
-		writes = append(writes, store.CreateOp(op))
-	}
-	if _, err := s.Commit(c.Context, writes...); err != nil {
+	if err := replaceTogether(p, c, s, "restore", operations, writes); err != nil {
 		return err
-	}
-	noteBusyTasks(p, c.Context, s, nameOf(all[0].volume))
-	for i, t := range all {
-		if err := (&operation{p, s, operations[i]}).awaitReplaced(c.Context, ctl.TimeoutOf(c)); err != nil {
-			return restoreError(nameOf(t.volume), err)
-		}
 	}
 	for _, t := range all {
 		t.noteWishedNode(p)
 		t.printRestored(p, t.backup)
 	}
 	noteLaterJobs(p, c.Context, s, nameOf(all[0].volume), all[0].backup.about.Created)
+	return nil
+}
+
+// replaceTogether commits the operations of a set with other writes, and waits for them. verb is for errors.
+func replaceTogether(p *ctl.Program, c *cli.Context, s *client.Store, verb string, set []*v1.VolumeOperation, writes []store.Op) error {
+	names := ctl.Collect(set, func(op *v1.VolumeOperation) string { return op.Metadata.Name })
+	for _, op := range set {
+		op.Metadata.Annotate(ties.AnnotationRestoredWith, strings.Join(names, " "))
+		writes = append(writes, store.CreateOp(op))
+	}
+	if _, err := s.Commit(c.Context, writes...); err != nil {
+		return err
+	}
+	noteBusyTasks(p, c.Context, s, set[0].Spec.Volume)
+	for _, op := range set {
+		if err := (&operation{p, s, op}).awaitReplaced(c.Context, ctl.TimeoutOf(c)); err != nil {
+			return fmt.Errorf("volume %s %s: %w", verb, op.Spec.Volume, err)
+		}
+	}
 	return nil
 }
 
