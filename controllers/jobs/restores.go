@@ -11,14 +11,11 @@ import (
 
 // volumeRestored triggers all jobs when a volume gets other data, or loses its checkpoint. Both are rare.
 func volumeRestored(old, new *v1.Volume) []string {
-	if old == nil || new == nil {
-		return nil
-	}
-	hasSettled := hasCheckpoint(old) && !hasCheckpoint(new)
-	if hasSettled || !slices.Equal(jobplan.RestoresOf(old), jobplan.RestoresOf(new)) {
+	exists := old != nil && new != nil
+	if exists && hasCheckpoint(old) && !hasCheckpoint(new) {
 		return control.All
 	}
-	return nil
+	return jobplan.VolumeRestored(old, new)
 }
 
 func hasCheckpoint(v *v1.Volume) bool { return v.Status.Checkpoint.Snapshot != "" }
@@ -30,17 +27,13 @@ func followRestores(tx *control.Tx, j *v1.Job) bool {
 	if j.Metadata.Owner.Kind != "" || result == v1.ConditionFailed { // the run of a CronJob is never repeated
 		return false
 	}
-	var clients, restores []string
+	var clients []string
 	if result == v1.ConditionComplete {
 		if clients = migration.Clients(tx, j.Key()); len(clients) == 0 && j.Status.UndoneIn == "" && !isRolledBack(tx, j) {
 			return false
 		}
 	}
-	for _, v := range jobplan.VolumesOf(tx, j) {
-		for _, r := range jobplan.RestoresOf(v) {
-			restores = append(restores, r.ID)
-		}
-	}
+	restores := jobplan.RestoreIDs(jobplan.VolumesOf(tx, j))
 	if volume := jobplan.UndoneIn(tx, j); volume != j.Status.UndoneIn || !slices.Equal(restores, j.Status.Restores) {
 		if v1.ManagerLacking(control.List[v1.Node](tx), v1.FeatureCheckpoints) == nil {
 			control.Modify(tx, j, func(j *v1.Job) { j.Status.Restores, j.Status.UndoneIn = restores, volume })

@@ -1,6 +1,7 @@
 package reconciler
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -14,24 +15,26 @@ import (
 
 // markRestores tells the node of a task whether its data lacks a migration.
 func (o *observed) markRestores(tx *control.Tx, t *v1.Task) {
-	hasJobs := slices.ContainsFunc(o.svc.Spec.DependsOn, func(on v1.Dependency) bool { return on.Job != "" })
-	if !hasJobs || v1.ManagerLacking(o.managers, v1.FeatureCheckpoints) != nil {
+	isMigration := func(on v1.Dependency) bool { return on.Job != "" || on.Condition == v1.DependsCompleted }
+	if !slices.ContainsFunc(o.svc.Spec.DependsOn, isMigration) || v1.ManagerLacking(o.managers, v1.FeatureCheckpoints) != nil {
 		policy.UnmarkRestores(&t.Metadata)
 		return
 	}
 	var seen []string
+	var restores []v1.VolumeRestore
 	for _, name := range meta.SortedKeys(t.Spec.Volumes()) {
 		if v, ok := control.Get[v1.Volume](tx, name); ok {
 			for _, r := range jobplan.RestoresOf(v) {
-				seen = append(seen, r.ID)
+				seen, restores = append(seen, r.ID), append(restores, r)
 			}
 		}
 	}
-	if len(t.Spec.Volumes()) == 0 && o.jobs.undone == "" {
+	undone := cmp.Or(o.jobs.undone, undoneOneShot(tx, o.svc, t, restores))
+	if len(t.Spec.Volumes()) == 0 && undone == "" {
 		policy.UnmarkRestores(&t.Metadata)
 		return
 	}
-	policy.MarkRestores(&t.Metadata, seen, o.jobs.undone)
+	policy.MarkRestores(&t.Metadata, seen, undone)
 }
 
 // informNodes gives existing tasks and their volumes what their nodes cannot tell by themselves. It reports whether the

@@ -5,6 +5,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/jobplan"
 	"warren.io/warren/controllers/internal/lockwait"
 	"warren.io/warren/controllers/internal/rollback"
 	"warren.io/warren/controllers/internal/trigger"
@@ -33,6 +34,7 @@ func (Controller) Contract() control.Contract {
 			{Kind: "Secret", Dependents: servicesUsing},
 			{Kind: "Config", Dependents: servicesUsing},
 			{Kind: "Volume", Dependents: volumeUsers},
+			control.On(jobplan.VolumeRestored),
 			{Kind: "Revision", Items: control.NoItems},
 			{Kind: "ContentRevision", Dependents: restoringServices},
 			{Kind: "ImageCopy", Dependents: awaitingImages},

@@ -148,8 +148,10 @@ func (s *references) checkVolumes(tx *control.Tx, svc *v1.Service) {
 			s.setMissing("volume %s is on a server, and only local volumes are filled; leave out seed at its mount", name)
 		case v.Spec.PerSlot || v.Spec.Remote():
 			s.checkSlotVolumes(tx, svc, v)
-		case writes[name] && v.Spec.Access == v1.SingleWriter:
-			s.exclusive = append(s.exclusive, name)
+		case writes[name]:
+			if v.Spec.Access == v1.SingleWriter {
+				s.exclusive = append(s.exclusive, name)
+			}
 			s.checkSuperseded(tx, svc, v)
 		}
 	}

@@ -57,6 +57,8 @@ func (rs *replicas) fillSlot(s slot) {
 	case rs.holdsUpVolume(rs.plan, t): // its volume is to be worked on, but it has work of its own
 	case rs.whyVolumeStops(t) != "":
 		rs.moveToVolume(s, t, rs.stopForVolume(t))
+	case rs.dependencies.oneShot && !rs.outdated(t) && undoneIn(rs.tx, rs.svc, t) != "":
+		rs.replace(s, happened("volume %s has got data from before %s", undoneIn(rs.tx, rs.svc, t), t.Metadata.Name))
 	case rs.lost(t) && s.node == "": // the slot of a global service cannot go elsewhere
 		rs.replaceLost(s, t)
 	case t.Status.Phase == v1.TaskFailed || t.Status.Phase == v1.TaskRejected:

@@ -56,6 +56,9 @@ func (b *taskBuilder) newTask(s slot, count int64) *v1.Task {
 	t.Metadata.Annotate(v1.AnnotationDisplacedBy, b.preemptors[s])
 	t.Metadata.Annotate(v1.AnnotationDependsOn, dependencyList(b.svc))
 	migration.Mark(t, b.dependencies.clients)
+	if b.dependencies.oneShot {
+		noteRestores(b.tx, b.svc, t)
+	}
 	b.shareNamespaces(t, s)
 	b.pinImages(t)
 	b.useImageCheck(t)

@@ -10,7 +10,7 @@ import (
 )
 
 // A node restarts tasks by itself, also after it has restored a snapshot. These annotations keep a task whose service
-// has migration jobs from starting on data that lacks them.
+// has migrations from starting on data that lacks them.
 const (
 	// annotationRestoresSeen has the restores of the task's volumes that the leader has examined.
 	annotationRestoresSeen = "warren.io/restores-seen"
@@ -18,13 +18,13 @@ const (
 	annotationUndoneJob = "warren.io/undone-job"
 )
 
-// MarkRestores tells the node of a task which restores are known, and which job one of them has undone, if any.
+// MarkRestores tells the node of a task which restores are known, and which migration one of them has undone, if any.
 func MarkRestores(t *meta.Metadata, seen []string, undoneJob string) {
 	t.Annotate(annotationRestoresSeen, strings.Join(append([]string{"-"}, seen...), ","))
 	t.Annotate(annotationUndoneJob, undoneJob)
 }
 
-// UnmarkRestores undoes MarkRestores, for a task whose service has no jobs.
+// UnmarkRestores undoes MarkRestores, for a task whose service has no migrations.
 func UnmarkRestores(t *meta.Metadata) {
 	t.Annotate(annotationRestoresSeen, "")
 	t.Annotate(annotationUndoneJob, "")

@@ -9,7 +9,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/agent/checkpoints"
 	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/fake"
@@ -25,6 +24,8 @@ type schemaSite struct {
 	log []string
 	// edit changes the till of the next deployment. It may be nil.
 	edit func(*v1.Service)
+	// oneShot shares its volumes. It may be nil.
+	oneShot *v1.Service
 }
 
 var schemaImages = map[string]fake.Behavior{
@@ -88,7 +89,11 @@ func (s *schemaSite) deploy(image string, jobs ...*v1.Job) {
 			s.edit(svc)
 		}
 	})
-	all := []meta.Object{till, meta.New[v1.Volume]("data"), meta.New[v1.Volume]("wal")}
+	data, wal := meta.New[v1.Volume]("data"), meta.New[v1.Volume]("wal")
+	all := []meta.Object{till, data, wal}
+	if s.oneShot != nil {
+		all, data.Spec.Access, wal.Spec.Access = append(all, s.oneShot), v1.ManyWriters, v1.ManyWriters
+	}
 	for _, j := range jobs {
 		all = append(all, j)
 	}
@@ -229,16 +234,8 @@ func TestMigrationRunsAgainAfterARollback(t *testing.T) {
 
 func TestMigrationRunsAgainAfterARestore(t *testing.T) {
 	for name, restore := range map[string]func(s *schemaSite, volume string, data int64, made time.Time){
-		"snapshot": func(s *schemaSite, volume string, data int64, made time.Time) {
-			n := s.home()
-			n.machine.RestoreSnapshot(s.idOf(volume), data, made)
-			n.trigger(checkpoints.ReportsName, "")
-			if volume == "wal" { // the node is alone with its restart
-				s.Cut(slices.Index(s.nodes, n), 15*time.Second)
-				s.Reboot(slices.Index(s.nodes, n), time.Second)
-			}
-		},
-		"backup": (*schemaSite).restoreBackup,
+		"snapshot": (*schemaSite).restoreSnapshot,
+		"backup":   (*schemaSite).restoreBackup,
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSchemaSite(t, byApply, nil)

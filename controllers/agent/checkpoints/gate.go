@@ -154,7 +154,7 @@ func (g *Gate) Unmigrated(t *v1.Task) string {
 		return ""
 	}
 	if job := policy.UndoneJobOf(t); job != "" {
-		return fmt.Sprintf("waits until job %s has run again, since its data was restored", job)
+		return fmt.Sprintf("waits until the migration %s has run again, since its data was restored", job)
 	}
 	for _, name := range meta.SortedKeys(t.Spec.Volumes()) {
 		v, ok := control.Get[v1.Volume](g.tx, name)

@@ -140,6 +140,7 @@ var annotations = map[string]class{
 	"warren.io/restores-seen":            state,
 	"warren.io/returns-to":               state,
 	"warren.io/run-uid":                  state,
+	"warren.io/runs-after-restores":      state,
 	"warren.io/settings":                 state,
 	"warren.io/shared-network-node":      state,
 	"warren.io/stands-in-for":            state,
