@@ -183,7 +183,7 @@ var annotations = sync.OnceValue(func() rules {
 	for name := range strings.FieldsSeq(`warren.io/project warren.io/limited warren.io/compose-project
 		warren.io/aborted warren.io/paused warren.io/promoted warren.io/restarted-at warren.io/restarted-tasks warren.io/undone
 		warren.io/undone-to warren.io/retry warren.io/image-volume-path warren.io/written-by warren.io/incoming-records
-		warren.io/named-after warren.io/restored warren.io/restored-with
+		warren.io/named-after warren.io/restored warren.io/restored-with warren.io/data-time
 		manifests.warren.io/literal compose.warren.io/anonymous-volumes
 		compose.warren.io/mode images.warren.io/healthcheck images.warren.io/pinned images.warren.io/pull-policy
 		mounts.warren.io/create-host-paths network.warren.io/all-ports jobs.warren.io/resume
