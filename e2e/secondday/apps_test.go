@@ -264,7 +264,7 @@ func (d *day) deliver(a *app) {
 
 func applyFile(d *day, a *app) {
 	file := d.write(a.file(), a.manifest()+others(a.name, 0))
-	d.ctl("apply", "-f", file, "--set", a.name, "--prune")
+	d.ctl("apply", "-f", file, "--set", a.name, "--prune", "--force") // its Ingress is made by hand
 }
 
 func applyCompose(d *day, a *app) {

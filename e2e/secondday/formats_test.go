@@ -53,7 +53,9 @@ func applyKubernetes(d *day, a *app) {
 		}
 	}
 	rest := d.write(a.name+"-rest.yaml", others(a.name, 0))
-	d.with(current, func() { d.ctl("apply", "-f", d.path(a.file()), "-f", rest, "--set", a.name, "--prune") }) // 0.2 reads no such directory
+	d.with(current, func() { // 0.2 reads no such directory
+		d.ctl("apply", "-f", d.path(a.file()), "-f", rest, "--set", a.name, "--prune", "--force")
+	})
 }
 
 // followProject follows a site whose base is a Compose project, with an encrypted password and a directory that fills its volume.

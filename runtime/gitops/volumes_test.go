@@ -104,16 +104,3 @@ func TestClaimOfAPersistentVolumeNeedsItsData(t *testing.T) {
 	const claim = "{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: db}, spec: {volumeName: disk-7}}"
 	w.refuses(map[string]string{"db.yaml": claim}, "volume db stands for the PersistentVolume disk-7")
 }
-
-func TestPruneKeepsAServiceInUse(t *testing.T) {
-	t.Parallel()
-	w := newWorld(t)
-	files := web("web:1")
-	files["client.yaml"] = "{apiVersion: warren.io/v1, kind: Service, metadata: {name: client}, spec: {image: 'a:1', dependsOn: [{service: db}]}}"
-	files["db.yaml"] = "{apiVersion: warren.io/v1, kind: Service, metadata: {name: db}, spec: {image: 'db:1'}}"
-	w.followWithPrune(files)
-	w.repo.Git(w.repo.Work, "rm", "-q", "db.yaml")
-	w.refuses(nil, "no new task starts without service db")
-	w.write(func(s *v1.GitSource) { s.Metadata.Annotate(v1.AnnotationSyncAt, "now"+v1.SyncForce) })
-	w.until("the service is pruned", func() bool { return !w.has("Service", "db") })
-}

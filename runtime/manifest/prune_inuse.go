@@ -15,13 +15,8 @@ import (
 // show that somebody means that. Nothing was changed.
 var ErrPruneBreaks = errors.New("would prune a service that is in use")
 
-// CheckReferrers refuses a plan that deletes a service which an object that stays needs.
-func (p Plan) CheckReferrers(before State) error {
-	return inUse(p.lostServices(before))
-}
-
-// checkPruned is CheckReferrers for a user, who is also asked about update locks. Whether a task holds its lock is known
-// only while something waits for it, so each one counts.
+// checkPruned refuses a plan that deletes a service which an object that stays needs, or that has an update lock. Whether
+// a task holds its lock is known only while something waits for it, so each one counts.
 func (p Plan) checkPruned(o Options, before State) error {
 	deleted := p.deletedServices()
 	if !o.Prune || len(deleted) == 0 {

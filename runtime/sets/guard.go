@@ -32,22 +32,13 @@ func (s Store) compare(ctx context.Context, v v1.SetVersion, objects []meta.Obje
 	}
 	if err == nil {
 		err = errors.Join(s.checkLockOut(ctx, o.Set, plan), s.checkRevoked(ctx, objects, plan, o),
-			s.checkVariables(ctx, objects, plan), manifest.CheckImports(ctx, s.Store, objects), s.checkReferrers(ctx, o.Set, plan))
+			s.checkVariables(ctx, objects, plan), manifest.CheckImports(ctx, s.Store, objects))
 	}
 	abandoned, failed := manifest.FindAbandoned(ctx, s.Store, objects, o)
 	if len(abandoned) == 0 {
 		return plan, errors.Join(err, failed)
 	}
 	return plan, errors.Join(abandonedError(o.Set, abandoned), err)
-}
-
-// checkReferrers refuses to prune a service that something else needs.
-func (s Store) checkReferrers(ctx context.Context, set string, plan manifest.Plan) error {
-	err := plan.CheckReferrers(manifest.StateOf(ctx, s.Store))
-	if name, isGit := strings.CutPrefix(set, v1.GitSetPrefix); isGit && err != nil {
-		return fmt.Errorf("%w\nif you mean it: warrenctl gitops sync %s --force", err, name)
-	}
-	return err
 }
 
 // checkVariables looks at the whole revision, since it may take several commits. The steps lack the values of Secrets.
