@@ -11,6 +11,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/policy/health"
 )
 
@@ -64,6 +65,9 @@ type serviceRecord struct {
 
 	posted   []string // the names under which the office has a failure, and no recovery yet
 	failures int      // that the office has got
+	// keepsCrashing is set if the last failure was about crashes, and stops are the last three times that it ceased to serve.
+	keepsCrashing bool
+	stops         []time.Time
 	// alarmed is when the office last got a failure although the service served.
 	alarmed time.Time
 	// twinFailed is when a broken twin last existed. Its recovery is due from then on.
@@ -196,6 +200,7 @@ func (w *witness) visit(name string) {
 	case b == nil && r != nil && r.serves:
 		w.tell("%s stops serving", r.last.image())
 		r.serves, r.since = false, w.now
+		r.stops = append(r.stops[max(0, len(r.stops)-2):], w.now)
 		return
 	case b == nil:
 		return
@@ -241,6 +246,7 @@ func (w *witness) receive(a v1.Alert) {
 	}
 	r.posted = append(r.posted, a.About.Name)
 	r.failures++
+	r.keepsCrashing = a.Reason == policy.ReasonCrashing
 	if r.serves && w.knowableFor(r) > noticeTime && !w.isBrokenTwin(a.About.Name) {
 		r.alarmed = w.now
 	}
@@ -283,6 +289,9 @@ func (w *witness) checkServing(name string, r *serviceRecord) {
 	damping := alertDelay
 	for range r.failures - 1 {
 		damping = min(4*damping, time.Hour)
+	}
+	if r.keepsCrashing && len(r.stops) > 0 { // that ends after as long as the last three crashes took, or five minutes
+		damping += max(r.since.Sub(r.stops[0]), 5*time.Minute)
 	}
 	isStale := slices.ContainsFunc(r.posted, func(service string) bool {
 		return !w.isBrokenTwin(service) && !w.scarcity.mayRelapse(service, w.now)
