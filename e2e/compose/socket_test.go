@@ -70,7 +70,7 @@ var socketDifferences = map[string]string{
 	"Warren names an image by its manifest, and Docker 20 by its configuration": `~inspect.*.Image ~list.*.ImageID`,
 	"variables and the commands of checks may have passwords":                   `~inspect.app.Config.Env.0 *.Config.Healthcheck.*`,
 	"managers do not know the configuration of an image":                        `inspect.app.Config.Env.1 inspect.once.Config.Env.0 *.org.opencontainers.image.*`,
-	"nodes report whether a task is ready, and not each check":                  `*.State.Health.Log.*`,
+	"nodes report whether a task is ready, and not each check":                  `*.State.Health.Log.* *.ExecIDs.*`,
 	"they describe the client that has made the project": `*.com.docker.compose.image *.com.docker.compose.project.* *.com.docker.compose.version
 		*.com.docker.compose.depends_on`,
 	"Warren adds them":              `*.io.warren.node *.io.warren.task`,

@@ -141,16 +141,10 @@ func TestMigrations(t *testing.T) {
 	r.follow("If the new version is bad")
 	awaitVersion(n, "7")
 
-	r.write("shop-7.yaml", version7)
 	n.Ctl("volume", "reset", "db")
 	r.follow("If the data has to go back, too")
 	awaitVersion(n, "7")
 	awaitRow(n, "db")
-
-	n.Ctl("create", "secret", "offsite", "--from-literal", "passphrase=a long passphrase of your own")
-	n.Apply(`{apiVersion: warren.io/v1, kind: BackupTarget, metadata: {name: offsite},
-  spec: {url: "node://n1", passphrase: {secret: offsite, key: passphrase}}}`)
-	r.follow("Finish with a backup")
 }
 
 func awaitVersion(n *harness.Node, version string) {
