@@ -141,8 +141,9 @@ func TestManagerThatIsCutOff(t *testing.T) {
 		}
 	}
 	d.sees("#problems", "node/first is down")
+	others[0].Ctl("node", "cordon", "first")
 	d.follow("/north/nodes/first", "first")
-	d.click("[data-action=drain]")
-	d.confirm("warrenctl --context north node drain first", "spec.drain")
-	d.succeeds("node/first drained")
+	d.click("[data-action=uncordon]")
+	d.confirm("warrenctl --context north node uncordon first", "spec.unschedulable")
+	d.succeeds("node/first uncordoned")
 }
