@@ -28,13 +28,13 @@ func (o *observed) recordCompanions(tx *control.Tx) bool {
 		all := ties.CompanionsOf(v)
 		maps.DeleteFunc(all, func(service string, _ []string) bool { return o.isGone(service) })
 		all.Set(o.svc.Metadata.Name, beside[name])
-		if all.String() == v.Metadata.Annotations[ties.AnnotationWrittenWith] {
+		if all.IsRecordedOn(v) {
 			continue
 		}
 		if tx.Room() == 0 {
 			return false
 		}
-		control.Modify(tx, v, func(v *v1.Volume) { v.Metadata.Annotate(ties.AnnotationWrittenWith, all.String()) })
+		control.Modify(tx, v, all.Record)
 	}
 	return true
 }

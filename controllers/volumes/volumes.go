@@ -26,7 +26,7 @@ func (Controller) Contract() control.Contract {
 		Reads: []control.Input{{Kind: "VolumeOperation"}, {Kind: "Volume", Same: control.Same(sameVolume)},
 			{Kind: "Node", Same: control.Same(sameNode)}},
 		Writes: []string{"VolumeOperation", "VolumeOperation.status", "Volume.status.step", "Volume.status.conversion.{operation,step}",
-			"Volume.status.{inherited,replaced}", "Volume.metadata.annotations"},
+			"Volume.status.{inherited,replaced}"},
 	}
 }
 

@@ -216,25 +216,6 @@ func (s *site) start(n *harness.Node) {
 	}
 }
 
-// runs restarts warren on a node with the programs of a release, which are in dir.
-func (s *site) runs(n *harness.Node, dir, release string) {
-	s.T.Helper()
-	current := n.BinDir
-	n.KillWarren()
-	n.BinDir = dir
-	s.start(n)
-	n.BinDir = current
-	s.Await(n.Name+" has reported its release", func() bool {
-		version, _, _ := s.manager.Try("get", "node/"+n.Name, "-o", "jsonpath={.status.version}")
-		return strings.Contains(version, release)
-	})
-	var names []string
-	for _, other := range s.nodes {
-		names = append(names, other.Name)
-	}
-	s.manager.AwaitNodes(v1.NodeReady, names...)
-}
-
 // proxies returns the IDs of the ingress processes of a node.
 func (s *site) proxies(n *harness.Node) (pids []int) {
 	s.T.Helper()

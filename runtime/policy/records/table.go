@@ -74,6 +74,7 @@ var annotations = map[string]class{
 	"warren.io/written-by":             state, // also of a Service
 	"warren.io/incoming-records":       state, // of a VolumeOperation
 	"warren.io/restored-with":          state, // likewise
+	"warren.io/written-after":          state,
 	"warren.io/written-with":           state,
 	"warren.io/data-time":              state, // likewise
 	"warren.io/proven-by":              state,

@@ -13,6 +13,9 @@ import (
 // AnnotationWrittenWith on a Volume has its Companions, as JSON. It stays while no task writes the volume.
 const AnnotationWrittenWith = "warren.io/written-with"
 
+// annotationWrittenAfter on a Volume is the ID of status.replaced when its Companions were last recorded.
+const annotationWrittenAfter = "warren.io/written-after"
+
 // AnnotationRestoredWith on a VolumeOperation lists all operations that succeed or fail with it, separated by spaces.
 const AnnotationRestoredWith = "warren.io/restored-with"
 
@@ -42,6 +45,22 @@ func (c Companions) String() string {
 	}
 	text, _ := json.Marshal(c) // strings can always be encoded
 	return string(text)
+}
+
+// IsRecordedOn reports whether Record would leave a volume as it is.
+func (c Companions) IsRecordedOn(v *v1.Volume) bool {
+	return c.String() == v.Metadata.Annotations[AnnotationWrittenWith] && (len(c) == 0 || !hasOtherData(v))
+}
+
+// Record notes them on a volume that tasks are writing.
+func (c Companions) Record(v *v1.Volume) {
+	v.Metadata.Annotate(AnnotationWrittenWith, c.String())
+	v.Metadata.Annotate(annotationWrittenAfter, v.Status.Replaced.ID)
+}
+
+// hasOtherData reports whether the data of a volume was replaced since its Companions were recorded.
+func hasOtherData(v *v1.Volume) bool {
+	return v.Metadata.Annotations[annotationWrittenAfter] != v.Status.Replaced.ID
 }
 
 // WrittenBeside returns, for each local volume that some tasks write, the others that its writers write.
@@ -99,6 +118,9 @@ func Belonging(v *v1.Volume, get Lookup) []*v1.Volume {
 // Superseded returns a volume that a service has written with v and then without it, and the one that it has written
 // instead, as after a rename. What v has is then older than what goes with it. Both are "" if there is none.
 func Superseded(v *v1.Volume, service string, get Lookup) (companion, successor string) {
+	if hasOtherData(v) {
+		return "", ""
+	}
 	former := CompanionsOf(v)[service]
 	for _, name := range former {
 		other, exists := get(name)
