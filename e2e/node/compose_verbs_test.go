@@ -62,8 +62,11 @@ func TestComposeVerbs(t *testing.T) {
 	}
 
 	w.Ctl("apply", "-f", filepath.Join(dir, "compose.yaml"), "--set", "yard")
-	shows(compose("up", "-d"), `^service/my-hall-the-gateway-\S+ created$`)
 	w.awaitTask("yard-db", "runs", ready)
+	changes, _, asksIfRenamed := strings.Cut(compose("up", "-d"), "warning: if it is to replace service yard-db")
+	if shows(changes, `^service/my-hall-the-gateway-\S+ created$`); !asksIfRenamed {
+		t.Error("nothing says that the project starts without the data of its like")
+	}
 	w.addRowTo("my-hall-db", "0")
 	shows(w.Ctl("get", "projects"), `^my-hall +Healthy +2/2 `)
 	shows(compose("ps"), `^my-hall-db-1-1 +Running(.|\n)*^my-hall-the-gateway-\S+ +Running`)
