@@ -100,8 +100,10 @@ func (f facts) harmsNode(offender user) bool {
 		return false
 	case f.resource != v1.SharedMemory:
 		return f.isNearlyGone
-	case f.hasKilled: // that is enough, unless the kernel has hit a neighbour or freed too little
-		return !offender.isReserved() && (!offender.Killed || f.freeAfterKill < f.floor)
+	case f.hasKilled: // that is enough, unless the kernel has hit a bystander or freed too little
+		main, _ := f.mainOffender()
+		hasHitOffender := offender.Killed || main.Killed
+		return !offender.isReserved() && (!hasHitOffender || f.freeAfterKill < f.floor)
 	}
 	return f.isExhausted && (f.isNearlyGone || stalledSeconds(f.users) >= minStalls)
 }

@@ -574,6 +574,17 @@ func TestKernelKillIsNotEnough(t *testing.T) {
 	}
 }
 
+func TestKernelKillOfTheMainOffenderSparesOthers(t *testing.T) {
+	growing := func(name string, growth int64, isKilled bool) user {
+		return user{Task: Task{Name: name, Service: name, Killed: isKilled}, used: growth, growth: growth, isHeavy: true, isGrowing: true}
+	}
+	f := facts{thresholds: thresholdsOf(v1.SharedMemory, 1000*mebibyte), resource: v1.SharedMemory, hasKilled: true,
+		freeAfterKill: 500 * mebibyte, users: []user{growing("burst", 500*mebibyte, true), growing("db", 150*mebibyte, false)}}
+	if e := decide(f); e != nil {
+		t.Errorf("task %s is %s, want no further end", e.Task, e.Message)
+	}
+}
+
 func TestScoresFollowGrowth(t *testing.T) {
 	m := newMachine(v1.SharedMemory, database("db", steady(100)), app("till", leak(0, 100, 500)),
 		app("sign", leak(minute, 10, 140)))
