@@ -18,8 +18,8 @@ func TestForwardedClientIsNoNeighbour(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.Ctl("node", "cordon", "a")
-	m.Apply("name: mail\nservices: {smtp: {image: 'warren.io/hello:1', ports: ['2525:25', '[::]:2526:25']}}\n", "--wait")
 	m.Ctl("patch", "cluster/warren", "-p", `{"spec": {"nodeSettings": [{"set": {"ipv6Publish": true}}]}}`)
+	m.Apply("name: mail\nservices: {smtp: {image: 'warren.io/hello:1', ports: ['2525:25', '[::]:2526:25']}}\n", "--wait")
 	m.ip("address", "add", "2001:db8::1/64", "dev", "eth0", "nodad")
 	a.ip("address", "add", "2001:db8::2/64", "dev", "eth0", "nodad")
 	task := m.taskOf("mail-smtp")

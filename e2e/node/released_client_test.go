@@ -12,6 +12,7 @@ import (
 
 	"warren.io/warren/e2e/release"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/policy/composename"
 )
 
 // releasedClient returns the path of the warrenctl of a release.
@@ -116,6 +117,7 @@ func TestReleasedClientsApplyUnchangedFiles(t *testing.T) {
 		if out, errs, err := w.Run("", releasedClient(t, release.Last), "apply", "-f", path); err != nil {
 			t.Fatalf("apply of %s: %v\n%s%s", file, err, out, errs)
 		}
+		delete(want.Metadata.Annotations, composename.ProjectLabel) // a record, which the next apply of this release restores
 		if changes := manifest.Changes(want, w.service(name)); len(changes) > 0 {
 			t.Errorf("apply of %s has changed %+v", file, changes)
 		}

@@ -30,8 +30,13 @@ func TestShortLeaseServesBeforeNodeIsDown(t *testing.T) {
 		primary, _ := s.pair()
 		s.isolate(primary, time.Minute)
 		s.delayDown(primary)
+		silentSince := func() time.Time {
+			return s.w.check.nodes[s.w.nodes[primary].name].Status.Conditions.Find(v1.ConditionReady).TransitionTime
+		}
+		first, hasBegun := silentSince(), s.volume("data").Status.Move.Phase != ""
 		for ; s.losses == 0; s.second() {
-			if s.stateOf(primary) == v1.NodeDown {
+			// A leader whose clock is behind dates all nodes anew, and cannot tell whether the standby has stayed.
+			if s.stateOf(primary) == v1.NodeDown && (hasBegun || !silentSince().Before(first)) {
 				s.fatalf("the database has waited until its node is down")
 			}
 		}

@@ -80,7 +80,7 @@ func (j *Judge) failureOf(s *v1.Service, a health.Assessment) *Failure {
 	case string(v1.RolledBack):
 		text = fmt.Sprintf("%s was rolled back to revision %d: %s", name, r.To, r.Message)
 	case health.ReasonPortInUse:
-		text = fmt.Sprintf("%s runs, but %s; free that port, or publish another one", name, a.Message)
+		text = fmt.Sprintf("%s runs, but %s", name, a.Message)
 	case health.ReasonUpdateFailed:
 		text = fmt.Sprintf("the update of %s failed: %s", name, a.Message)
 		if r != nil && r.Failed {
