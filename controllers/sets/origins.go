@@ -173,7 +173,9 @@ func (r *run) withOutdatedTasks(svc *v1.Service, current, applied string) string
 		case r.isAsApplied(svc, t, applied):
 			title = current
 		case !isManual && !slices.Equal(known, []string{manualTitle}): // or the previous template is not that of a revision
-			title = r.revisionOfOutdated(svc, t)
+			if earlier := r.revisionOfOutdated(svc, t); earlier != current { // a task of that one would not be outdated
+				title = earlier
+			}
 		}
 		if title == "" && len(known) == 1 && len(outdated) == 1 {
 			title = known[0]
@@ -237,7 +239,8 @@ func (r *run) isOutdatedFromOutside(svc *v1.Service, t *v1.Task) bool {
 func (r *run) revisionOfOutdated(svc *v1.Service, t *v1.Task) string {
 	st, name := r.status, svc.Metadata.Name
 	if failure := rollback.RolledBackFrom(st); failure != nil && rollback.IsRestored(st, svc) {
-		if t.Metadata.UID > st.Since { // the failed revision has created it
+		hasFailedTemplate := svc.Status.ObservedGeneration == svc.Metadata.Generation && r.isPrevious(svc, t)
+		if t.Metadata.UID > st.Since && hasFailedTemplate { // that revision has created it, and not one that has failed before
 			return titleOf(failure.Version)
 		}
 	} else if good, ok := r.lastGoodFor(name); ok && r.isPrevious(svc, t) {
