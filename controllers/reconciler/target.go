@@ -48,6 +48,7 @@ func (want *target) outdated(t *v1.Task) bool {
 	isTakenBack := want.trial.rolledBack(t) && !want.trial.isUndoing(t)
 	differs := t.Spec.TemplateHash != want.hash || want.hasOtherImage(t) || want.predatesReturn(t) || isTakenBack
 	differs = differs || fences.IsStuck(want.tx, want.svc, t) // after a rollback, on a node of an earlier release
+	differs = differs || want.hasFormerShare(t)
 	return differs || want.predatesRestart(t) || want.predatesDependency(t) || want.failedInRollback(t)
 }
 

@@ -39,19 +39,41 @@ func (b *taskBuilder) newSlotVolumes(s slot) (made []*v1.Volume) {
 	return made
 }
 
+// of returns the name and the spec of the volume that a slot has in the place of p.
+func (p perSlot) of(s slot) (string, v1.VolumeSpec) {
+	switch name := p.Metadata.Name; {
+	case p.Spec.PerSlot:
+		name = v1.SlotVolumeName(name, s.number, s.node)
+		return name, v1.SlotVolumeSpec(p.Volume, name, v1.VolumeSpec{})
+	case p.anonymous:
+		return anonymousVolumeName(name, s), p.Spec
+	default:
+		return name, p.Spec
+	}
+}
+
+// hasFormerShare reports whether a task has a remote volume at a place that the volume no longer names. It would write
+// there until its next start, and other tasks to the new place.
+func (o *observed) hasFormerShare(t *v1.Task) bool {
+	for _, p := range o.refs.perSlot {
+		name, spec := p.of(slotOf(t))
+		for m := range t.Spec.AllMounts() {
+			isOfVolume := m.Volume == name && m.Share != nil
+			if isOfVolume && (m.Share.Source != spec.Source || m.Share.Path != spec.Path) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // mount sets the volumes of the slot and the remote directories in a task.
 func (o *observed) mount(t *v1.Task, s slot, volumes []perSlot) {
 	for m := range t.Spec.AllMounts() {
 		m.Share = nil // only Warren sets it
 	}
 	for _, p := range volumes {
-		own, spec := p.Metadata.Name, p.Spec
-		if spec.PerSlot {
-			own = v1.SlotVolumeName(own, s.number, s.node)
-			spec = v1.SlotVolumeSpec(p.Volume, own, v1.VolumeSpec{})
-		} else if p.anonymous {
-			own = anonymousVolumeName(own, s)
-		}
+		own, spec := p.of(s)
 		if own != p.Metadata.Name {
 			t.Spec.SlotVolumes = append(t.Spec.SlotVolumes, own)
 		}

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -137,5 +138,28 @@ func TestRemovedNodeShares(t *testing.T) {
 	}
 	if err := d.shared(); err != nil || tasksOn(w, w.nodes[1-at].name) != 1 {
 		t.Errorf("%v; the other node has %d tasks", err, tasksOn(w, w.nodes[1-at].name))
+	}
+}
+
+func TestTasksFollowAMovedShare(t *testing.T) {
+	for _, perSlot := range []bool{false, true} {
+		w := New(Config{Seed: 1, Nodes: 2, Lag: 50 * time.Millisecond, StepTime: time.Second})
+		watchWriters(w)
+		for _, source := range []string{"nas:/db", "successor:/db"} {
+			nas := meta.New[v1.Volume]("nas")
+			nas.Spec.Driver, nas.Spec.Source, nas.Spec.PerSlot = v1.DriverNFS, source, perSlot
+			w.mustCommit(store.Op{Verb: store.Put, Key: nas.Key(), Object: nas, Guard: store.Any})
+			put(t, w, Service("db", "hello:1", 1, func(s *v1.Service) { s.Spec.Mounts = []v1.Mount{{Path: "/db", Volume: "nas"}} }))
+			mustAll(t, w.Run(10*time.Minute), w.writesNothing(10*time.Minute))
+			var sources []string
+			for _, task := range w.check.tasks {
+				if task.Status.Ready {
+					sources = append(sources, task.Spec.Mounts[0].Share.Source)
+				}
+			}
+			if !slices.Equal(sources, []string{source}) {
+				t.Errorf("with perSlot %t, the tasks have %q, want %s", perSlot, sources, source)
+			}
+		}
 	}
 }

@@ -185,13 +185,24 @@ func (c *checker) checkSlot(t *v1.Task) {
 	}
 }
 
-// surpassed reports whether a task may run beside its successor, because the template, the image or a dependency has changed. The
-// status that records the latter is written later in the same commit.
+// surpassed reports whether a task may run beside its successor, because the template, the image, a share or a dependency has
+// changed. The status that records the latter is written later in the same commit.
 func (c *checker) surpassed(t, next *v1.Task) bool {
 	s := c.services[t.Spec.Service]
 	older := t.Spec.TemplateHash != next.Spec.TemplateHash || t.Status.ImageDigest != next.Spec.ImageDigest
+	older = older || !slices.Equal(sharesOf(t), sharesOf(next))
 	endsTrial := t.Spec.Earlier != nil && next.Spec.Earlier == nil // the undo has left its template as it is
 	return s != nil && (older || endsTrial || slices.ContainsFunc(s.Spec.DependsOn, func(d v1.Dependency) bool { return d.Restart }))
+}
+
+// sharesOf returns the places of a task's remote volumes.
+func sharesOf(t *v1.Task) (places []string) {
+	for m := range t.Spec.AllMounts() {
+		if m.Share != nil {
+			places = append(places, m.Share.Source+" "+m.Share.Path)
+		}
+	}
+	return places
 }
 
 // isInTrouble reports whether a node is down or has a disk fault, as far as the leader knows.
