@@ -181,7 +181,9 @@ func (x *change) pinBuilds(ctx context.Context, built *build.Images, pullsAll bo
 			digest, needsPin = now, !isBare || was.Status.Image.Digest != now || manifest.RollbackOf(was) != nil
 		}
 		if digest != "" {
-			x.warnOfUnaskedRegistry(svc, builds, pullsAll)
+			if err := x.checkHiddenRegistry(svc, builds, pullsAll); err != nil {
+				return err
+			}
 		}
 		if needsPin && digest != "" {
 			svc.Spec.Image += "@" + digest
@@ -191,11 +193,15 @@ func (x *change) pinBuilds(ctx context.Context, built *build.Images, pullsAll bo
 	return nil
 }
 
-// warnOfUnaskedRegistry is for a service that runs a build or an import, although the user asks for what a registry has.
-func (x *change) warnOfUnaskedRegistry(svc *v1.Service, builds []compose.Build, pullsAll bool) {
-	hasRegistry := slices.ContainsFunc(builds, func(b compose.Build) bool { return build.Uses(svc, b) && !b.IsUnnamed })
-	if hasRegistry && (pullsAll || v1.PullPolicyOf(&svc.Metadata, "") == v1.PullAlways) {
+// checkHiddenRegistry is for a service that runs a build or an import, although the user asks for what a registry has.
+func (x *change) checkHiddenRegistry(svc *v1.Service, builds []compose.Build, pullsAll bool) error {
+	switch hasRegistry := slices.ContainsFunc(builds, func(b compose.Build) bool { return build.Uses(svc, b) && !b.IsUnnamed }); {
+	case hasRegistry && pullsAll:
+		return ctl.WithHint(fmt.Errorf("service/%s cannot pull %s: a build or import of that name takes precedence over the registry",
+			svc.Metadata.Name, svc.Spec.Image), "another tag, or the same command without --pull; see warrenctl help build")
+	case hasRegistry && v1.PullPolicyOf(&svc.Metadata, "") == v1.PullAlways:
 		x.p.Note("warning: service/%s does not pull %s: a build or import of that name takes precedence over the registry; "+
 			"to pull again, use another tag, or see warrenctl help build", svc.Metadata.Name, svc.Spec.Image)
 	}
+	return nil
 }
