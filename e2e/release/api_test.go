@@ -52,7 +52,9 @@ func TestGoAPINotices(t *testing.T) {
 func incompatible(old, now *apidiff.Module) (out []string) {
 	for _, c := range apidiff.ModuleChanges(old, now).Changes {
 		isNewRelease := strings.HasPrefix(c.Message, "./apis/meta.Release: value changed")
-		if !c.Compatible && !isNewRelease && !isInternalMove(c.Message) {
+		isAnnounced := strings.HasPrefix(c.Message, "./runtime/manifest.FindAbandoned:") // in help upgrade
+		isExpected := isNewRelease || isAnnounced || isInternalMove(c.Message)
+		if !c.Compatible && !isExpected {
 			out = append(out, c.Message)
 		}
 	}
