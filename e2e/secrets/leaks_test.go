@@ -121,7 +121,10 @@ func (c *cluster) checkOutput() {
 		c.T.Fatal(err)
 	}
 	m.Ctl("backup", "create", "-o", backup, "--passphrase-file", pass)
-	m.Ctl("backup", "restore", backup, "--passphrase-file", pass, "--data-dir", data, "--run-dir", run)
+	rehearsal := m.Warren("recover", "--rehearse", "--from", backup, "--passphrase-file", pass, "--data-dir", data, "--run-dir", run)
+	if out, err := rehearsal.CombinedOutput(); err != nil {
+		c.T.Fatalf("recover: %v\n%s", err, out)
+	}
 	if found := c.filesWith(c.canary, dir); len(found) > 0 {
 		c.T.Errorf("a backup, or what it becomes, has a secret: %v", found)
 	}
