@@ -71,10 +71,8 @@ func hookOf(chain *nftables.Chain) hook {
 	return ""
 }
 
-// isDormant reports whether a table is switched off. The library reads the flags in the byte order of the machine, not that of the network.
-func isDormant(t *nftables.Table) bool {
-	return (t.Flags|binary.BigEndian.Uint32(binary.NativeEndian.AppendUint32(nil, t.Flags)))&unix.NFT_TABLE_F_DORMANT != 0
-}
+// isDormant reports whether a table is switched off.
+func isDormant(t *nftables.Table) bool { return t.Flags&nftables.TableFlagDormant != 0 }
 
 func programOf(chain *nftables.Chain, inTable []*nftables.Chain) program {
 	switch t := chain.Table; {

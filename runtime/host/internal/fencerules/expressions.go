@@ -105,9 +105,8 @@ func (f family) toPorts(p fence.Ports) rule {
 
 func inSet(s *nftables.Set) expr.Any { return &expr.Lookup{SourceRegister: first, SetName: s.Name} }
 
-// newSet gives the set an ID, for which the library would use a counter without a lock. Rules find it by its name.
 func newSet(table *nftables.Table, name string, key ...nftables.SetDatatype) *nftables.Set {
-	s := &nftables.Set{Table: table, ID: 1, Name: name, KeyType: key[0]}
+	s := &nftables.Set{Table: table, Name: name, KeyType: key[0]}
 	if len(key) > 1 {
 		s.KeyType, s.Concatenation = nftables.MustConcatSetType(key...), true
 	}
