@@ -115,7 +115,7 @@ var proven = map[string]string{
 	"volume import": imported, "volume import --node": imported, "volume import --timeout": imported,
 	"volume export -o": imported, "volume export --output": imported,
 	"volume kept -o": keptData, "volume kept --output": keptData,
-	"volume adopt --node": keptData, "volume adopt --timeout": keptData,
+	"volume adopt --node": keptData,
 	"volume reset": keptData, "volume reset --node": keptData, "volume reset --timeout": keptData,
 }
 

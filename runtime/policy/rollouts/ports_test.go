@@ -1,7 +1,6 @@
 package rollouts
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -42,7 +41,7 @@ func TestHeldPortIsNoSuccess(t *testing.T) {
 			got = "done"
 		} else if len(verdict.Failures) > 0 {
 			got = "failed"
-			if text := verdict.Failures[0].Message; !strings.HasPrefix(text, "service/web runs, but on node n2 nginx holds port 80; free that") {
+			if text := verdict.Failures[0].Message; text != "service/web runs, but on node n2 nginx holds port 80" {
 				t.Errorf("%s: failure = %q", name, text)
 			}
 		}
