@@ -116,7 +116,7 @@ var proven = map[string]string{
 	"volume export -o": imported, "volume export --output": imported,
 	"volume kept -o": keptData, "volume kept --output": keptData,
 	"volume adopt --node": keptData,
-	"volume reset": keptData, "volume reset --node": keptData, "volume reset --timeout": keptData,
+	"volume reset":        keptData, "volume reset --node": keptData, "volume reset --timeout": keptData,
 }
 
 // What is saved of a volume has to be restored by a task that uses it.
