@@ -186,6 +186,10 @@ func (d *disk) Rename(from, to custody.Place) error {
 			return err
 		}
 	}
+	isSetAside := to.Kind == custody.Kept && to.ID != from.ID
+	if isSetAside {
+		d.passOnDamage(from, to)
+	}
 	err := d.rename(top, entryOf(to))
 	isInstalledByOther := errors.Is(err, os.ErrExist) || errors.Is(err, os.ErrNotExist) // a run for Inspect needs no lock
 	if from.Kind == custody.Copy && isInstalledByOther && !osfile.Exists(top) {
@@ -194,8 +198,8 @@ func (d *disk) Rename(from, to custody.Place) error {
 	if err != nil {
 		return err
 	}
-	if to.Kind == custody.Kept && to.ID != from.ID {
-		d.noteKept(from, to)
+	if isSetAside {
+		d.notify()
 	}
 	// Without them a copy does not count as whole, so they go last.
 	return os.RemoveAll(filepath.Join(d.dirOf(to), notesDir))
@@ -209,11 +213,11 @@ func (d *disk) letGo(top string) {
 	}
 }
 
-func (d *disk) noteKept(from, to custody.Place) {
+// passOnDamage has to come before the rename, since the record of a volume is settled as soon as its data is gone.
+func (d *disk) passOnDamage(from, to custody.Place) {
 	if damage := d.damage.of(from.ID); damage.Sign != "" && from.Kind == custody.Own {
 		_ = d.writeDamage(to.ID, damage) // it only reminds of the disk
 	}
-	d.notify()
 }
 
 // hideRemains removes a directory without data, or gives it a hidden name if it has other files.
