@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"slices"
 	"sync"
@@ -132,12 +133,22 @@ func (r *resolver) Fetcher(ctx context.Context, ref string) (remotes.Fetcher, er
 			return peerFetcher(ctx, ref, found.hosts)
 		}
 	}
-	f.Fetcher, err = docker.NewResolver(docker.ResolverOptions{Hosts: r.outside}).Fetcher(ctx, ref)
+	f.Fetcher, err = fetcherFrom(ctx, ref, r.outside)
 	return f, err
 }
 
 func peerFetcher(ctx context.Context, ref string, peers []docker.RegistryHost) (remotes.Fetcher, error) {
-	return docker.NewResolver(docker.ResolverOptions{Hosts: fixed(peers)}).Fetcher(ctx, ref)
+	return fetcherFrom(ctx, ref, fixed(peers))
+}
+
+// fetcherFrom returns a fetcher that asks only some servers. It ignores the urls of a descriptor, with which the author
+// of an image could make the node call any address.
+func fetcherFrom(ctx context.Context, ref string, servers docker.RegistryHosts) (remotes.Fetcher, error) {
+	f, err := docker.NewResolver(docker.ResolverOptions{Hosts: servers}).Fetcher(ctx, ref)
+	return remotes.FetcherFunc(func(ctx context.Context, d ocispec.Descriptor) (io.ReadCloser, error) {
+		d.URLs = nil
+		return f.Fetch(ctx, d)
+	}), err
 }
 
 // Pusher implements remotes.Resolver. Nodes do not push.

@@ -81,6 +81,23 @@ func (x *shared) fetch(ctx context.Context) error {
 	return err
 }
 
+func TestURLsOfALayerAreNotCalled(t *testing.T) {
+	elsewhere := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		t.Errorf("the node has asked for %s", r.URL)
+	}))
+	defer elsewhere.Close()
+	for _, hasPeer := range []bool{false, true} {
+		x := newShared(t)
+		x.layer.URLs = []string{elsewhere.URL + "/admin"}
+		if !hasPeer {
+			x.peers = func([]Peer) []Peer { return nil }
+		}
+		if err := x.fetch(t.Context()); err != nil {
+			t.Errorf("with a peer %t: %v", hasPeer, err)
+		}
+	}
+}
+
 // TestANodeThatDies sends a part of the layer: the registry sends the rest.
 func TestANodeThatDies(t *testing.T) {
 	x := newShared(t)
