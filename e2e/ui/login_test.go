@@ -51,7 +51,14 @@ func TestLoginWithLink(t *testing.T) {
 	d.open(pageURL + "/cluster/services")
 	d.sees("body", "^Log in to Warren Ask an admin for a link.$")
 
+	t.Log("a login ends the drafts of whoever was logged in before")
+	d.enter(m, "bob", "--role", "operator", "--project", "shop")
+	d.click(`[data-deploy=""]`)
+	d.fill("#deploy-text", "services: {db: {environment: {PASSWORD: of-bob}}}")
+	d.holds("JSON.stringify(localStorage).includes('of-bob')")
 	d.enter(m, "anna", "--role", "operator", "--project", "shop")
+	d.holds("!JSON.stringify(localStorage).includes('of-bob')")
+
 	d.follow("/cluster/services/shop-web", "shop-web")
 	d.sees(".logs", "listening")
 	d.click("[data-action=scale]")

@@ -2,6 +2,7 @@ package ui
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -281,7 +282,7 @@ func (s *server) serveDeployStart(w http.ResponseWriter, r *http.Request) {
 	if x == nil {
 		return
 	}
-	out := editorStart{User: state.User.Name}
+	out := editorStart{User: cmp.Or(s.user, state.User.Name)} // on a published page, users with the same rights share the state
 	var err error
 	of := r.URL.Query().Get("of")
 	if name, isConfig := strings.CutPrefix(of, v1.ConfigKind.Plural+"/"); isConfig {

@@ -2,6 +2,7 @@
 // neither a new frame nor a lost connection touches a draft.
 
 import {$, element, navigate, Refusal, request, showRun} from './app.js';
+import {dropDrafts} from './login.js';
 
 const [maxBytes, maxFiles] = [2 << 20, 200]; // as in deploy.go
 const tooLarge = `The upload is too large; the limits are ${maxFiles} files and 2Mi in all.`;
@@ -74,7 +75,7 @@ function forget(key) {
 
 // A logout removes the token, and loads the document again.
 addEventListener('pagehide', () => {
-  if (!localStorage.getItem('token')) Object.keys(localStorage).filter((key) => key.startsWith('["draft"')).forEach(forget);
+  if (!localStorage.getItem('token')) dropDrafts();
 });
 
 function fileOfConfig({name, data, refusal}) {

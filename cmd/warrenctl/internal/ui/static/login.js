@@ -38,9 +38,15 @@ function offer(button, action) {
   });
 }
 
+// dropDrafts removes what the editor has stored, which may have passwords.
+export function dropDrafts() {
+  Object.keys(localStorage).filter((key) => key.startsWith('["draft"')).forEach((key) => localStorage.removeItem(key));
+}
+
 async function finish(body) {
   const {token} = await ask('POST', '/-/login', {body});
   const earlier = localStorage.getItem('token');
+  dropDrafts(); // they are those of whoever was logged in before
   localStorage.setItem('token', token);
   if (earlier) await ask('POST', '/-/logout', {token: earlier}).catch(() => {}); // it expires in any case
 }
