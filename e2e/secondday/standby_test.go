@@ -90,6 +90,8 @@ func (d *day) setStandby(a *app, standby string) {
 	}
 	for _, s := range d.slotsWithVolume(a) {
 		id := v1.DataID(s.volume, d.volume(s.volume).Metadata.UID)
+		d.await("the copy of "+s.volume+" is kept", func() bool { return slices.Contains(d.kept(s.volume), id) })
+		d.ctl("volume", "rm", "--kept", id)
 		d.await("the copy of "+s.volume+" is removed", func() bool {
 			_, err := os.Stat(volumes.DataPath(d.node(d.otherNode(s.node)).DataDir, ".coming-"+id))
 			return os.IsNotExist(err) && d.volume(s.volume).Status.Standby.Node == ""
