@@ -21,8 +21,8 @@ func owner(s *site) {
 		s.must("sh", "-ec", "iptables -N DOCKER-USER; iptables -I FORWARD -j DOCKER-USER")
 	}
 	s.serveCamera()
+	s.deploy() // its wait would fail for a port that is forwarded
 	removeForward := s.addRule("-I", "PREROUTING -t nat -p tcp --dport 8003 -j DNAT --to $MACHINE:554")
-	s.deploy()
 	s.expectAtPort(8000, "db")
 	s.expectAtPort(8003, "camera")
 	removeForward()

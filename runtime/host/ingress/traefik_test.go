@@ -66,7 +66,8 @@ func convertRouters(t *testing.T, name string, routers []router, tasks map[strin
 	}
 	project, err := compose.Load(t.Context(), []manifest.Text{{Name: "stdin", Data: []byte(text)}}, compose.Options{})
 	if err != nil {
-		if !strings.Contains(err.Error(), "without that protection") {
+		isOutranked := strings.Contains(err.Error(), "which Traefik gives to the router")
+		if !isOutranked && !strings.Contains(err.Error(), "without that protection") {
 			t.Errorf("%v: %v", routers, err)
 		}
 		return nil
