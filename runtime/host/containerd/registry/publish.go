@@ -69,7 +69,7 @@ func (s *Source) PublishDeltas(ctx context.Context, request Publication) error {
 		return err
 	}
 	defer p.encoder.Close()
-	if p.fetcher, err = p.resolver().Fetcher(ctx, named.String()); err != nil {
+	if p.fetcher, err = fetcherFrom(ctx, named.String(), p.hosts); err != nil {
 		return err
 	}
 	return p.publish(ctx, named.String())

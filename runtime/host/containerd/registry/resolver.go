@@ -142,7 +142,7 @@ func peerFetcher(ctx context.Context, ref string, peers []docker.RegistryHost) (
 }
 
 // fetcherFrom returns a fetcher that asks only some servers. It ignores the urls of a descriptor, with which the author
-// of an image could make the node call any address.
+// of an image could make this machine call any address.
 func fetcherFrom(ctx context.Context, ref string, servers docker.RegistryHosts) (remotes.Fetcher, error) {
 	f, err := docker.NewResolver(docker.ResolverOptions{Hosts: servers}).Fetcher(ctx, ref)
 	return remotes.FetcherFunc(func(ctx context.Context, d ocispec.Descriptor) (io.ReadCloser, error) {
