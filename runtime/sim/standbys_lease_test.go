@@ -90,7 +90,7 @@ func TestLeaseIsWaitedOut(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for seed := range uint64(6) { // the fault has to fall between two renewals
+			for seed := range uint64(6) { // only some have the timing that shows a lease which ends too early
 				s := newDelegatedShop(t, seed, shortLease)
 				s.w.Configure(func(spec *v1.ClusterSpec) { spec.DownAfter = meta.Duration(7 * time.Second) })
 				primary, standby := s.pair()
