@@ -171,6 +171,7 @@ func NextRun(c *CronJob, now time.Time) time.Time {
 
 func cronJobIndex(o meta.Object) (out []meta.IndexEntry) {
 	c := o.(*CronJob)
+	out = projectIndex(&c.Metadata, c.Status.Binding.Awaited != "")
 	if node := c.Status.Binding.Node; node != "" {
 		out = append(out, meta.IndexEntry{Index: ByNode, Value: node})
 	}

@@ -323,6 +323,7 @@ const ByCronJob = "cronjob"
 
 func jobIndex(o meta.Object) (out []meta.IndexEntry) {
 	j := o.(*Job)
+	out = projectIndex(&j.Metadata, j.Status.Conditions.Find(ConditionJobBlocked).Status == meta.True)
 	for _, key := range append(j.Spec.References(), dependencyKeys(j.Spec.DependsOn)...) {
 		out = append(out, meta.IndexEntry{Index: BySource, Value: key.String()})
 	}

@@ -14,7 +14,7 @@ import (
 // it, and then has no grants and no ceiling. Since 0.2.6.
 type Project = meta.Resource[ProjectSpec, ProjectStatus]
 
-// ProjectSpec binds only limited users and their git sources.
+// ProjectSpec binds the workloads of the project, whoever writes them.
 type ProjectSpec struct {
 	// Limits is the ceiling for the sum of the limits of all tasks. With one, each container needs a limit. Default: none.
 	Limits ProjectLimits `json:"limits,omitzero"`
@@ -84,6 +84,26 @@ const AnnotationProject = "warren.io/project"
 // AnnotationLimited marks a workload that a limited user has written. Applying a manifest then keeps what the server has
 // added to hold it within its project.
 const AnnotationLimited = "warren.io/limited"
+
+// AnnotationBounds is on each workload that the grants and the ceiling of its project bind. Only the server writes it.
+const AnnotationBounds = "warren.io/bounds"
+
+// ByProject is the index of the workloads that have AnnotationBounds. Under "" are those that may wait for the ceiling.
+const ByProject = "project"
+
+// ReasonCeiling is the reason of the condition Updated of a service that waits until others leave room under the ceiling.
+const ReasonCeiling = "Ceiling"
+
+func projectIndex(m *meta.Metadata, mayWait bool) (out []meta.IndexEntry) {
+	isBound := m.Annotations[AnnotationBounds] != ""
+	if project := m.Annotations[AnnotationProject]; isBound && project != "" {
+		out = append(out, meta.IndexEntry{Index: ByProject, Value: project})
+	}
+	if mayWait && (isBound || m.Owner.Kind == "CronJob") { // its jobs have no record
+		out = append(out, meta.IndexEntry{Index: ByProject})
+	}
+	return out
+}
 
 // ProjectKind is the kind Project.
 var ProjectKind = meta.Define[ProjectSpec, ProjectStatus](meta.Kind{Columns: projectColumns, UserWrites: true})

@@ -367,6 +367,8 @@ func (s *ServiceSpec) References() []meta.Key {
 }
 
 func serviceIndex(o meta.Object) (out []meta.IndexEntry) {
+	reason := o.(*Service).Status.Conditions.Find(ConditionUpdated).Reason
+	out = projectIndex(o.Meta(), reason == ReasonCeiling || reason == ReasonSourceMissing)
 	for _, key := range o.(*Service).Spec.References() {
 		out = append(out, meta.IndexEntry{Index: BySource, Value: key.String()})
 	}

@@ -23,6 +23,7 @@ const (
 var annotations = map[string]class{
 	// any kind
 	"manifests.warren.io/literal": setting,
+	"warren.io/bounds":            state,
 	"warren.io/limited":           state,
 	"warren.io/project":           origin,
 
