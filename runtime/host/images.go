@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/netip"
 	"time"
 
 	"warren.io/warren/apis/meta"
@@ -130,6 +131,8 @@ type Downloads interface {
 	Downloading() bool
 	// ShareRate sets how many machines share the rate, with this one.
 	ShareRate(machines int)
+	// SetClosedRanges sets the ranges into which no registry may send the machine.
+	SetClosedRanges(ranges []netip.Prefix)
 }
 
 // ImageCopies keeps copies of images that no task of this machine needs.

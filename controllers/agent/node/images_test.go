@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 	"testing"
 	"time"
@@ -97,6 +98,7 @@ func TestNewFieldsWaitForManagers(t *testing.T) {
 type link struct {
 	is      bool
 	sharing int
+	closed  []netip.Prefix
 }
 
 // Downloading implements host.Downloads.
@@ -105,10 +107,14 @@ func (d *link) Downloading() bool { return d.is }
 // ShareRate implements host.Downloads.
 func (d *link) ShareRate(machines int) { d.sharing = machines }
 
+// SetClosedRanges implements host.Downloads.
+func (d *link) SetClosedRanges(ranges []netip.Prefix) { d.closed = ranges }
+
 // TestShareRate counts those that download now. A node that is down does not.
 func TestShareRate(t *testing.T) {
 	cluster, own, a, b, down := meta.New[v1.Cluster](v1.ClusterName), meta.New[v1.Node]("n1"), meta.New[v1.Node]("a"), meta.New[v1.Node]("b"), meta.New[v1.Node]("down")
 	a.Status.Downloading, down.Status.Downloading, down.Status.State = true, true, v1.NodeDown
+	cluster.Spec.ClosedRanges = []v1.ClosedRange{{Range: "192.168.10.0/24", Except: []string{"service/poller"}}}
 	d := &link{is: true}
 	m := machine{}
 	c := Controller{Node: "n1", Machine: m, Network: m, SetHeartbeat: func(time.Duration) {}, Role: v1.RoleWorker, SetRole: func(v1.Role) {}, Downloads: d}
@@ -120,6 +126,9 @@ func TestShareRate(t *testing.T) {
 	ops, err := tx.Ops()
 	if err != nil || len(ops) != 1 || !ops[0].Object.(*v1.Node).Status.Downloading || d.sharing != 2 {
 		t.Errorf("%+v, %v, shared by %d", ops, err, d.sharing)
+	}
+	if len(d.closed) != 1 {
+		t.Errorf("closed to registries: %v, want the cluster's range", d.closed)
 	}
 	if len(c.nodeChanged(b, a)) == 0 || len(c.nodeChanged(b, b)) > 0 || len(c.nodeChanged(a, down)) == 0 {
 		t.Error("a node that begins or ends to download counts, no other change does")

@@ -8,6 +8,7 @@ import (
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/nodesettings"
+	"warren.io/warren/runtime/policy/fence"
 )
 
 // secretDelivered triggers a run for the Secrets of this node, one of which may be for its proxy or a registry.
@@ -21,6 +22,9 @@ func (c Controller) secretDelivered(old, new *v1.Delivery) []string {
 
 // applySettings hands the machine what the cluster wants of it, and returns what is in force afterwards.
 func (c Controller) applySettings(tx *control.Tx, cluster *v1.Cluster, n *v1.Node) (_ v1.NodeSettingsStatus, hostPaths []string) {
+	if c.Downloads != nil {
+		c.Downloads.SetClosedRanges(fence.Of(&cluster.Spec, &v1.Task{}).Closed)
+	}
 	if c.ApplySettings == nil {
 		return v1.NodeSettingsStatus{}, c.HostPaths
 	}

@@ -139,7 +139,7 @@ func newClient(config *tls.Config, dial func(ctx context.Context, address string
 			return newConn(c), nil
 		},
 		TLSClientConfig: config, TLSHandshakeTimeout: handshake, IdleConnTimeout: idleTimeout, DisableCompression: true,
-	}}}
+	}}, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 }
 
 // conn is a connection on which the other node may not be silent for long. TLS reads 16 KiB at a time; it gets them from a buffer, since fewer and larger

@@ -13,7 +13,6 @@ import (
 	"sync"
 
 	"github.com/containerd/containerd/v2/core/remotes/docker"
-	"github.com/containerd/errdefs"
 )
 
 // authorizer is containerd's authorizer with two additions: a login is chosen by repository, not only by host, and it
@@ -35,25 +34,20 @@ func (s *Source) newAuthorizer(client *http.Client, own TaskCredentials) *author
 }
 
 // Authorize implements docker.Authorizer. containerd also calls it for each redirect, to which net/http has copied the
-// header if only the port, the scheme or a subdomain differs.
+// header if only the port or a subdomain differs.
 func (a *authorizer) Authorize(ctx context.Context, r *http.Request) error {
 	first := firstRequest(r)
 	if !sameOrigin(first.URL, r.URL) {
 		r.Header.Del("Authorization")
 	}
-	if isDowngraded(r) {
-		return nil
-	}
-	return a.of(requestedRepository(first.URL)).Authorize(ctx, r) // by host and port, so another server gets only its own login
+	// It goes by host and port, so another server gets only its own login.
+	return a.of(requestedRepository(first.URL)).Authorize(onBehalfOf(ctx, r), r)
 }
 
 // AddResponses implements docker.Authorizer.
 func (a *authorizer) AddResponses(ctx context.Context, responses []*http.Response) error {
 	r := responses[len(responses)-1].Request
-	if isDowngraded(r) { // anybody on the way could name a token server
-		return fmt.Errorf("%w: a login after a redirect to plain HTTP", errdefs.ErrNotImplemented)
-	}
-	return a.of(requestedRepository(firstRequest(r).URL)).AddResponses(ctx, responses)
+	return a.of(requestedRepository(firstRequest(r).URL)).AddResponses(onBehalfOf(ctx, r), responses)
 }
 
 // of returns containerd's authorizer for a repository.
@@ -110,11 +104,6 @@ func firstRequest(r *http.Request) *http.Request {
 		r = r.Response.Request
 	}
 	return r
-}
-
-// isDowngraded reports whether redirects have led from HTTPS to plain HTTP.
-func isDowngraded(r *http.Request) bool {
-	return r.URL.Scheme != "https" && firstRequest(r).URL.Scheme == "https"
 }
 
 func sameOrigin(a, b *url.URL) bool {

@@ -124,7 +124,7 @@ func TestRedirectKeepsOrChangesTheLogin(t *testing.T) {
 	}
 }
 
-// The default ports cannot be served in a test, and only with them do two schemes share the name of a host.
+// The default ports cannot be served in a test.
 func TestRedirectsOfARegistryOnTheDefaultPort(t *testing.T) {
 	a := newSource(t, Config{}).newAuthorizer(&http.Client{}, credentials(t, "r.example", "ann"))
 	first := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "https://r.example/v2/ann/app/manifests/1", nil)
@@ -137,20 +137,17 @@ func TestRedirectsOfARegistryOnTheDefaultPort(t *testing.T) {
 	}
 	for to, getsLogin := range map[string]bool{
 		"https://r.example/x": true, "https://r.example:443/x": true,
-		"http://r.example/x": false, "https://r.example:8443/x": false, "https://cdn.r.example/x": false,
+		"https://r.example:8443/x": false, "https://cdn.r.example/x": false,
 	} {
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, to, nil)
 		r.Header, r.Response = first.Header.Clone(), &http.Response{Request: first}
 		if err := a.Authorize(t.Context(), r); err != nil || getsLogin != (r.Header.Get("Authorization") != "") {
 			t.Errorf("%s: header = %q, %v, want one = %v", to, r.Header.Get("Authorization"), err, getsLogin)
 		}
-		if r.URL.Scheme == "http" && challenge(r) == nil {
-			t.Errorf("%s may ask for the login", to)
-		}
 	}
 }
 
-func TestRedirectToHTTPGetsNoLogin(t *testing.T) {
+func TestRedirectToHTTPIsRefused(t *testing.T) {
 	var requests atomic.Int32
 	server := httptest.NewTLSServer(behindLogin(redirectTo("http://"+listen(t, spy(t, &requests)), http.StatusFound)))
 	defer server.Close()
@@ -159,8 +156,8 @@ func TestRedirectToHTTPGetsNoLogin(t *testing.T) {
 		Mirrors:     []Mirror{{Registry: at, URL: url.URL{Scheme: "https", Host: at}}},
 		Authorities: []string{string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}))},
 	})
-	if _, err := s.Resolve(t.Context(), at+"/ann/app:1", credentials(t, at, "ann")); err != nil || requests.Load() == 0 {
-		t.Errorf("requests in plain HTTP = %d, %v, want some", requests.Load(), err)
+	if _, err := s.Resolve(t.Context(), at+"/ann/app:1", credentials(t, at, "ann")); err == nil || requests.Load() > 0 {
+		t.Errorf("requests in plain HTTP = %d, %v, want none, and an error", requests.Load(), err)
 	}
 }
 

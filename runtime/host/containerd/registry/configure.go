@@ -3,6 +3,7 @@ package registry
 import (
 	"crypto/x509"
 	"net/http"
+	"net/netip"
 	"strings"
 	"time"
 
@@ -25,12 +26,14 @@ func (s *Source) Configure(c Config) {
 		c.Parallel = DefaultParallel
 	}
 	trusted := s.trustedWith(c.Authorities)
-	client := func(timeout, whileBusy time.Duration) *http.Client {
-		return &http.Client{Transport: newPolite(ranged{s.config.Link.transport(s.transport(trusted, timeout))}, whileBusy)}
+	link := s.config.Link
+	client := func(timeout, whileBusy time.Duration, closed func() []netip.Prefix) *http.Client {
+		return &http.Client{Transport: newPolite(ranged{link.transport(s.transport(trusted, timeout, closed))}, whileBusy)}
 	}
 	next := &clients{
 		mirrors: c.Mirrors, slots: make(chan struct{}, c.Parallel), logins: c.Logins, replaced: make(chan struct{}),
-		direct: client(30*time.Second, busyPatience), mirrored: client(mirrorPatience, 0),
+		direct:   client(30*time.Second, busyPatience, link.closedRanges),
+		mirrored: client(mirrorPatience, 0, nil), // an admin has chosen these servers
 	}
 	if old := s.clients.Load(); old != nil {
 		defer old.closeIdle()

@@ -1,9 +1,11 @@
 package registry
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"net/http"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,6 +18,7 @@ import (
 // Link is the way to registries. The nodes of a cluster share it: those that download at the same time divide its rate.
 type Link struct {
 	limits   atomic.Pointer[limits]
+	closed   atomic.Pointer[[]netip.Prefix]
 	onChange func()
 
 	mu     sync.Mutex
@@ -53,6 +56,11 @@ func (l *Link) ShareRate(machines int) {
 		now.limit.SetLimit(rate.Limit(float64(now.rate) / float64(max(machines, 1))))
 	}
 }
+
+// SetClosedRanges implements host.Downloads.
+func (l *Link) SetClosedRanges(ranges []netip.Prefix) { l.closed.Store(&ranges) }
+
+func (l *Link) closedRanges() []netip.Prefix { return *cmp.Or(l.closed.Load(), new([]netip.Prefix)) }
 
 // Downloading implements host.Downloads. Other nodes are to hear of long downloads, not of each request.
 func (l *Link) Downloading() bool {
@@ -103,12 +111,12 @@ func (l *Link) count(more int) {
 }
 
 // transport returns a transport whose answers arrive within the window, and at the permitted rate all together.
-func (l *Link) transport(t *http.Transport) http.RoundTripper {
+func (l *Link) transport(t *screen) http.RoundTripper {
 	return metered.Transport(linkTransport{t, l})
 }
 
 type linkTransport struct {
-	*http.Transport
+	*screen
 	link *Link
 }
 
@@ -117,7 +125,7 @@ func (t linkTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err := t.link.limits.Load().window.check(time.Now()); err != nil {
 		return nil, err
 	}
-	answer, err := t.Transport.RoundTrip(r)
+	answer, err := t.screen.RoundTrip(r)
 	if err == nil {
 		t.link.count(1)
 		answer.Body = &linkBody{ReadCloser: answer.Body, ctx: r.Context(), link: t.link}

@@ -10,6 +10,8 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/netip"
+	"net/url"
 	"os"
 	"sync/atomic"
 	"syscall"
@@ -114,12 +116,15 @@ func authorities(file string) (*x509.CertPool, error) {
 	return pool, nil
 }
 
-func (s *Source) transport(trusted *x509.CertPool, patience time.Duration) *http.Transport {
-	dial := &net.Dialer{Timeout: patience, KeepAlive: 30 * time.Second, Control: s.setBuffer}
-	return &http.Transport{
-		Proxy: proxy.ForRequest, DialContext: dial.DialContext, TLSClientConfig: &tls.Config{RootCAs: trusted},
-		TLSHandshakeTimeout: min(patience, 10*time.Second), ResponseHeaderTimeout: patience,
-		MaxIdleConns: 10, IdleConnTimeout: 30 * time.Second, ExpectContinueTimeout: 5 * time.Second,
+func (s *Source) transport(trusted *x509.CertPool, patience time.Duration, closed func() []netip.Prefix) *screen {
+	return &screen{
+		base: &http.Transport{
+			Proxy: proxy.ForRequest, TLSClientConfig: &tls.Config{RootCAs: trusted},
+			TLSHandshakeTimeout: min(patience, 10*time.Second), ResponseHeaderTimeout: patience,
+			MaxIdleConns: 10, IdleConnTimeout: 30 * time.Second, ExpectContinueTimeout: 5 * time.Second,
+		},
+		dial:   net.Dialer{Timeout: patience, KeepAlive: 30 * time.Second, Control: s.setBuffer},
+		closed: closed, servers: map[url.URL]*http.Client{},
 	}
 }
 
