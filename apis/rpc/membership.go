@@ -5,6 +5,9 @@ import "time"
 // NodeHeader is the metadata of a call with the node that it is for, if that is not the one that receives it.
 const NodeHeader = "warren-node"
 
+// PageHeader has the host of the published page through which a browser logs in.
+const PageHeader = "warren-page"
+
 // MachineHeader is the metadata of a node's calls with the ID of its machine, since copies of a disk have the same certificate.
 const MachineHeader = "warren-machine"
 

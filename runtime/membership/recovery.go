@@ -379,7 +379,7 @@ func withoutBrowsers(all []meta.Object) []meta.Object {
 	for i, o := range all {
 		if u, ok := o.(*v1.User); ok {
 			u = meta.CloneOf(u)
-			u.Status.SetSessions(slices.DeleteFunc(u.Status.Sessions.List(), func(s v1.UserSession) bool { return s.Key != pki.UserKey(u) }))
+			pki.LogOutBrowsers(u)
 			all[i] = u
 		}
 	}

@@ -12,14 +12,15 @@ import (
 	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/retry"
+	"warren.io/warren/runtime/internal/trust/browsers"
 	"warren.io/warren/runtime/internal/trust/removal"
 	"warren.io/warren/runtime/store"
 )
 
-// GuardRemovals returns a store of this member in which the removal of a node is final.
+// GuardRemovals returns a store of this member in which the removal of a node, or of the published page, is final.
 func (m *Member) GuardRemovals(s store.Store) store.Store {
 	hasRegistered := func(node string) bool { return node == m.Name && m.registered.Load() }
-	return removal.Store{Store: s, HasRegistered: hasRegistered, CheckRemove: m.checkRemove}
+	return removal.Store{Store: browsers.Store{Store: s}, HasRegistered: hasRegistered, CheckRemove: m.checkRemove}
 }
 
 // checkRemove fails if the managers could not go on without some nodes, and without the members that are leaving already.

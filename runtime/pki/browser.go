@@ -76,6 +76,13 @@ func Logout(ctx context.Context, s store.Store, name, key string) error {
 	})
 }
 
+// LogOutBrowsers removes the sessions of all keys but the user's own, and reports whether there were any.
+func LogOutBrowsers(u *v1.User) bool {
+	before := len(u.Status.Sessions.List())
+	u.Status.SetSessions(slices.DeleteFunc(u.Status.Sessions.List(), func(s v1.UserSession) bool { return s.Key != UserKey(u) }))
+	return len(u.Status.Sessions.List()) < before
+}
+
 // addSession gives a user another session. It drops those that have ended, and the oldest if there are too many.
 // That of the user's own key stays, since the key would otherwise be valid without an end.
 func addSession(u *v1.User, next v1.UserSession, now time.Time) {

@@ -11,6 +11,7 @@ import (
 	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/access"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/internal/trust/browsers"
 	"warren.io/warren/runtime/internal/trust/signon"
 	"warren.io/warren/runtime/policy/projects"
 	"warren.io/warren/runtime/store"
@@ -41,6 +42,9 @@ func (s signOnServer) BrowserLogin(ctx context.Context, r *rpc.LoginRequest) (*r
 	}
 	params := r.Params()
 	params.Browser = true
+	if hosts := metadata.ValueFromIncomingContext(ctx, rpc.PageHeader); len(hosts) > 0 {
+		ctx = browsers.AtHost(ctx, hosts[0])
+	}
 	l, err := s.config.Membership.Login(ctx, params)
 	return rpc.FromLoginResult(l), err
 }

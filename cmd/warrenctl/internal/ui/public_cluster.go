@@ -12,6 +12,9 @@ import (
 	"net/http"
 	"strings"
 
+	"google.golang.org/grpc/metadata"
+
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/ui/site"
@@ -25,13 +28,14 @@ const clusterSite = "cluster"
 
 // clusterLogins are the logins of one cluster. A token is CERTIFICATE.KEY, both in base64.
 type clusterLogins struct {
+	host      string
 	servers   []string
 	authority string
 	shares    *shares
 }
 
 func newClusterLogins(ctx context.Context, config publicConfig) *clusterLogins {
-	return &clusterLogins{servers: config.Servers, authority: config.Authority, shares: newShares(ctx)}
+	return &clusterLogins{host: config.Hosts[0], servers: config.Servers, authority: config.Authority, shares: newShares(ctx)}
 }
 
 // browserKey is the content of a token.
@@ -92,7 +96,7 @@ func (c *clusterLogins) certify(ctx context.Context, key *ecdsa.PrivateKey, para
 		return k, err
 	}
 	in, err := asStranger(ctx, c, func(ctx context.Context, m client.Membership) (client.LoginResult, error) {
-		return m.Login(ctx, params)
+		return m.Login(metadata.AppendToOutgoingContext(ctx, rpc.PageHeader, c.host), params)
 	})
 	if err != nil {
 		return k, err
