@@ -20,8 +20,8 @@ type Notification = meta.Resource[NotificationSpec, NotificationStatus]
 type NotificationSpec struct {
 	// Site names this cluster in messages, like shop-12.
 	Site string `json:"site"`
-	// URL is the address of the webhook, such as https://ops.example.org/hooks/warren. Every user can read it, so put a URL that must stay secret,
-	// like Slack's, into the Secret instead.
+	// URL is the address of the webhook, such as https://ops.example.org/hooks/warren. It is hidden from viewers and
+	// technicians, but not encrypted. A URL that is a password, like Slack's, is better kept in the Secret.
 	URL string `json:"url,omitempty"`
 	// Secret is the name of a Secret with any of these keys: url; heartbeat, the address for heartbeats; key, to
 	// sign messages; and ca, for a server with a private certificate authority.
@@ -45,8 +45,8 @@ type NotificationSpec struct {
 type NotificationHeartbeat struct {
 	// Every is the time between two heartbeats, from 1s to 24h.
 	Every meta.Duration `json:"every,omitempty"`
-	// URL is requested with GET for each heartbeat. Every user can read it, so put a URL that must stay secret into the
-	// key heartbeat of the Secret instead. Without either, heartbeats are posted to the webhook.
+	// URL is requested with GET for each heartbeat. It is hidden like spec.url, and can be in the key heartbeat of the
+	// Secret instead. Without either, heartbeats are posted to the webhook.
 	URL string `json:"url,omitempty"`
 }
 
@@ -230,14 +230,14 @@ func (h NotificationHeartbeat) check(p *meta.Problems, at string) {
 	checkPublicURL(p, at+".url", h.URL, "heartbeat")
 }
 
-// checkPublicURL checks an optional address that every user can read. secretKey is its place in the Secret.
+// checkPublicURL checks an optional address that is stored in plain text. secretKey is its place in the Secret.
 func checkPublicURL(p *meta.Problems, at, address, secretKey string) {
 	switch u, err := ParseWebhookURL(address); {
 	case address == "":
 	case err != nil:
 		p.Add(at, "%v", err)
 	case u.User != nil:
-		p.Add(at, "contains a login, which every user could read; "+
+		p.Add(at, "contains a login, which would be stored in plain text; "+
 			"put the address into the key %s of a Secret, and name that Secret in secret", secretKey)
 	}
 }

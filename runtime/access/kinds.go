@@ -9,13 +9,15 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/kinds"
+	"warren.io/warren/runtime/policy/mask"
 	"warren.io/warren/runtime/store"
 )
 
 // RolesFor returns the least roles that it takes to read, write and delete objects of a kind.
 func RolesFor(kind string) kinds.Roles { return kinds.Of(kind).Roles }
 
-// person is the store as a viewer or an operator sees and writes it. Rights are for whole kinds, so nothing has to be decoded for them.
+// person is the store as a viewer or an operator sees and writes it. Rights are for whole kinds, so only the
+// few objects with addresses have to be decoded, and only for a viewer.
 type person struct {
 	store.Store
 	caller   Caller
@@ -85,19 +87,39 @@ func (p person) Get(ctx context.Context, key meta.Key) (meta.Object, error) {
 	if !p.canRead(key) {
 		return nil, p.denied(action("see", key))
 	}
-	return p.Store.Get(ctx, key)
+	o, err := p.Store.Get(ctx, key)
+	if err != nil {
+		return nil, err
+	}
+	return mask.For(p.caller.Role, o), nil
 }
 
 // List implements store.Store.
 func (p person) List(ctx context.Context) ([]meta.Object, store.Revision, error) {
 	all, rev, err := p.Store.List(ctx)
-	return slices.DeleteFunc(all, func(o meta.Object) bool { return !p.canRead(o.Key()) }), rev, err
+	all = slices.DeleteFunc(all, func(o meta.Object) bool { return !p.canRead(o.Key()) })
+	for i, o := range all {
+		all[i] = mask.For(p.caller.Role, o)
+	}
+	return all, rev, err
 }
 
 // ListRaw implements store.RawLister.
 func (p person) ListRaw(ctx context.Context, kinds ...string) ([]store.RawObject, store.Revision, error) {
 	all, rev, err := store.ListRaw(ctx, p.Store, kinds...)
-	return slices.DeleteFunc(all, func(o store.RawObject) bool { return !p.canRead(o.Key) }), rev, err
+	visible := all[:0]
+	for _, raw := range all {
+		if !p.canRead(raw.Key) {
+			continue
+		}
+		if p.caller.Role == v1.RoleViewer && mask.HasAddress(raw.Key.Kind) {
+			if raw.JSON = withoutAddresses(raw.JSON); raw.JSON == nil {
+				continue
+			}
+		}
+		visible = append(visible, raw)
+	}
+	return visible, rev, err
 }
 
 // Watch implements store.Store. Every commit comes through, as with a View.
@@ -105,7 +127,7 @@ func (p person) Watch(ctx context.Context, after store.Revision) <-chan store.Ba
 	return mapChanges(ctx, p.Store.Watch(ctx, after), func(all []store.Change) (out []store.Change) {
 		for _, c := range all { // a copy: others read the same batch
 			if p.canRead(c.Key) {
-				out = append(out, c)
+				out = append(out, store.Change{Key: c.Key, Object: mask.For(p.caller.Role, c.Object)})
 			}
 		}
 		return out

@@ -11,6 +11,16 @@ import (
 // masked returns an object, which may be nil, as a technician sees it.
 func masked(o meta.Object) meta.Object { return mask.Object(o) }
 
+// withoutAddresses returns a stored object as a viewer sees it, or nil if it is damaged.
+func withoutAddresses(stored []byte) []byte {
+	o, err := v1.Kinds.Decode(stored)
+	if err != nil {
+		return nil
+	}
+	text, _ := meta.Encode(mask.Addresses(o)) // what was decoded can be encoded
+	return text
+}
+
 // MaskAnswer returns the answer of why as the caller may see it. The log lines in it may be those of any project.
 func (c Caller) MaskAnswer(lines []string) (out []string) {
 	if c.Role != v1.RoleTechnician {

@@ -16,37 +16,9 @@ import (
 // technician is the store as a viewer sees it, but masked, and with one write: the restart of services.
 type technician struct{ person }
 
-// Get implements store.Store.
-func (t technician) Get(ctx context.Context, key meta.Key) (meta.Object, error) {
-	o, err := t.person.Get(ctx, key)
-	if err != nil {
-		return nil, err
-	}
-	return masked(o), nil
-}
-
-// List implements store.Store.
-func (t technician) List(ctx context.Context) ([]meta.Object, store.Revision, error) {
-	all, rev, err := t.person.List(ctx)
-	for i, o := range all {
-		all[i] = masked(o)
-	}
-	return all, rev, err
-}
-
 // ListRaw implements store.RawLister.
 func (t technician) ListRaw(ctx context.Context, kinds ...string) ([]store.RawObject, store.Revision, error) {
 	return store.ListRaw(ctx, struct{ store.Store }{t}, kinds...) // by way of List, which masks
-}
-
-// Watch implements store.Store.
-func (t technician) Watch(ctx context.Context, after store.Revision) <-chan store.Batch {
-	return mapChanges(ctx, t.person.Watch(ctx, after), func(all []store.Change) (out []store.Change) {
-		for _, c := range all {
-			out = append(out, store.Change{Key: c.Key, Object: masked(c.Object)})
-		}
-		return out
-	})
 }
 
 // Commit implements store.Store.

@@ -34,7 +34,7 @@ func (f *fetcher) choose(h plumbing.Hash) error {
 			err = f.download(request{wants: []plumbing.Hash{h}, commit: true, filter: true})
 		}
 		if s := f.server.source; plumbing.IsHash(s.Ref) && errors.As(err, new(refusal)) {
-			return fmt.Errorf("%s %w, or serves only commits that a branch or a tag points to: %s", s.URL, ErrNoRef, s.Ref)
+			return fmt.Errorf("%s %w, or serves only commits that a branch or a tag points to: %s", s.shownURL(), ErrNoRef, s.Ref)
 		}
 		if err != nil {
 			return f.server.explain(err)

@@ -19,6 +19,7 @@ import (
 	"github.com/go-git/go-git/v5/plumbing/object"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/policy/mask"
 )
 
 // Source is a repository, what to fetch from it, and how to log in.
@@ -87,6 +88,9 @@ type repository interface {
 	choose(h plumbing.Hash) error
 }
 
+// shownURL is the address for errors, which viewers read in the status of a source.
+func (s Source) shownURL() string { return mask.GitURL(s.URL) }
+
 // Fetch asks the server for the source's commit, and fetches it unless it is in the cache. If nothing has changed, it writes nothing. If
 // the error is about the commit, it also returns the commit, without files. Otherwise the caller has to close those.
 func (c *Cache) Fetch(ctx context.Context, s Source) (Commit, error) {
@@ -120,7 +124,7 @@ func (s Source) resolve(repo repository) (Commit, error) {
 	}
 	c, err := s.load(repo, h)
 	if plumbing.IsHash(s.Ref) && c.Hash != "" && h != plumbing.NewHash(s.Ref) && !strings.EqualFold(c.Hash, s.Ref) {
-		return Commit{}, fmt.Errorf("%s lists a tag for commit %s that points to a different commit", s.URL, s.Ref)
+		return Commit{}, fmt.Errorf("%s lists a tag for commit %s that points to a different commit", s.shownURL(), s.Ref)
 	}
 	c.Version = version
 	return c, err

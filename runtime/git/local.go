@@ -82,7 +82,7 @@ func (l *local) has(h plumbing.Hash) bool { return l.storage.HasEncodedObject(h)
 func (l *local) choose(h plumbing.Hash) error {
 	err := l.storage.HasEncodedObject(h)
 	if errors.Is(err, plumbing.ErrObjectNotFound) {
-		return fmt.Errorf("%s %w, or has it in another repository, as after git clone --shared: %s", l.source.URL, ErrNoRef, h)
+		return fmt.Errorf("%s %w, or has it in another repository, as after git clone --shared: %s", l.source.shownURL(), ErrNoRef, h)
 	}
 	return l.source.explain(err)
 }
@@ -90,7 +90,7 @@ func (l *local) choose(h plumbing.Hash) error {
 func (l *local) object(h plumbing.Hash, _ func() []plumbing.Hash) (o plumbing.EncodedObject, err error) {
 	defer func() {
 		if err != nil {
-			err = fmt.Errorf("%s: read object %s: %v; run git fsck there for details", l.source.URL, h, err)
+			err = fmt.Errorf("%s: read object %s: %v; run git fsck there for details", l.source.shownURL(), h, err)
 		}
 	}()
 	if size, err := l.storage.EncodedObjectSize(h); err != nil || size > maxFile {

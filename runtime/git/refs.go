@@ -25,7 +25,7 @@ func (s Source) find(repo repository) (h plumbing.Hash, version string, err erro
 	among, err := v1.VersionRange(s.Ref)
 	switch {
 	case err != nil:
-		return h, "", fmt.Errorf("%s %w: %s", s.URL, ErrNoRef, s.Ref)
+		return h, "", fmt.Errorf("%s %w: %s", s.shownURL(), ErrNoRef, s.Ref)
 	case plumbing.IsHash(s.Ref):
 		h, err = s.findPinned(repo)
 	case among == nil:
@@ -36,7 +36,7 @@ func (s Source) find(repo repository) (h plumbing.Hash, version string, err erro
 			return h, "", err
 		}
 		if version = newest(refs, among, s.Ref); version == "" {
-			return h, "", fmt.Errorf("%s %w: no tag matches the version range %s", s.URL, ErrNoRef, s.Ref)
+			return h, "", fmt.Errorf("%s %w: no tag matches the version range %s", s.shownURL(), ErrNoRef, s.Ref)
 		}
 		h = refs[tagPrefix+version]
 	}
@@ -63,11 +63,11 @@ func (s Source) findName(repo repository) (h plumbing.Hash, err error) {
 	case err != nil:
 		return h, err
 	case len(refs) == 0:
-		return h, fmt.Errorf("%s has no commits yet", s.URL)
+		return h, fmt.Errorf("%s has no commits yet", s.shownURL())
 	case s.Ref == "":
-		return h, fmt.Errorf("%s %w as named by its HEAD; set ref to a branch, like main", s.URL, ErrNoRef)
+		return h, fmt.Errorf("%s %w as named by its HEAD; set ref to a branch, like main", s.shownURL(), ErrNoRef)
 	}
-	return h, fmt.Errorf("%s %w: %s", s.URL, ErrNoRef, s.Ref)
+	return h, fmt.Errorf("%s %w: %s", s.shownURL(), ErrNoRef, s.Ref)
 }
 
 // findPinned returns an annotated tag of a commit that is named by its hash, if there is one and it may be needed, or else that hash.

@@ -113,21 +113,21 @@ func (s Source) explain(err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, errLoginOrProxy):
-		return fmt.Errorf("%s: %w; check the credentials of both", s.URL, err)
+		return fmt.Errorf("%s: %w; check the credentials of both", s.shownURL(), err)
 	case errors.Is(err, errLogin) && s.Password == "":
-		return fmt.Errorf("%s requires a login, or does not exist; set credentials", s.URL)
+		return fmt.Errorf("%s requires a login, or does not exist; set credentials", s.shownURL())
 	case errors.Is(err, errLogin):
-		return fmt.Errorf("%s refuses the login; its password or token may be wrong or expired", s.URL)
+		return fmt.Errorf("%s refuses the login; its password or token may be wrong or expired", s.shownURL())
 	case errors.Is(err, errNoRepository), errors.As(err, new(credentialsError)):
-		return fmt.Errorf("%s: %w", s.URL, err)
+		return fmt.Errorf("%s: %w", s.shownURL(), err)
 	}
 	if why := explainSSH(err); why != "" {
-		return fmt.Errorf("%s: %s", s.URL, why)
+		return fmt.Errorf("%s: %s", s.shownURL(), why)
 	}
 	if lost, ok := errors.AsType[*url.Error](err); ok {
 		err = lost.Err // it repeats the URL with a suffix
 	}
-	return fmt.Errorf("fetch %s: %w", s.URL, err)
+	return fmt.Errorf("fetch %s: %w", s.shownURL(), err)
 }
 
 // credentialsError says what is wrong with the content of the credentials.

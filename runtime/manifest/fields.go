@@ -10,6 +10,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/policy/mask"
 )
 
 // FieldChange is a changed field. Values are as in JSON, strings without quotes; "" means that there is none.
@@ -21,6 +22,10 @@ type FieldChange struct {
 // Changes returns the fields written by users that differ between two states of an object, sorted by path.
 func Changes(from, to meta.Object) []FieldChange {
 	a, b := flat(from), flat(to)
+	shownA, shownB := a, b
+	if mask.HasAddress(to.Key().Kind) { // changes end up in events, and in the logs of CI jobs
+		shownA, shownB = flat(mask.Addresses(from)), flat(mask.Addresses(to))
+	}
 	both := maps.Clone(a)
 	maps.Copy(both, b)
 	var out []FieldChange
@@ -28,7 +33,7 @@ func Changes(from, to meta.Object) []FieldChange {
 		_, was := a[path]
 		_, is := b[path]
 		if was != is || a[path] != b[path] {
-			out = append(out, FieldChange{Path: path, From: a[path], To: b[path]})
+			out = append(out, FieldChange{Path: path, From: shownA[path], To: shownB[path]})
 		}
 	}
 	return out

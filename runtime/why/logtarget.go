@@ -7,13 +7,14 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/policy/mask"
 )
 
 // maxShippers is the number of nodes in an answer.
 const maxShippers = 10
 
 func (s *explainer) logTarget(t *v1.LogTarget) {
-	s.setCauseUpTo(Healthy, "is ready: all nodes send their logs to %s", t.Spec.URL)
+	s.setCauseUpTo(Healthy, "is ready: all nodes send their logs to %s", mask.LogURL(t.Spec.URL))
 	s.addSelection(&t.Spec)
 	all := DescribeShipping(s.Input, t)
 	for _, line := range all[:min(len(all), maxShippers)] {
@@ -35,7 +36,7 @@ func (s *explainer) addSelection(spec *v1.LogTargetSpec) {
 		})
 	}
 	if len(spec.Include) > 0 && s.assessment.Health == Healthy && !slices.ContainsFunc(workloads, spec.Selects) {
-		s.setCause("is ready, but selects no workload, so no logs go to %s", spec.URL)
+		s.setCause("is ready, but selects no workload, so no logs go to %s", mask.LogURL(spec.URL))
 	}
 	addUnmatched := func(field string, patterns []string) {
 		for _, pattern := range patterns {

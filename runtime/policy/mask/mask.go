@@ -1,5 +1,5 @@
-// Package mask hides from technicians the values into which users write passwords. The API masks what it answers, and
-// diff the files that it compares with those answers.
+// Package mask hides from technicians the values into which users write passwords, and from viewers the tokens in
+// addresses. The API masks what it answers, and diff the files that it compares with those answers.
 package mask
 
 import (
@@ -13,12 +13,25 @@ import (
 
 const hiddenValue = "(hidden)"
 
+// For returns an object, which may be nil, as a role sees it. An operator can get at any Secret, so nothing is hidden
+// from that role.
+func For(role v1.Role, o meta.Object) meta.Object {
+	switch role.Unlimited() {
+	case v1.RoleTechnician:
+		return Object(o)
+	case v1.RoleViewer:
+		return Addresses(o)
+	default:
+		return o
+	}
+}
+
 // Object returns a copy of an object, which may be nil, without the values into which users write passwords.
 func Object(o meta.Object) meta.Object {
 	if o == nil {
 		return nil
 	}
-	out := o.Clone()
+	out := Addresses(o).Clone()
 	maskAll(reflect.ValueOf(out.SpecOf()))
 	maskMessages(reflect.ValueOf(out.StatusOf()))
 	if r, ok := out.(*v1.CustomResource); ok {
@@ -79,10 +92,6 @@ func maskFields(v reflect.Value) {
 		}
 	case *v1.TrialSpec:
 		x.Objects = nil // whole services and Configs
-	case *v1.NotificationSpec:
-		hide(&x.URL)
-	case *v1.NotificationHeartbeat:
-		hide(&x.URL)
 	case *v1.RevisionSpec:
 		x.Cause = Change(x.Cause)
 	case *v1.ConfigSpec:

@@ -130,9 +130,13 @@ func (x *change) limitTo(ctx context.Context, up *resource.Up) (err error) {
 
 // maskAsStored hides in the files what the cluster hides from the user. Otherwise each such value would seem to change.
 func (x *change) maskAsStored() {
-	if x.dry.Masked {
-		x.objects = ctl.Collect(x.objects, mask.Object)
+	written := x.objects
+	x.objects = ctl.Collect(written, func(o meta.Object) meta.Object { return mask.For(x.dry.Role, o) })
+	switch {
+	case x.dry.Role == v1.RoleTechnician:
 		x.p.Note("note: values that are hidden from technicians are not compared, such as variables, commands and the content of Configs")
+	case x.dry.Role == v1.RoleViewer && !slices.EqualFunc(written, x.objects, func(a, b meta.Object) bool { return !meta.SpecChanged(a, b) }):
+		x.p.Note("note: addresses that are hidden from viewers are not compared")
 	}
 }
 

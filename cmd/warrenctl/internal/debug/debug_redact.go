@@ -6,6 +6,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/policy/mask"
 )
 
 // redacted replaces possible secrets.
@@ -66,7 +67,7 @@ func scrubList(list []string) {
 // redact returns a copy of an object without possible secrets and, unless withEnv is set, without the values of environment
 // variables.
 func redact(o meta.Object, withEnv bool) meta.Object {
-	o = o.Clone()
+	o = mask.Addresses(o).Clone()
 	redactValue(reflect.ValueOf(o), withEnv)
 	return o
 }
@@ -106,13 +107,6 @@ func redactStruct(v reflect.Value, withEnv bool) {
 			x.Value = redacted
 		}
 		return
-	case *v1.NotificationSpec: // whoever knows the address can post there
-		if x.URL != "" {
-			x.URL = redacted
-		}
-		if x.Heartbeat.URL != "" {
-			x.Heartbeat.URL = redacted
-		}
 	case *v1.CustomResource: // any of its own fields may be a secret
 		x.Spec, x.Status.JSONObject = v1.CustomResourceSpec{}, v1.JSONObject{}
 	case *v1.Revision: // the labels of its service, quoted so that secrets cannot be recognized

@@ -24,15 +24,15 @@ type DryStore struct {
 	p *ctl.Program
 	// ReadOnly is set if the user may not write. Then no commit is sent, since each would be logged as denied.
 	ReadOnly bool
-	// Masked is set if the cluster hides from the user the values that may be passwords.
-	Masked bool
+	// Role is that of the user or the credential, and decides which values the cluster hides.
+	Role v1.Role
 }
 
 // NewDryStore returns the store for a dry run.
 func NewDryStore(p *ctl.Program, ctx context.Context, s *client.Store) *DryStore {
 	who, err := s.Membership.Whoami(ctx)
 	isUser, role := err == nil && who.User, v1.Role(who.Role).Unlimited()
-	return &DryStore{Store: s, p: p, ReadOnly: isUser && !role.AtLeast(v1.RoleOperator), Masked: isUser && role == v1.RoleTechnician}
+	return &DryStore{Store: s, p: p, ReadOnly: isUser && !role.AtLeast(v1.RoleOperator), Role: role}
 }
 
 // Commit implements store.Store. It adds a condition that never holds, which the cluster looks at last.
