@@ -120,6 +120,9 @@ func rightsUnknownTo(r Role, projects, release string) []string {
 	if r == RoleTechnician && !meta.Supports(release, "Since 0.2.3.") {
 		return []string{"the role technician"}
 	}
+	if r == RoleMetrics && !meta.Supports(release, "Since 0.2.7.") {
+		return []string{"the role metrics"}
+	}
 	if r.IsLimited() && !meta.Supports(release, "Since 0.2.6.") {
 		return []string{"viewers and operators who are limited to projects"}
 	}

@@ -16,7 +16,7 @@ type Token = meta.Resource[TokenSpec, TokenStatus]
 // TokenSpec is immutable.
 type TokenSpec struct {
 	// Role is the role that the token grants: worker or manager for a machine; viewer, technician, operator or admin
-	// for a user.
+	// for a user; one of those four, or metrics, for a program.
 	Role Role `json:"role"`
 	// Project is the spec.project of the users who log in with the token, or the projects of a program. Since 0.2.3.
 	Project string `json:"project,omitempty"`
@@ -44,7 +44,7 @@ type TokenStatus struct {
 // IsCredential reports whether a token is the credential of a program. To a manager before 0.2.5 it looks used up.
 func IsCredential(t *Token) bool { return t.Spec.isCredential() }
 
-func (s *TokenSpec) isCredential() bool { return s.Uses == 0 && s.Role.IsUserRole() && s.User == "" }
+func (s *TokenSpec) isCredential() bool { return s.Uses == 0 && s.Role.IsProgramRole() && s.User == "" }
 
 // NoExpiry returns spec.expires of a credential that does not expire.
 // A leader before 0.2.5 would delete one with the zero time.
@@ -81,6 +81,13 @@ const (
 	RoleWorker  Role = "worker"
 )
 
+// RoleMetrics is the role of a credential that can only discover and scrape metrics. No certificate has it.
+// An earlier release takes such a token for one that is used up.
+const RoleMetrics Role = "metrics"
+
+// IsProgramRole reports whether the credential of a program can have a role.
+func (r Role) IsProgramRole() bool { return r.IsUserRole() || r == RoleMetrics }
+
 // nodeRoles are the roles of machines.
 var nodeRoles = []string{string(RoleManager), string(RoleWorker)}
 
@@ -104,7 +111,7 @@ func (s *TokenSpec) Default() { s.Role = s.Role.LimitedTo(s.Project) }
 
 // Validate implements meta.Spec.
 func (s *TokenSpec) Validate(p *meta.Problems, at string) {
-	if !slices.Contains(nodeRoles, string(s.Role)) && !s.Role.IsUserRole() {
+	if !slices.Contains(nodeRoles, string(s.Role)) && !s.Role.IsUserRole() && !s.isCredential() {
 		p.Add(at+".role", "%s", notAllowed(string(s.Role), slices.Concat(nodeRoles, userRoleNames)))
 	}
 	validateProject(p, at+".project", s.Role, s.Project)

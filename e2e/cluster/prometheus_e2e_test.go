@@ -45,7 +45,7 @@ type prometheus struct{ *machine }
 func (c *cluster) startPrometheus(managers ...*machine) prometheus {
 	t, p, root := c.T, prometheus{c.machine("prom")}, c.T.TempDir()
 	files := map[string]string{
-		"warren.token":  managers[0].Ctl("token", "create", "--role", "viewer", "--program", "prometheus"),
+		"warren.token":  managers[0].Ctl("token", "create", "--role", "metrics", "--program", "prometheus"),
 		"warren-ca.crt": managers[0].Ctl("cluster", "ca"),
 	}
 	for _, m := range managers {

@@ -168,7 +168,7 @@ func TestColleagues(t *testing.T) {
 		t.Errorf("the registry: %v\n%s%s", err, out, errs)
 	}
 
-	scraper := bob.at("fresh").token("token", "create", "--role", "viewer", "--program", "prometheus")
+	scraper := bob.at("fresh").token("token", "create", "--role", "metrics", "--program", "prometheus")
 	for path, want := range map[string]string{"targets": `["127.0.0.1:7071"]`, "nodes/fresh": "warren_leader 1"} {
 		out, errs, err := bob.Run("oauth2-bearer = "+scraper,
 			"curl", "-fsSk", "--noproxy", "*", "-K-", "https://127.0.0.1:7071/metrics/"+path)

@@ -1,7 +1,7 @@
 # Scrapes all nodes of a Warren cluster, and the tasks that ask for it. It needs Prometheus 2.35 or later, and two more
 # files in the same directory. See: warrenctl help metrics
 #
-#   warrenctl token create --role viewer --program prometheus >warren.token
+#   warrenctl token create --role metrics --program prometheus >warren.token
 #   warrenctl cluster ca >warren-ca.crt
 rule_files:
   - warren-rules.yml

@@ -10,6 +10,7 @@
 //   - dockersocket.go makes a viewer of a task that calls through its Docker socket
 //   - users.go and nodes.go tell from memory whether a certificate still belongs to a user or a node
 //   - credentials.go does the same for the credentials of programs
+//   - metrics.go says who reads which metrics, and holds a credential with the role metrics to them
 //   - signon.go gives those who have come by single sign-on the rights of their groups, until their session ends
 package access
 
@@ -184,7 +185,7 @@ func (a *Authorizer) authorize(ctx context.Context, c Caller, method string) err
 		return nil
 	case a.isManager(c), c.Role == v1.RoleManager && g.also&newManager != 0, c.IsNode() && g.also&worker != 0:
 		return a.checkNode(ctx, c, g)
-	case c.service != nil && g.also&serviceTask != 0:
+	case c.service != nil && g.also&serviceTask != 0, c.isScraper() && g.also&scraper != 0:
 		return nil
 	case c.User && c.Role != "" && g.also&user != 0, c.Role.AtLeast(g.role):
 		return nil
@@ -267,12 +268,12 @@ func (a *Authorizer) View(ctx context.Context, kinds ...string) (store.Store, er
 	return nil, c.forbidden("the store", "")
 }
 
-// AuthorizePerson denies something that is only for people.
-func (a *Authorizer) AuthorizePerson(c Caller, what string) error {
-	if c.Role.IsUserRole() {
+// AuthorizeHTTP denies a path of the HTTP API to nodes, which use gRPC, and to a credential for metrics unless it has metrics.
+func (a *Authorizer) AuthorizeHTTP(c Caller, path string) error {
+	if c.Role.IsUserRole() || c.isScraper() && isMetricsPath(path) {
 		return nil
 	}
-	err := c.forbidden(what, "")
+	err := c.forbidden(path, "")
 	a.OnDenied(c, err)
 	return err
 }

@@ -23,6 +23,7 @@ const (
 	anyone      callers = 1 << iota // without a certificate
 	user                            // all who have logged in
 	serviceTask                     // of a service that the cluster grants access
+	scraper                         // a credential with the role metrics
 	worker
 	newManager // a node that is to be a manager, but does not keep the store yet, or no longer
 	// Of nodes whose certificate is no longer good for the rest:
@@ -63,7 +64,7 @@ var calls = map[string]grant{
 	rpc.Warren_Info_FullMethodName:                                      {v1.RoleViewer, 0},
 	rpc.Warren_Graph_FullMethodName:                                     {v1.RoleViewer, 0},
 	rpc.Warren_Why_FullMethodName:                                       {v1.RoleViewer, 0},
-	rpc.Membership_Whoami_FullMethodName:                                {v1.RoleViewer, serviceTask | worker | expiredNode},
+	rpc.Membership_Whoami_FullMethodName:                                {v1.RoleViewer, serviceTask | scraper | worker | expiredNode},
 	rpc.Membership_Managers_FullMethodName:                              {v1.RoleViewer, newManager | expiredNode},
 	rpc.Volumes_ListSnapshots_FullMethodName:                            {v1.RoleViewer, 0},
 	healthpb.Health_Check_FullMethodName:                                {v1.RoleViewer, 0},

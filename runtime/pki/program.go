@@ -90,7 +90,7 @@ func (d *Issuer) CreateProgramToken(
 	if v1.IsCredential(t) {
 		t.Validate(&p)
 	} else {
-		p.Add("program", "takes the role viewer, technician, operator or admin, and neither a user nor uses")
+		p.Add("program", "takes the role metrics, viewer, technician, operator or admin, and neither a user nor uses")
 	}
 	if ttl != 0 && (ttl < time.Minute || ttl > v1.MaxTokenTTL) {
 		p.Add("ttl", "must be 1m to %s, or left out for no expiry, not %s", v1.MaxTokenTTL, ttl)

@@ -67,16 +67,16 @@ func (s callers) ofTLS(ctx context.Context, conn net.Conn, authorization []strin
 	return s.ofCredential(ctx, conn, bearerToken(authorization...))
 }
 
-// authorizeHTTP lets only people through: nodes use gRPC.
+// authorizeHTTP lets only people and programs through: nodes use gRPC.
 func (s callers) authorizeHTTP(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := s.ofRequest(r)
-		if err := s.access.AuthorizePerson(c, r.URL.Path); err != nil {
+		if err := s.access.AuthorizeHTTP(c, r.URL.Path); err != nil {
 			w.Header().Set("Connection", "close")
-			if c.Cert == nil {
+			if c.Cert == nil && c.Role == "" {
 				w = challengeWriter{w}
 			}
-			if c.Cert == nil && c.Err() == nil {
+			if c.Cert == nil && c.Role == "" && c.Err() == nil {
 				err = fmt.Errorf("%w, or a credential in the header Authorization: Bearer CREDENTIAL", err)
 			}
 			writeError(w, err)

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -113,6 +114,38 @@ func TestCredentialsCallWhatTheirRoleAllows(t *testing.T) {
 		if (code == http.StatusOK) == (role == v1.RoleTechnician) {
 			t.Errorf("as the password of a %s: %d %s", role, code, text)
 		}
+	}
+}
+
+func TestCredentialForMetricsReadsNothingElse(t *testing.T) {
+	c := newCluster(t, func(cfg *Config) {
+		cfg.Hosts = fake.API{Registry: fake.NewRegistry()}
+		cfg.Metrics = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "warren_leader 1") })
+		cfg.Scrapers = func(string) (Scraper, bool, error) { return nil, true, nil }
+	})
+	token := c.credential(t, pki.Author{}, "prometheus", v1.TokenSpec{Role: v1.RoleMetrics})
+	for what, call := range calls(t.Context(), c.asProgram(t, token)) {
+		if err := call(); errors.Is(err, store.ErrForbidden) == (what == "Whoami") && what != "Reach" || what == "Reach" && err == nil {
+			t.Errorf("%s: %v", what, err)
+		}
+	}
+	want := map[string]int{
+		"/metrics": http.StatusOK, "/metrics/targets": http.StatusOK, "/metrics/nodes/{name}": http.StatusOK,
+		"/metrics/services/{name}/{slot}": http.StatusNotFound,
+	}
+	for _, row := range referenceRows(t, "Route") {
+		if route := row[0]; len(row) > 2 && row[2] != "none" {
+			path := strings.NewReplacer("{kind}", "services", "{name}", "web", "{slot}", "1").Replace(route)
+			if code := c.sendBearer(t, "GET", path, token.Encode()).StatusCode; code != cmp.Or(want[route], http.StatusForbidden) {
+				t.Errorf("%s: %d", route, code)
+			}
+		}
+	}
+	if code := c.sendBearer(t, "GET", "/metrics/../v1/services", token.Encode()).StatusCode; code < http.StatusMultipleChoices {
+		t.Errorf("a path that leaves /metrics: %d", code)
+	}
+	if _, _, err := c.members.CreateTokenFor(t.Context(), v1.TokenSpec{Role: v1.RoleMetrics, Uses: 1}, time.Hour); err == nil {
+		t.Error("a machine or a user can get the role")
 	}
 }
 

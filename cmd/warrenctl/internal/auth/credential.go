@@ -33,8 +33,8 @@ func credentialParams(c *cli.Context) (params client.TokenParams, err error) {
 		return params, ctl.Usagef("--program %s", why)
 	case c.IsSet("user") || c.IsSet("uses"):
 		return params, ctl.Usagef("--program takes neither --user nor --uses: nobody logs in with a credential")
-	case !v1.Role(params.Role).IsUserRole():
-		return params, ctl.Usagef("--program needs --role viewer, technician, operator or admin")
+	case !v1.Role(params.Role).IsProgramRole():
+		return params, ctl.Usagef("--program needs --role metrics, viewer, technician, operator or admin")
 	case c.IsSet("ttl") && c.Duration("ttl") == 0:
 		return params, ctl.Usagef("--ttl must be 1m or more; leave it out for a credential that does not expire")
 	case c.IsSet("ttl"):

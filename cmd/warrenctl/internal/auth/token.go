@@ -25,7 +25,8 @@ func TokenCommand(p *ctl.Program) *cli.Command {
 		ArgsUsage: "create|list|revoke ...",
 		Subcommands: []*cli.Command{
 			{Name: "create", Usage: "create a token and print it once", Action: p.Action(createToken), Flags: []cli.Flag{
-				&cli.StringFlag{Name: "role", Usage: "role of the machine, worker, manager, witness or standby; or of the user, viewer, technician, operator or admin (default: the current role of --user)"},
+				&cli.StringFlag{Name: "role", Usage: "role of the machine, worker, manager, witness or standby; or of the user, viewer, technician, operator or admin; " +
+					"for --program also metrics (default: the current role of --user)"},
 				&cli.StringFlag{Name: "user", Usage: "user who logs in with the token; an existing user gets a new key (default: a new user, who chooses a name)"},
 				&cli.StringFlag{Name: "program", Usage: "create a credential of this `NAME` for CI jobs, curl or Prometheus, " +
 					"which use it without a login; it expires only with --ttl"},
@@ -51,6 +52,9 @@ func createToken(p *ctl.Program, c *cli.Context) error {
 	role, user := v1.Role(c.String("role")), c.String("user")
 	if role == "" && user == "" {
 		return ctl.WithHint(ctl.Usagef("missing role or user"), "warrenctl token create --role worker")
+	}
+	if role == v1.RoleMetrics {
+		return ctl.WithHint(ctl.Usagef("the role metrics is only for programs"), "warrenctl token create --role metrics --program prometheus")
 	}
 	if role != "" && !slices.Contains(TokenRoles(), string(role)) {
 		return ctl.WithHint(ctl.Usagef("--role %q: use worker, manager, witness or standby for machines; viewer, technician, operator or admin for users", role),
