@@ -8,9 +8,4 @@ var knownViolations = map[limitRule]bool{
 	tasksHaveLimits:    true,
 
 	tasksAreConfined: true,
-
-	oneProjectPerHost:   true,
-	oneProjectPerPort:   true,
-	writesWithinGrants:  true,
-	writesWithinCeiling: true,
 }

@@ -50,6 +50,7 @@ const (
 	Put    Verb = iota // write Object
 	Delete             // remove Key
 	Check              // only check the guard
+	Turn               // see TurnOp
 )
 
 // Guards other than a revision.
@@ -80,6 +81,11 @@ func UpdateOp(o meta.Object) Op {
 func DeleteOp(o meta.Object) Op {
 	return Op{Verb: Delete, Key: o.Key(), Guard: o.Meta().Revision}
 }
+
+// TurnOp takes the store's turn, on the condition that no commit after a revision has taken it, or with Any on none. It
+// guards a decision about objects that no key can name, like "nobody else has this host". Its conflict has the zero key.
+// The turn is no object, and only the stores of managers have one.
+func TurnOp(since Revision) Op { return Op{Verb: Turn, Guard: since} }
 
 // Outcome is the outcome of a commit, for metrics.
 type Outcome struct {

@@ -94,6 +94,10 @@ func (s *Store) plan(ops []store.Op) (*txn, error) {
 	}
 	written := map[meta.Key]bool{}
 	for _, op := range ops {
+		if op.Verb == store.Turn {
+			t.takeTurn(op)
+			continue
+		}
 		if op.Verb != store.Check && written[op.Key] {
 			return nil, fmt.Errorf("%s is written more than once", op.Key)
 		}
@@ -113,6 +117,15 @@ func (s *Store) plan(ops []store.Op) (*txn, error) {
 func (t *txn) require(path string, rev store.Revision) {
 	t.compares = append(t.compares, clientv3.Compare(clientv3.ModRevision(path), "=", rev))
 	t.reads = append(t.reads, clientv3.OpGet(path, clientv3.WithKeysOnly()))
+}
+
+func (t *txn) takeTurn(op store.Op) {
+	t.writes = append(t.writes, clientv3.OpPut(turnKey, ""))
+	if op.Guard != store.Any {
+		t.compares = append(t.compares, clientv3.Compare(clientv3.ModRevision(turnKey), "<", op.Guard+1))
+		t.reads = append(t.reads, clientv3.OpGet(turnKey, clientv3.WithKeysOnly()))
+		t.guards = append(t.guards, op)
+	}
 }
 
 func (t *txn) write(op store.Op) error {
@@ -142,7 +155,7 @@ func (t *txn) conflictError(found []*pb.ResponseOp, f *fence) error {
 		found = found[1:]
 	}
 	for i, op := range t.guards {
-		if have := revisionIn(found[i]); have != op.Guard {
+		if have := revisionIn(found[i]); have > op.Guard || have < op.Guard && op.Verb != store.Turn {
 			return &store.ConflictError{Key: op.Key, Want: op.Guard, Have: have}
 		}
 	}

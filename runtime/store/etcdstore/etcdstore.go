@@ -37,6 +37,8 @@ const (
 	// Root is the prefix of all keys. A watch covers all of them, so that each revision gives a batch.
 	Root         = "/warren/"
 	objectPrefix = Root + "v1/"
+	// turnKey has no value. Its revision is that of the last commit with a store.TurnOp.
+	turnKey = Root + "turn"
 	// pageSize is how many objects List reads at once. A longer list is read in several steps at one revision.
 	pageSize = 1000
 )

@@ -309,3 +309,7 @@ func TestValueHasNoRevision(t *testing.T) {
 		t.Fatalf("value %s", v)
 	}
 }
+
+func TestTurns(t *testing.T) {
+	storetest.RunTurns(t, etcdstore.New(etcd(t), v1.Kinds, etcdstore.Options{}))
+}

@@ -20,6 +20,7 @@ type Store struct {
 	*store.History
 	mu      sync.Mutex
 	rev     store.Revision
+	turn    store.Revision // of the last commit that took it
 	objects *btree.BTreeG[meta.Object]
 }
 
@@ -120,6 +121,12 @@ func (s *Store) check(op store.Op) error {
 	if op.Guard == store.Any {
 		return nil
 	}
+	if op.Verb == store.Turn {
+		if s.turn > op.Guard {
+			return &store.ConflictError{Want: op.Guard, Have: s.turn}
+		}
+		return nil
+	}
 	have := store.Absent
 	if o, ok := s.find(op.Key); ok {
 		have = o.Meta().Revision
@@ -145,6 +152,8 @@ func (s *Store) write(op store.Op) (store.Change, bool) {
 		if _, ok := s.objects.Delete(meta.SearchKey(op.Key)); ok {
 			return store.Change{Key: op.Key}, true
 		}
+	case store.Turn:
+		s.turn = s.rev
 	}
 	return store.Change{}, false
 }

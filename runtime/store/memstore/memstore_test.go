@@ -11,3 +11,5 @@ import (
 func TestConformance(t *testing.T) {
 	storetest.Run(t, func(*testing.T) store.Store { return memstore.New() })
 }
+
+func TestTurns(t *testing.T) { storetest.RunTurns(t, memstore.New()) }

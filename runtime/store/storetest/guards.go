@@ -2,6 +2,7 @@ package storetest
 
 import (
 	"errors"
+	"testing"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -77,6 +78,28 @@ func check(s *suite) {
 	s.missing(keyOf("Task", "u"))
 	changed := s.commit(store.UpdateOp(s.get(key)))
 	s.conflict(key, web, changed, at)
+}
+
+// RunTurns checks an empty store that has a turn, which those of clients and workers have not.
+func RunTurns(t *testing.T, in store.Store) {
+	s := &suite{T: t, Store: in}
+	read := s.commit(store.CreateOp(service("a")))
+	s.commit(store.CreateOp(service("b"))) // takes no turn
+	taken := s.commit(store.CreateOp(service("c")), store.TurnOp(read))
+	s.conflict(meta.Key{}, taken-1, taken, store.CreateOp(service("d")), store.TurnOp(taken-1))
+	s.missing(keyOf("Service", "d"))
+	later := s.commit(store.CreateOp(service("d")), store.TurnOp(taken))
+	s.conflict(keyOf("Service", "a"), store.Absent, read, store.TurnOp(s.commit(store.CreateOp(service("e")))), store.CreateOp(service("a")))
+	last := s.commit(store.CreateOp(service("f")), store.TurnOp(store.Any))
+	s.conflict(meta.Key{}, later, last, store.CreateOp(service("g")), store.TurnOp(later))
+	if all, _ := s.list(); len(all) != 6 {
+		s.Fatalf("%d objects are listed, want 6", len(all))
+	}
+	for _, b := range s.until(s.watch(read), last) {
+		if len(b.Changes) != 1 {
+			s.Fatalf("revision %d has the changes %v, want one", b.Revision, b.Changes)
+		}
+	}
 }
 
 func allOrNothing(s *suite) {

@@ -14,22 +14,26 @@ import (
 	"warren.io/warren/runtime/store"
 )
 
-// writing keeps two commits from both taking the last of a ceiling, or the same host. It is not the Tracker's, since the
-// API and each git source have their own.
+// writing keeps the commits of one manager from taking the turn from each other. It is not the Tracker's, since the API
+// and each git source have their own.
 var writing sync.Mutex
 
-// Commit implements store.Store. The guards see to it that the objects are still those that were checked.
+// Commit implements store.Store. The guards and the turn see to it that the cluster is still as it was checked.
 func (v View) Commit(ctx context.Context, ops ...store.Op) (store.Revision, error) {
 	if len(ops) > store.MaxUserOps+store.MaxExtraOps {
 		return 0, fmt.Errorf("commit of %d objects: %w: at most %d in one commit", len(ops), store.ErrTooLarge, store.MaxUserOps)
 	}
 	for try := 0; ; try++ {
 		rev, checked, err := v.commit(ctx, ops)
-		indifferent := slices.Clone(ops)
+		indifferent := append(slices.Clone(ops), store.TurnOp(store.Any))
 		for _, added := range checked[min(len(ops), len(checked)):] {
 			indifferent = append(indifferent, store.Op{Key: added.Key, Guard: store.Any})
 		}
-		if err == nil || !store.RetryConflict(ctx, indifferent, err, try) {
+		switch {
+		case store.RetryConflict(ctx, indifferent, err, try):
+		case hasLostTurn(err):
+			return 0, store.Unavailablef("nothing was changed, since others keep changing the cluster at the same moment; try again")
+		default:
 			return rev, err
 		}
 	}
@@ -38,17 +42,25 @@ func (v View) Commit(ctx context.Context, ops ...store.Op) (store.Revision, erro
 func (v View) commit(ctx context.Context, ops []store.Op) (store.Revision, []store.Op, error) {
 	writing.Lock()
 	defer writing.Unlock()
-	s, checked, err := v.admit(ctx, ops)
+	s, read, err := v.Tracker.scope(ctx, v.Projects)
 	if err != nil {
 		return 0, nil, err
 	}
-	rev, err := v.Inner.Commit(ctx, checked...)
+	checked, err := v.admit(ctx, s, ops)
+	if err != nil {
+		return 0, nil, err
+	}
+	rev, err := v.Inner.Commit(checkedAt(ctx, read), checked...)
 	return rev, checked, scrubbed(s, err)
 }
 
 // Preview implements store.Previewer.
 func (v View) Preview(ctx context.Context, o meta.Object) (meta.Object, error) {
-	s, checked, err := v.admit(ctx, []store.Op{{Verb: store.Put, Key: o.Key(), Object: o, Guard: store.Any}})
+	s, err := v.Tracker.Scope(ctx, v.Projects)
+	if err != nil {
+		return nil, err
+	}
+	checked, err := v.admit(ctx, s, []store.Op{{Verb: store.Put, Key: o.Key(), Object: o, Guard: store.Any}})
 	if err != nil {
 		return nil, err
 	}
@@ -59,11 +71,7 @@ func (v View) Preview(ctx context.Context, o meta.Object) (meta.Object, error) {
 }
 
 // admit returns the operations as they are to be committed, in the same order, and those that the policy adds.
-func (v View) admit(ctx context.Context, ops []store.Op) (projects.Scope, []store.Op, error) {
-	s, err := v.Tracker.Scope(ctx, v.Projects)
-	if err != nil {
-		return s, nil, err
-	}
+func (v View) admit(ctx context.Context, s projects.Scope, ops []store.Op) ([]store.Op, error) {
 	s.Set = v.Set
 	ops = slices.Clone(ops)
 	var writes []projects.Write
@@ -72,7 +80,7 @@ func (v View) admit(ctx context.Context, ops []store.Op) (projects.Scope, []stor
 		op := &ops[i]
 		old, err := v.pin(ctx, s, op)
 		if err != nil {
-			return s, nil, err
+			return nil, err
 		}
 		if op.Verb == store.Delete && op.Final != nil {
 			writes, written = append(writes, projects.Write{Key: op.Key, Old: old, New: op.Final}), append(written, &op.Final)
@@ -82,12 +90,12 @@ func (v View) admit(ctx context.Context, ops []store.Op) (projects.Scope, []stor
 		}
 	}
 	var failed error
-	writes, err = s.Admit(writes, v.cluster(ctx, &failed))
+	writes, err := s.Admit(writes, v.cluster(ctx, &failed))
 	if failed != nil {
-		return s, nil, failed
+		return nil, failed
 	}
 	if err != nil {
-		return s, nil, v.denied(err)
+		return nil, v.denied(err)
 	}
 	for i, to := range written {
 		*to = writes[i].New
@@ -95,7 +103,7 @@ func (v View) admit(ctx context.Context, ops []store.Op) (projects.Scope, []stor
 	for _, w := range writes[len(written):] {
 		ops = append(ops, store.UpdateOp(w.New))
 	}
-	return s, ops, nil
+	return ops, nil
 }
 
 // pin returns the object that an operation replaces, or nil, and makes that a condition of the operation.
@@ -171,7 +179,7 @@ func (v View) denied(cause error) error {
 
 // scrubbed keeps the names of others' objects out of an error of admission, and out of its details.
 func scrubbed(s projects.Scope, err error) error {
-	if err == nil || s.Scrub(err.Error()) == err.Error() {
+	if err == nil || hasLostTurn(err) || s.Scrub(err.Error()) == err.Error() {
 		return err
 	}
 	return fmt.Errorf("%w: %s", store.ErrForbidden, s.Scrub(err.Error()))

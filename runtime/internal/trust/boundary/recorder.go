@@ -13,7 +13,7 @@ import (
 )
 
 // Recorder notes the project of each object that is written, and lets no write remove that record. It belongs below
-// store.Admit, where each write has its defaults and an exact guard.
+// store.Admit, where each write has its defaults and an exact guard. There it also takes the turn on which a View relies.
 type Recorder struct{ store.Store }
 
 // ListRaw implements store.RawLister.
@@ -50,7 +50,7 @@ func (r Recorder) Commit(ctx context.Context, ops ...store.Op) (store.Revision, 
 			ops[i].Object.Meta().Annotate(v1.AnnotationProject, project)
 		}
 	}
-	return r.Store.Commit(ctx, ops...)
+	return r.Store.Commit(ctx, withTurn(ctx, ops)...)
 }
 
 func keepRecord(old, o meta.Object) (meta.Object, error) {
