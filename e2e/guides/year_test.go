@@ -181,6 +181,7 @@ func (y *year) restoreRelay(from, closed, opened string) {
 	if !strings.Contains(warnings, closed) {
 		y.T.Errorf("nothing says that the copy has brought %s back:\n%s", closed, warnings)
 	}
+	y.replace("shop-4", opened)
 	y.follow("Restore the site relay")
 	y.awaitSite(opened, " Connected .* Yes .*wave=stable")
 	if out := y.laptop.Ctl("site", "ls"); strings.Contains(out, closed) {

@@ -95,7 +95,8 @@ func TestRestoredRelay(t *testing.T) {
 	anna.fails("adopted, but not connected after 1s: north", "site", "adopt", "north", "--timeout", "1s")
 	north.boot()
 	anna.awaits(`^south@\w+ .* no record of this site$`, "site", "ls")
-	anna.prints(`(?s)site/south adopted.*site/south is connected`, "site", "adopt", "all", "--yes")
+	anna.fails(`not confirmed(?s:.*)site adopt south@\w+ --yes`, "site", "adopt", "all", "--yes")
+	anna.prints(`(?s)site/south adopted.*site/south is connected`, "site", "adopt", "south", "--yes")
 	anna.at("north").awaits("^north +Ready", "get", "nodes")
 	anna.at("south").awaits("^south +Ready", "get", "nodes")
 	if out := anna.Ctl("site", "ls"); strings.Contains(out, "stolen") {

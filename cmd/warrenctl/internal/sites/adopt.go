@@ -28,7 +28,7 @@ func adoptCommand(p *ctl.Program) *cli.Command {
 		Name: "adopt", Usage: "take back the sites that a restored relay refuses", ArgsUsage: "SITE...|all",
 		Description: "site list shows them. Write SITE@ID if several clusters claim a site. See " + relayHelp,
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "yes", Usage: "do not ask"},
+			&cli.BoolFlag{Name: "yes", Usage: "do not ask about the sites that you name"},
 			&cli.BoolFlag{Name: "force", Usage: "adopt a named site that was removed, or whose name another cluster has"},
 			timeout,
 		},
@@ -116,12 +116,8 @@ func (o *office) adopt(c *cli.Context) error {
 	} else if chosen, err = o.chooseNamed(all, sites, names, c.Bool("force")); err != nil {
 		return err
 	}
-	if len(chosen) > 0 && !c.Bool("yes") {
-		o.printClaimants(o.Err, chosen)
-		o.Note("Check that none of these was stolen, or removed by a colleague, since the relay's copy was made.")
-		if !o.Confirm(c.Context) {
-			return ctl.WithHint(errors.New("not confirmed; nothing was changed"), "the same command with --yes")
-		}
+	if err := o.confirmAdoption(c.Context, chosen, isAll, c.Bool("yes")); err != nil {
+		return err
 	}
 	if err := o.repeatRemovals(c.Context, lost); err != nil {
 		return err
@@ -141,6 +137,25 @@ func (o *office) adopt(c *cli.Context) error {
 		return err
 	}
 	return undecided
+}
+
+// confirmAdoption has a person vouch for each cluster, by its name or at the question. Nothing else tells a lost site
+// from a stolen one whose removal only a colleague knows of.
+func (o *office) confirmAdoption(ctx context.Context, chosen []client.SiteClaimant, isAll, yes bool) error {
+	if len(chosen) == 0 || yes && !isAll {
+		return nil
+	}
+	o.printClaimants(o.Err, chosen)
+	o.Note("Check that none of these was stolen, or removed by a colleague, since the relay's copy was made.")
+	if !yes && o.Confirm(ctx) {
+		return nil
+	}
+	hint := "the same command with --yes"
+	if isAll {
+		names := ctl.Collect(chosen, func(x client.SiteClaimant) string { return ctl.Sanitize(x.Name) })
+		hint = "naming those that you have checked: warrenctl site adopt " + strings.Join(names, " ") + " --yes"
+	}
+	return ctl.WithHint(errors.New("not confirmed; nothing was changed"), "%s", hint)
 }
 
 // chooseLost returns what all stands for. Its error names the sites that need a decision.

@@ -39,6 +39,16 @@ func TestAllAdoptsOnlyLostSites(t *testing.T) {
 	}
 }
 
+func TestYesVouchesOnlyForNamedSites(t *testing.T) {
+	o, all := someClaimants()
+	if err := o.confirmAdoption(t.Context(), all[:1], true, true); err == nil {
+		t.Error("all --yes takes a site that nobody has looked at")
+	}
+	if err := o.confirmAdoption(t.Context(), all[:1], false, true); err != nil {
+		t.Errorf("a named site: %v", err)
+	}
+}
+
 func TestAdoptionByNameNeverGuesses(t *testing.T) {
 	o, all := someClaimants()
 	sites := []client.RelaySite{{Name: "done", Adopted: time.Now()}}
