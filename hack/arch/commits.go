@@ -22,6 +22,7 @@ var committers = struct {
 		"runtime/access/policy.go", "runtime/why/recorder.go", "runtime/manifest/plan.go", "runtime/uplink/uplink.go",
 		"runtime/client/deltas.go", "runtime/access/technician.go", "runtime/access/serviceview.go", "runtime/manifest/cleanup.go",
 		"runtime/internal/trust/removal/store.go", "runtime/internal/unfilled/guard.go", "runtime/internal/trust/boundary",
+		"runtime/internal/trust/browsers",
 	},
 	handlers: []string{
 		"runtime/server/compat_releases.go", "runtime/gitops/webhook.go", "runtime/pki/issuer.go", "runtime/pki/login.go",

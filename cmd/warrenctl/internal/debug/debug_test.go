@@ -129,7 +129,7 @@ func TestRedactCopiesOfOtherObjects(t *testing.T) {
 func TestRedactWebhook(t *testing.T) {
 	n := meta.New[v1.Notification]("office")
 	n.Spec.URL = "https://hooks.example.org/T0/B0/hunter2"
-	if r := redact(n, true).(*v1.Notification); r.Spec.URL != redacted {
+	if r := redact(n, true).(*v1.Notification); r.Spec.URL != "(hidden)" {
 		t.Errorf("%+v", r.Spec)
 	}
 }
