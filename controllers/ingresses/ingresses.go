@@ -15,6 +15,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/policy/routing"
 )
 
 // Controller works on one Ingress at a time.
@@ -31,6 +32,7 @@ func (Controller) Contract() control.Contract {
 			{Kind: "Service", Dependents: routedTo},
 			{Kind: "VIP", Dependents: routedTo},
 			{Kind: "Secret", Dependents: trigger.Users(v1.IngressKind)},
+			{Kind: "Secret", Dependents: keepingChecks},
 			{Kind: "Certificate", Dependents: trigger.Users(v1.IngressKind)},
 			{Kind: "Node", Same: control.Same(sameNode), Items: trigger.All},
 			{Kind: "Node", Dependents: awaitingNodes},
@@ -97,9 +99,10 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	st := ing.Status
 	st.ObservedGeneration, st.ObservedSecrets = ing.Metadata.Generation, certs.secrets
 	st.Certificates, st.Challenges = certs.served, v1.IngressChallenges(ing)
-	passwords := pinPasswords(tx, ing, &st)
+	withChecks, held := asServed(tx, ing)
+	passwords := pinPasswords(tx, ing, withChecks, &st)
 	st.Addresses = nodes.addresses(tx)
-	if inputs := digest(&st, services.reachable, nodes.chosen); inputs != st.Inputs {
+	if inputs := digest(&st, services.reachable, nodes.chosen, held); inputs != st.Inputs {
 		st.Inputs, st.Turn = inputs, max(int64(tx.Revision())+1, st.Turn+1)
 	}
 	fault, pending, served := nodes.progress(ing, &st)
@@ -109,13 +112,13 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 		is.Status, is.Reason, is.Message = meta.False, p.reason, p.message
 	}
 	record(tx, ing, is)
-	st.Conditions = st.Conditions.With(is, tx.Now())
+	st.Conditions = reportHeld(tx, st.Conditions.With(is, tx.Now()), held)
 	control.Modify(tx, ing, func(i *v1.Ingress) { i.Status = st })
 	return tx.Result(), nil
 }
 
 // digest identifies all that a node must have seen before an Ingress counts as served there.
-func digest(st *v1.IngressStatus, services, nodes []string) string {
+func digest(st *v1.IngressStatus, services, nodes []string, held []routing.Held) string {
 	h := sha256.New()
 	_ = json.NewEncoder(h).Encode(struct { // plain data can always be encoded
 		Generation      int64
@@ -123,7 +126,8 @@ func digest(st *v1.IngressStatus, services, nodes []string) string {
 		Challenges      map[string]string `json:",omitempty"`
 		Passwords       []v1.Source       `json:",omitempty"`
 		Services, Nodes []string
-	}{st.ObservedGeneration, st.Certificates, st.Challenges, st.Passwords, services, nodes})
+		Held            []routing.Held `json:",omitempty"`
+	}{st.ObservedGeneration, st.Certificates, st.Challenges, st.Passwords, services, nodes, held})
 	return hex.EncodeToString(h.Sum(nil)[:8])
 }
 

@@ -2,17 +2,25 @@ package ingresses
 
 import (
 	"cmp"
+	"slices"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
 )
 
 // pinPasswords puts the present versions of the Secrets of basicAuth into a status. Unlike a certificate, an earlier
-// version is never kept: it may have a user who was removed.
-func pinPasswords(tx *control.Tx, ing *v1.Ingress, st *v1.IngressStatus) (fault problem) {
+// version is never kept: it may have a user who was removed. served is the Ingress with the checks that it keeps.
+func pinPasswords(tx *control.Tx, ing, served *v1.Ingress, st *v1.IngressStatus) (fault problem) {
 	st.Passwords = nil
-	for _, name := range ing.Spec.PasswordSecrets() {
+	for _, name := range served.Spec.PasswordSecrets() {
 		secret, ok := control.Get[v1.Secret](tx, name)
+		if !ok && !slices.Contains(ing.Spec.PasswordSecrets(), name) {
+			// It was pruned with its check. Nodes still have the last version, without which the route answers 503.
+			if i := slices.IndexFunc(ing.Status.Passwords, func(s v1.Source) bool { return s.Name == name }); i >= 0 {
+				st.Passwords = append(st.Passwords, ing.Status.Passwords[i])
+			}
+			continue
+		}
 		if !ok {
 			missing := problemf(v1.IngressPasswordsUnusable, "secret %s does not exist, so its rules answer 503", name)
 			fault = cmp.Or(fault, missing)

@@ -110,6 +110,7 @@ func (l Leader) Controllers() []control.Controller {
 		nodes.Controller{Liveness: l.Liveness},
 		vip.Controller{Applied: l.Applied, Pacer: &vip.Pacer{}, Nodes: &nodeset.Cache{}},
 		ingresses.Controller{Memory: &ingresses.Memory{}},
+		ingresses.History{},
 		events.Controller{},
 		l.Secrets,
 		secrets.Revisions{},

@@ -10,7 +10,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/network/routing"
+	"warren.io/warren/runtime/policy/routing"
 	"warren.io/warren/runtime/store"
 )
 

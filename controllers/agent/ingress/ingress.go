@@ -16,6 +16,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/policy/routing"
 )
 
 // Name of the controller. The host enqueues it when the state of the ingress has changed.
@@ -64,6 +65,7 @@ func (c *Controller) Contract() control.Contract {
 		Reads: []control.Input{
 			{Kind: "Ingress", Same: control.Same(sameIngress)}, {Kind: "Delivery", Items: c.whileUsed},
 			{Kind: "Node", Same: control.Same(c.sameNode)}, {Kind: "VIP", Items: control.NoItems}, {Kind: "Cluster"},
+			control.On(checksChanged),
 		},
 		Writes: []string{"Node.status.ingress"},
 	}
@@ -71,6 +73,13 @@ func (c *Controller) Contract() control.Contract {
 
 func sameIngress(a, b *v1.Ingress) bool {
 	return a.Status.Turn == b.Status.Turn && a.Metadata.UID == b.Metadata.UID && !meta.SpecChanged(a, b)
+}
+
+func checksChanged(old, new *v1.Service) []string {
+	if routing.InForce(old).String() == routing.InForce(new).String() {
+		return nil
+	}
+	return control.One(old, new)
 }
 
 func (c *Controller) whileUsed(old, new meta.Object) []string {
@@ -94,7 +103,11 @@ func (c *Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (con
 	}
 	n, known := control.Get[v1.Node](tx, c.Node)
 	var selected, others []*v1.Ingress
-	for _, ing := range control.List[v1.Ingress](tx) {
+	all, _ := routing.Hold(control.List[v1.Ingress](tx), func(name string) *v1.Service {
+		svc, _ := control.Get[v1.Service](tx, name)
+		return svc
+	})
+	for _, ing := range all {
 		if known && ing.Spec.Nodes.Parse().FirstUnmet(n) == "" {
 			selected = append(selected, ing)
 		} else {

@@ -5,6 +5,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/policy/routing"
 )
 
 // workerView is what workers see of a kind: the functions behind Readers and Shared.
@@ -104,12 +105,14 @@ func onlyMesh(n *v1.Node) *v1.Node {
 	return out
 }
 
-// onlyImages returns what a worker needs of a service: its images and networks, and how far it is, for tasks that wait for it.
+// onlyImages returns what a worker needs of a service: its images, networks and the checks of its routes, and how far it is,
+// for tasks that wait for it.
 func onlyImages(s *v1.Service) *v1.Service {
 	out := blank(s)
 	out.Spec.Image, out.Spec.DependsOn = s.Spec.Image, v1.OnServices(s.Spec.DependsOn)
 	out.Spec.Networks, out.Spec.Replicas, out.Spec.Priority = s.Spec.Networks, s.Spec.Replicas, s.Spec.Priority
 	out.Spec.Eviction = s.Spec.Eviction
+	out.Metadata.Annotate(routing.Annotation, routing.InForce(s).String())
 	if failed := v1.FailedDependencies(s); len(failed) > 0 {
 		out.Status.Dependencies = &v1.DependencyStatus{Failed: failed}
 	}

@@ -7,7 +7,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/kinds"
-	"warren.io/warren/runtime/internal/network/routing"
+	"warren.io/warren/runtime/policy/routing"
 )
 
 // ClusterKinds returns the kinds of Input.Cluster: those that give access to a site, or name credentials.

@@ -7,7 +7,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/network/routing"
+	"warren.io/warren/runtime/policy/routing"
 )
 
 func shareStorage(a, b meta.Object) bool {

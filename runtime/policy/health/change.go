@@ -33,6 +33,9 @@ func AssessChange(v Input, o meta.Object) Assessment {
 		return v.assessUpgradeChange(o)
 	case *v1.Ingress:
 		ready := v1.IngressReadyWith(o, v.Object)
+		if ready.Status == meta.True {
+			return assessKeptChecks(o, Failing)
+		}
 		return assessReadiness(ready, !slices.Contains(transientForIngress, ready.Reason))
 	case *v1.FloatingAddress:
 		ready := observedReady(o, o.Status.ObservedGeneration, o.Status.Conditions)

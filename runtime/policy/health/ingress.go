@@ -7,6 +7,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/policy/routing"
 )
 
 const (
@@ -18,10 +19,25 @@ const (
 
 func (v *Input) ingressAspects(x *v1.Ingress) []Assessment {
 	routes := v.assessRoutes(x, v1.IngressReady(x))
+	if routes.Health == Healthy {
+		routes = worse(routes, assessKeptChecks(x, Degraded).in(v1.TopicIngress))
+	}
 	if text := v.ExpiringCertificate(x); text != "" && routes.Topic != v1.TopicCertificate {
 		return []Assessment{routes, assessed(Degraded, "ExpiresSoon", "%s", text).in(v1.TopicCertificate)}
 	}
 	return []Assessment{routes}
+}
+
+// assessKeptChecks says why an Ingress is served with checks that its spec lacks. ifLasting counts if only a user ends that.
+func assessKeptChecks(x *v1.Ingress, ifLasting Health) Assessment {
+	switch c := x.Status.Conditions.Find(routing.ConditionChecksKept); {
+	case c.Status != meta.True:
+		return Assessment{}
+	case c.Reason == routing.ReasonUpdating:
+		return ofCondition(Progressing, c)
+	default:
+		return ofCondition(ifLasting, c)
+	}
 }
 
 // assessRoutes assesses an Ingress by its condition Ready.

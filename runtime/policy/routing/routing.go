@@ -1,4 +1,7 @@
-// Package routing tells what a change of Ingresses does to their routes.
+// Package routing tells what a change of Ingresses does to their routes, and which checks these keep for earlier
+// versions of their services.
+//
+// The package is not for users, and may change in any release.
 package routing
 
 import (
@@ -33,22 +36,33 @@ func Of(objects map[meta.Key]meta.Object) Table {
 	all := Table{}
 	byName := func(a, b meta.Key) int { return strings.Compare(a.Name, b.Name) }
 	for _, key := range slices.SortedFunc(maps.Keys(objects), byName) {
-		for _, r := range Rules(objects[key]) {
-			if r.PathType != v1.PathExact {
-				r.Path = strings.TrimRight(r.Path, "/")
-			} else if r.Path == "" {
-				r.Path = "/"
-			}
-			all[r.Host] = append(all[r.Host], &Rule{r, key})
-		}
+		all.add(Rules(objects[key]), key)
 	}
 	return all
+}
+
+func tableOf(rules []v1.IngressRule) Table {
+	t := Table{}
+	t.add(rules, meta.Key{})
+	return t
+}
+
+func (t Table) add(rules []v1.IngressRule, ingress meta.Key) {
+	for _, r := range rules {
+		if r.PathType != v1.PathExact {
+			r.Path = strings.TrimRight(r.Path, "/")
+		} else if r.Path == "" {
+			r.Path = "/"
+		}
+		t[r.Host] = append(t[r.Host], &Rule{r, ingress})
+	}
 }
 
 // Route is a host and a path, with the rules that serve it in two tables.
 type Route struct {
 	Name          string
 	Before, After *Rule
+	requests      *Rule // has the path
 }
 
 // Compare returns the routes that both tables serve. A route may occur more than once.
@@ -57,7 +71,7 @@ func (t Table) Compare(next Table) (routes []Route) {
 		before, after := t.rulesFor(host), next.rulesFor(host)
 		for _, r := range slices.Concat(before, after) {
 			if is, would := r.servedBy(before), r.servedBy(after); is != nil && would != nil {
-				routes = append(routes, Route{cmp.Or(host, "*") + cmp.Or(r.Path, "/"), is, would})
+				routes = append(routes, Route{cmp.Or(host, "*") + cmp.Or(r.Path, "/"), is, would, r})
 			}
 		}
 	}
