@@ -21,6 +21,8 @@ type DNSClient struct {
 	Service    string   `json:"service"`
 	Domain     string   `json:"domain,omitempty"` // of its project or namespace, like shop.warren
 	Forwarders []string `json:"forwarders,omitempty"`
+	// OnlyDomain says that names without a namespace stand only for the services in Domain.
+	OnlyDomain bool `json:"onlyDomain,omitempty"`
 	// NetNS is the path of the task's network namespace, if that may have links of its own to the forwarders.
 	NetNS string `json:"netNS,omitempty"`
 }

@@ -26,6 +26,9 @@ func (s *Server) clientAt(addr netip.Addr) client {
 // asked as it is first, and by musl in no other way.
 func (t *table) findFor(c client, name string) (target, nameStatus) {
 	found, known := t.find(name)
+	if t.leavesNamespace(c, name, found) {
+		found, known = target{}, notOurs
+	}
 	if found.zone == zone || strings.Count(name, ".") < 2 || c.task().Domain == "" {
 		return found, known
 	}

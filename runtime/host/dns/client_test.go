@@ -41,6 +41,8 @@ func TestNamesOfNamespaces(t *testing.T) {
 		return client{netip.MustParseAddr("10.0.9.9"), func() host.DNSClient { return host.DNSClient{Service: service, Domain: domain} }}
 	}
 	prod, app := taskOf("prod-db", "prod.warren"), taskOf("shop-app", "shop.warren")
+	staging := client{prod.addr, func() host.DNSClient { return host.DNSClient{Domain: "staging.warren", OnlyDomain: true} }}
+	onlyProd := client{prod.addr, func() host.DNSClient { return host.DNSClient{Domain: "prod.warren", OnlyDomain: true} }}
 	for _, c := range []struct {
 		from       client
 		name, want string
@@ -68,6 +70,17 @@ func TestNamesOfNamespaces(t *testing.T) {
 		{prod, "db.prod.warren", "10.1.0.2"},
 		{prod, "example.org", "unknown"},
 		{prod, "app.shop.warren", "10.1.0.3"},
+		{staging, "db", "unknown"},
+		{staging, "sql", "unknown"},
+		{staging, "db-0.db", "unknown"},
+		{staging, "tasks.db", "unknown"},
+		{staging, "db.staging.warren", "unknown"},
+		{staging, "db.default", "10.1.0.1"},
+		{staging, "db-1.db.warren", "10.0.1.3"},
+		{staging, "db-0.peers.prod", "10.0.2.2"},
+		{staging, "db.prod.svc.cluster.local", "10.1.0.2"},
+		{onlyProd, "db-0.db", "10.0.2.2"},
+		{onlyProd, "prod-db", "10.1.0.2"},
 		{app, "app.shop.warren", "10.0.9.9"},
 		{app, "api.shop.warren", "10.0.9.9"},
 		{app, "tasks.app", "none"},

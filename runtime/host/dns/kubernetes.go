@@ -41,3 +41,16 @@ func (t *table) findInNamespace(name string, found *target) bool {
 	}
 	return false
 }
+
+// leavesNamespace reports whether a name that says no namespace has found a service outside that of a client to whom
+// such names mean only its own.
+func (t *table) leavesNamespace(c client, name string, found target) bool {
+	isQualified := found.zone == zone || found.zone == clusterDomain || strings.HasSuffix(name, ".svc.")
+	if found.service == nil || isQualified || !c.task().OnlyDomain {
+		return false
+	}
+	namespace, _, _ := strings.Cut(c.task().Domain, ".")
+	var named target
+	isNamed := t.findInNamespace(strings.TrimSuffix(name, "."), &named) && named.service == found.service
+	return !isNamed && !strings.HasPrefix(found.service.name, namespace+"-")
+}

@@ -24,6 +24,11 @@ const clusterDomain = "warren"
 // inCluster reports whether a search domain is that of a project.
 func inCluster(domain string) bool { return strings.HasSuffix(domain, "."+clusterDomain) }
 
+// searchesOwnNamespace reports whether a task has to name any namespace but its own, which is its first search domain.
+func searchesOwnNamespace(searches []string) bool {
+	return len(searches) > 1 && inCluster(searches[0]) && searches[1] == v1.SearchOwnNamespace
+}
+
 // dnsSettingsFile is the file beside a task's own resolv.conf with its DNS settings. It can be found without knowing the task.
 const dnsSettingsFile = "dns.json"
 
@@ -44,7 +49,7 @@ func (w *Writer) WriteResolvConf(t host.Task, network *host.Attachment) error {
 	if network.Address.IsValid() && !t.Template.HostNetwork && t.NetworkOf == "" { // the address is its own
 		client := host.DNSClient{Service: t.Service, Forwarders: d.Forwarders}
 		if i := slices.IndexFunc(d.Searches, inCluster); i >= 0 {
-			client.Domain = d.Searches[i]
+			client.Domain, client.OnlyDomain = d.Searches[i], searchesOwnNamespace(d.Searches)
 		}
 		if len(d.Forwarders) > 0 && mayHaveOwnLinks(t) {
 			client.NetNS = network.NetNS
@@ -121,7 +126,11 @@ func resolvConf(shared string, d dnsSettings) string {
 	searches = slices.DeleteFunc(slices.Clone(searches), func(s string) bool { return s == clusterDomain || inCluster(s) })
 	if ownServer { // first the services of a project, then all services, then the other domains
 		projects := slices.DeleteFunc(slices.Clone(d.Searches), func(s string) bool { return !inCluster(s) })
-		searches = slices.Concat(projects, []string{clusterDomain}, searches)
+		if searchesOwnNamespace(d.Searches) {
+			searches = slices.Concat(projects[:1], projects[2:], searches)
+		} else {
+			searches = slices.Concat(projects, []string{clusterDomain}, searches)
+		}
 	}
 	options = slices.DeleteFunc(options, func(old string) bool {
 		name, _, _ := strings.Cut(old, ":")

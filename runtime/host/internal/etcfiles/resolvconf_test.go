@@ -23,6 +23,8 @@ func TestResolvConf(t *testing.T) {
 			"nameserver 10.0.1.1\nsearch warren example.org example.net\noptions ndots:1 timeout:2 attempts:3\n"},
 		{"a project comes first, and replaces no domain", v1.DNS{Searches: []string{"shop.warren"}},
 			"nameserver 10.0.1.1\nsearch shop.warren warren lan\noptions ndots:1 timeout:2 attempts:3\n"},
+		{"a namespace searches no other", v1.DNS{Searches: []string{"shop.warren", v1.SearchOwnNamespace}},
+			"nameserver 10.0.1.1\nsearch shop.warren lan\noptions ndots:1 timeout:2 attempts:3\n"},
 		{"a project and a domain", v1.DNS{Searches: []string{"shop.warren", "example.org"}},
 			"nameserver 10.0.1.1\nsearch shop.warren warren example.org\noptions ndots:1 timeout:2 attempts:3\n"},
 		{"an option replaces its namesake", v1.DNS{Options: []string{"ndots:5", "use-vc"}},
