@@ -267,6 +267,52 @@ func TestKubernetesNamespaces(t *testing.T) {
 	}
 }
 
+// TestKubernetesSafeguards checks from inside tasks that a policy closes a namespace, and that plain names stay in theirs.
+func TestKubernetesSafeguards(t *testing.T) {
+	t.Parallel()
+	w := startNode(t)
+	server := func(namespace, name string) string {
+		return deployment(namespace, name, `containers: [{name: c, image: "warren.io/hello:1", readinessProbe: {tcpSocket: {port: 8080}}}]`) +
+			kubeObject(namespace, "Service", name, "spec: {selector: {app: "+name+"}, ports: [{port: 80, targetPort: 8080}]}")
+	}
+	prod := func(rules string) string {
+		return server("prod", "db") + server("prod", "web") + "---\napiVersion: networking.k8s.io/v1\nkind: NetworkPolicy\n" +
+			"metadata: {name: closed, namespace: prod}\nspec: {podSelector: {}, policyTypes: [Ingress, Egress], " + rules + "}\n"
+	}
+	w.Apply(server("default", "db")+server("staging", "web")+prod("ingress: [{}], egress: [{}]"), "--wait")
+	staging, web, db := w.awaitTask("staging-web", "runs", ready), w.awaitTask("prod-web", "runs", ready), w.awaitTask("prod-db", "runs", ready)
+	program := insideProgram(t)
+	w.Ctl("cp", program, staging.Metadata.Name+":/inside")
+	w.Ctl("cp", program, web.Metadata.Name+":/inside")
+	expect := func(from *v1.Task, address, want string) {
+		t.Helper()
+		w.Await(fmt.Sprintf("%s to %s: %s", from.Metadata.Name, address, want), func() bool {
+			return strings.Contains(w.Ctl("exec", from.Metadata.Name, "--", "/inside", "dial", address), want)
+		})
+	}
+	expect(staging, "db.prod:80", "connected")
+	expect(staging, "db.default:80", "connected")
+	expect(staging, "web:80", "connected")
+	for _, name := range []string{"db", "db.", "tasks.db"} {
+		if got := w.lookup(staging, name); strings.Contains(got, w.vipSpec("db").Address) || strings.HasPrefix(got, "10.") {
+			t.Errorf("in staging, %s leads to %s", name, got)
+		}
+	}
+
+	w.Apply(prod(""), "--wait")
+	expect(staging, "db.prod:80", "refused")
+	expect(staging, db.Status.Address+":8080", "refused")
+	expect(web, "db:80", "refused")
+	expect(web, "db.default:80", "refused")
+
+	w.Apply(prod("ingress: [{from: [{podSelector: {}}]}], egress: [{to: [{podSelector: {}}]}]"), "--wait")
+	expect(web, "db:80", "connected")
+	expect(staging, "db.prod:80", "refused")
+	if r := w.run(server("prod", "db"), w.Binary("warrenctl"), "apply", "-f", "-"); r.code == 0 || !strings.Contains(r.err, "would lose the limits") {
+		t.Errorf("without its policy: exit code %d\n%s%s", r.code, r.out, r.err)
+	}
+}
+
 // TestKubernetesPeers checks that the pods of a StatefulSet find each other before any of them is ready.
 func TestKubernetesPeers(t *testing.T) {
 	t.Parallel()
@@ -278,6 +324,7 @@ metadata: {name: db, namespace: prod}
 spec:
   serviceName: peers
   replicas: 2
+  podManagementPolicy: Parallel
   template:
     metadata: {labels: {app: db}}
     spec:

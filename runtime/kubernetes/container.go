@@ -1,6 +1,7 @@
 package kubernetes
 
 import (
+	"cmp"
 	"maps"
 
 	"go.yaml.in/yaml/v3"
@@ -91,7 +92,7 @@ func (c *converter) containerPort(w *workload, n *yaml.Node, path string) {
 	name, p := "", v1.NodePort{Publish: v1.PublishHost}
 	c.read(n, path, fields{"name": into(c, &name), "containerPort": into(c, &p.TargetPort), "protocol": choice(c, &p.Protocol, "TCP", "UDP"),
 		"hostPort": into(c, &p.HostPort), "hostIP": c.unless(oneOf("0.0.0.0"), into(c, &p.HostIP))})
-	w.ports[name] = p.TargetPort
+	w.ports[name], w.declared = p.TargetPort, append(w.declared, port{p.TargetPort, cmp.Or(p.Protocol, v1.TCP), name})
 	if x := &w.service.Spec; p.HostPort != 0 && (!x.HostNetwork || p.HostPort != p.TargetPort) {
 		x.NodePorts = append(x.NodePorts, p)
 	}

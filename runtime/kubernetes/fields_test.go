@@ -173,7 +173,7 @@ func TestWorkloadsAndServices(t *testing.T) {
 		{web("", "ports: [{containerPort: 80, hostPort: 81}],"), "kept", "nodePorts:[{targetPort:80,hostPort:81,publish:Host}]"},
 		{stateful("updateStrategy: {type: OnDelete},"), "refused", "except for RollingUpdate"},
 		{stateful("updateStrategy: {rollingUpdate: {partition: 2}},"), "refused", "partition"},
-		{stateful("replicas: 2,"), "warned", "start at the same time"},
+		{stateful("replicas: 2,"), "kept", "ordered-ready:true"},
 		{web("", "") + frontend("web", "type: NodePort, ports: [{port: 80}]"), "kept", "nodePorts:[{targetPort:80,publish:Cluster}]"},
 		{web("", "") + frontend("web", "type: LoadBalancer, externalTrafficPolicy: Local, ports: [{port: 80}]"), "kept",
 			"{port:80,publish:Host}"},
@@ -183,7 +183,7 @@ func TestWorkloadsAndServices(t *testing.T) {
 		{web("", "") + frontend("a", "ports: [{port: 80}]") + frontend("b", "ports: [{port: 80, targetPort: 81}]"), "refused",
 			"a different targetPort"},
 		{workload("Deployment", "prod", "web", "", "", "") + frontend("web", ""), "refused", "selects 0 workloads"},
-		{workload("Deployment", "prod", "web", "", "", "env: ["+password+"],"), "kept", "secret:prod-login,key:P}],dns:{searches:[prod.warren]}"},
+		{workload("Deployment", "prod", "web", "", "", "env: ["+password+"],"), "kept", "secret:prod-login,key:P}],dns:{searches:[prod.warren,svc.warren]}"},
 		{workload("Deployment", "a-b", "c", "", "", "") + workload("Deployment", "a", "b-c", "", "", ""), "refused", "rename one of them"},
 		{workload("Deployment", "prod", strings.Repeat("x", 38), "", "", ""), "kept", "aliases:[" + strings.Repeat("x", 38) + ".prod]"},
 	})

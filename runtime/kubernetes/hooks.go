@@ -25,13 +25,12 @@ const helmHook = "helm.sh/hook"
 
 // The annotations that make an object a hook of Helm or Argo CD, and their events.
 var (
-	hookKeys     = []string{helmHook, "argocd.argoproj.io/hook"}
-	installHooks = []string{"pre-install", "post-install"}
-	upgradeHooks = []string{"pre-upgrade", "post-upgrade", "PreSync", "Sync", "PostSync"}
-	testHooks    = []string{"test", "test-success", "test-failure"}
-	otherHooks   = []string{
-		"pre-delete", "post-delete", "pre-rollback", "post-rollback", "SyncFail", "PreDelete", "PostDelete",
-	}
+	hookKeys      = []string{helmHook, "argocd.argoproj.io/hook"}
+	installHooks  = []string{"pre-install", "post-install"}
+	upgradeHooks  = []string{"pre-upgrade", "post-upgrade", "PreSync", "Sync", "PostSync"}
+	testHooks     = []string{"test", "test-success", "test-failure"}
+	rollbackHooks = []string{"pre-rollback", "post-rollback"}
+	otherHooks    = []string{"pre-delete", "post-delete", "SyncFail", "PreDelete", "PostDelete"}
 )
 
 func (d document) annotations() *yaml.Node {
@@ -62,11 +61,16 @@ func hasAny(events, wanted []string) bool {
 func (c *converter) leavesOut(d document) bool {
 	events, never := d.hooks(hookKeys...), testHooks
 	if d.kind == "Job" || d.kind == "Pod" {
-		never = slices.Concat(testHooks, otherHooks)
+		never = slices.Concat(testHooks, rollbackHooks, otherHooks)
 	}
 	mayHappen := func(e string) bool { return !slices.Contains(never, e) }
 	if len(events) == 0 || slices.ContainsFunc(events, mayHappen) {
 		return false
+	}
+	if hasAny(events, rollbackHooks) {
+		c.refuse(d.annotations(), "metadata.annotations", "a rollback would go ahead without this hook; remove it, and where "+
+			"the earlier version needs its work, see warrenctl help migrations")
+		return true
 	}
 	c.warn(d.annotations(), "metadata.annotations", "the %s is left out: hooks for %s never run here",
 		d.kind, strings.Join(events, ", "))
@@ -81,7 +85,6 @@ func (c *converter) markHook(d document, j *v1.Job) {
 		case len(events) == 0:
 		case hasAny(events, installHooks) || hasAny(events, upgradeHooks):
 			j.Metadata.Annotate(annotationHook, strings.Join(events, ","))
-			c.warn(n, path, "sets no order here: the job starts together with the other objects")
 		default:
 			c.refuse(n, path, "%q has no equivalent here, and the job would run at once; leave the job out, "+
 				"as helm template --no-hooks does", n.Value)
@@ -101,7 +104,11 @@ func (c *converter) markHook(d document, j *v1.Job) {
 }
 
 func runsAtUpgrades(j *v1.Job) bool {
-	return hasAny(strings.Split(j.Metadata.Annotations[annotationHook], ","), upgradeHooks)
+	return isHookFor(j, upgradeHooks...)
+}
+
+func isHookFor(j *v1.Job, events ...string) bool {
+	return hasAny(strings.Split(j.Metadata.Annotations[annotationHook], ","), events)
 }
 
 // configDigest returns annotationHookConfigs for a job, or "". A digest of Secrets would let readers test guesses.

@@ -1,6 +1,7 @@
 package kubernetes_test
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
@@ -91,7 +92,10 @@ func TestHookRunsAgainWithOtherScripts(t *testing.T) {
 
 func TestValuesOfHooks(t *testing.T) {
 	check(t, []conversion{
-		{hook("Pre-Upgrade", "1"), "warned", "sets no order"},
+		{hook("Pre-Upgrade", "1"), "kept", "hook:pre-upgrade"},
+		{hook("pre-rollback", "1"), "refused", "a rollback would go ahead without this hook"},
+		{object("Pod", "default", "p, annotations: {helm.sh/hook: pre-upgrade}", "spec: {containers: [{name: c, image: a}]}"),
+			"refused", "write it as a Job"},
 		{hook("TEST", "1"), "warned", "is left out"},
 		{strings.Replace(job("Job", "prod", "", ""), "name: report", "generateName: a-", 1), "refused", "write a name"},
 	})
@@ -109,5 +113,88 @@ func TestHookKeepsItsJob(t *testing.T) {
 		c.expect(hook(events, "1"), "prod-report")
 		c.finish(result)
 		c.expect(hook(events, "2"), "prod-report")
+	}
+}
+
+func namedHook(name, events, weight, release string) string {
+	return strings.Replace(hook(events, release), "name: report, annotations: {", "name: "+name+", annotations: {helm.sh/hook-weight: '"+weight+"', ", 1)
+}
+
+// waits applies a text, and returns what each object waits for.
+func (c cluster) waits(text string) string {
+	c.Helper()
+	objects, _, err := convert(text)
+	if err == nil {
+		objects, _, err = kubernetes.KeepNames(c.Context(), c.Store, objects)
+	}
+	if err != nil {
+		c.Fatal(err)
+	}
+	c.write(objects)
+	var all []string
+	for _, o := range objects {
+		line := o.Key().Name + ":"
+		for _, on := range v1.DependenciesOf(o) {
+			line += on.Key().Name + ","
+		}
+		all = append(all, regexp.MustCompile(`prod-|-[0-9a-f]{8}`).ReplaceAllString(strings.TrimSuffix(line, ","), ""))
+	}
+	return strings.Join(all, " ")
+}
+
+func TestHooksKeepTheirOrder(t *testing.T) {
+	chart := func(release string) string {
+		return namedHook("seed", "post-install,post-upgrade", "-9", release) + namedHook("migrate", "pre-install,pre-upgrade", "1", release) +
+			namedHook("save", "pre-upgrade", "-1", release) + workload("Deployment", "prod", "web", "", "", "") + web("", "")
+	}
+	const installation, upgrade = "seed:save,migrate migrate: save: web:migrate web:", "seed:save,migrate migrate:save save: web:save,migrate web:"
+	c := newCluster(t)
+	for i, step := range [][2]string{{"1", installation}, {"1", installation}, {"2", upgrade}, {"2", upgrade}} {
+		if got := c.waits(chart(step[0])); got != step[1] {
+			t.Errorf("apply %d gives %s\nwant %s", i+1, got, step[1])
+		}
+	}
+
+	argo := strings.Replace(hook("PostSync", "1"), "helm.sh/hook", "argocd.argoproj.io/hook", 1)
+	ofRelease := func(text, name string) string {
+		return strings.ReplaceAll(text, "labels: {", "labels: {app.kubernetes.io/instance: "+name+", ")
+	}
+	app := workload("Deployment", "prod", "web", "", "", "")
+	for text, want := range map[string]string{
+		argo + app: "report:web web:",
+		ofRelease(hook("pre-install", "1")+app, "a"):                   "report: web:report",
+		ofRelease(hook("pre-install", "1"), "a") + ofRelease(app, "b"): "report: web:",
+	} {
+		if got := newCluster(t).waits(text); got != want {
+			t.Errorf("%s gives %s, want %s", text, got, want)
+		}
+	}
+}
+
+// Neither a policy nor the search in one namespace may repeat a hook, or replace the tasks of an unchanged file.
+func TestUnchangedWorkloadsKeepRunning(t *testing.T) {
+	files := hook("pre-upgrade", "1") + workload("Deployment", "prod", "web", "", "", "")
+	objects, _, err := convert(files)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, o := range objects {
+		v1.TemplateOf(o).DNS.Searches = []string{"prod.warren"}
+	}
+	c := newCluster(t)
+	c.write(objects)
+	c.finish(v1.ConditionComplete)
+	for _, step := range []struct {
+		text     string
+		searches int
+	}{{files + policy("prod", "p", ""), 1}, {strings.ReplaceAll(files, "hello:1", "hello:2"), 2}} {
+		names := c.apply(step.text)
+		o, err := c.Get(t.Context(), meta.Key{Kind: "Service", Name: "prod-web"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := v1.TemplateOf(o).DNS.Searches; len(got) != step.searches || (names == "prod-report prod-web") != (step.searches == 1) {
+			t.Errorf("%s gives %s, and web searches %v", step.text, names, got)
+		}
 	}
 }

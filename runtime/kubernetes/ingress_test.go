@@ -91,7 +91,7 @@ func TestJobs(t *testing.T) {
 		return strings.Replace(job("Job", "default", "", never), "name: report,", "name: report, annotations: {"+annotation+"},", 1)
 	}
 	check(t, []conversion{
-		{hooked("helm.sh/hook: 'post-install, post-upgrade'"), "warned", "kind:Job"},
+		{hooked("helm.sh/hook: 'post-install, post-upgrade'"), "kept", "kind:Job"},
 		{hooked("helm.sh/hook: pre-delete"), "warned", "is left out"},
 		{hooked("argocd.argoproj.io/hook: Skip"), "refused", "would run at once"},
 		{job("Job", "default", "completions: 4, parallelism: 2, backoffLimit: 0, activeDeadlineSeconds: 60,", never), "kept",

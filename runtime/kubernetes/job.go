@@ -12,7 +12,7 @@ import (
 
 func (c *converter) job(d document) {
 	o := meta.New[v1.Job](ownName(v1.JobKind.Name, d.namespace, d.name))
-	c.top(&o.Metadata.Labels, fields{"spec": c.jobSpec(&o.Metadata, &o.Spec)})
+	c.top(&o.Metadata.Labels, fields{"spec": c.jobSpec(o, &o.Spec)})
 	c.markHook(d, o)
 	c.add(d, o)
 }
@@ -28,7 +28,7 @@ func (c *converter) cronJob(d document) {
 		"successfulJobsHistoryLimit": into(c, &x.SuccessfulJobsHistoryLimit),
 		"failedJobsHistoryLimit":     into(c, &x.FailedJobsHistoryLimit),
 		"jobTemplate": func(n *yaml.Node, path string) {
-			c.read(n, path, fields{"metadata": c.metadata(&labels), "spec": c.jobSpec(&o.Metadata, &x.JobTemplate)})
+			c.read(n, path, fields{"metadata": c.metadata(&labels), "spec": c.jobSpec(o, &x.JobTemplate)})
 			if len(labels) > 0 {
 				c.warn(n, path+".metadata.labels", "have no effect here: the tasks get those of the pod")
 			}
@@ -55,7 +55,7 @@ func (c *converter) cronJob(d document) {
 const onNode = "node.name == "
 
 // jobSpec returns a handler for the spec of a Job. Its pod is converted like that of a workload, but no Service selects it.
-func (c *converter) jobSpec(m *meta.Metadata, x *v1.JobSpec) handler {
+func (c *converter) jobSpec(o meta.Object, x *v1.JobSpec) handler {
 	return func(n *yaml.Node, path string) {
 		w := newWorkload(c.at)
 		c.read(n, path, fields{
@@ -67,12 +67,13 @@ func (c *converter) jobSpec(m *meta.Metadata, x *v1.JobSpec) handler {
 		})
 		w.setDomain()
 		for key, value := range w.service.Metadata.Annotations {
-			m.Annotate(key, value)
+			o.Meta().Annotate(key, value)
 		}
 		from := &w.service.Spec
 		x.TaskTemplate, x.Placement, x.Labels = from.TaskTemplate, from.Placement, w.labels
 		x.Priority, x.Eviction = from.Priority, from.Eviction
 		x.Egress = c.egressOf(w)
+		w.object, c.pods = o, append(c.pods, w)
 		pod := manifest.Child(manifest.Child(n, "template"), "spec")
 		if all := manifest.Child(pod, "containers"); all != nil && all.Kind == yaml.SequenceNode && len(all.Content) > 1 {
 			c.refuse(all.Content[1], path+".template.spec.containers[1]", "would be stopped when the first container ends; "+

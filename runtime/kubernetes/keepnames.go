@@ -62,8 +62,10 @@ func KeepNames(ctx context.Context, in store.Store, objects []meta.Object) (kept
 		k.nameData(o)
 	}
 	k.dropPriorities(kept)
+	k.keepSearches(kept)
+	k.keepNetworksOfJobs(kept)
 	k.nameHooks(kept)
-	k.noteLiftedEgress(kept)
+	k.skipUpgradeHooks(kept)
 	k.checkUnique(kept)
 	if k.failed != nil {
 		return nil, nil, k.failed

@@ -35,7 +35,7 @@ func Convert(files []manifest.Text) (objects []meta.Object, warnings []manifest.
 func ConvertDocuments(files []manifest.Text) (docs []manifest.Document, warnings []manifest.Problem, err error) {
 	c := &converter{data: map[meta.Key]meta.Object{}, added: map[meta.Key]document{}, selectable: map[label][]*workload{},
 		frontends: map[origin]frontend{}, configSums: map[meta.Key][]byte{}, priorities: newPriorityClasses(),
-		declared: map[groupKind]bool{}, policies: map[string][]*networkPolicy{}}
+		declared: map[groupKind]bool{}, policies: map[string][]*networkPolicy{}, namespaces: map[string]map[string]string{}}
 	var all []document
 	for _, f := range files {
 		some, err := documents(f)
@@ -66,10 +66,13 @@ type converter struct {
 	objects            []meta.Object
 	problems, warnings []manifest.Problem
 	workloads          []*workload
-	selectable         map[label][]*workload       // by each label of their pods
-	data               map[meta.Key]meta.Object    // the Configs and Secrets in the files
-	configSums         map[meta.Key][]byte         // of the Configs that hooks use
-	policies           map[string][]*networkPolicy // by namespace
+	selectable         map[label][]*workload        // by each label of their pods
+	data               map[meta.Key]meta.Object     // the Configs and Secrets in the files
+	configSums         map[meta.Key][]byte          // of the Configs that hooks use
+	policies           map[string][]*networkPolicy  // by namespace
+	namespaces         map[string]map[string]string // their labels
+	pods               []*workload                  // the workloads, and those of jobs
+	hasPolicies        bool
 	frontends          map[origin]frontend
 	priorities         priorityClasses
 	hasPods            bool              // the files have a workload or a job
@@ -84,6 +87,7 @@ type converter struct {
 func (c *converter) convertAll(all []document) {
 	slices.SortStableFunc(all, func(a, b document) int { return rank(a) - rank(b) })
 	c.hasPods = slices.ContainsFunc(all, func(d document) bool { return workloads[d.kind] || groups[d.kind] == "batch" })
+	c.hasPolicies = slices.ContainsFunc(all, func(d document) bool { return d.kind == policyKind })
 	for _, d := range all {
 		if d.isDefinition() {
 			c.declared[d.declares()] = true
@@ -129,8 +133,9 @@ func (c *converter) convertAll(all []document) {
 		c.convert(c.at)
 	}
 	c.warnOfUnusedSchemes()
-	c.warnOfUnusedPolicies()
-	c.warnOfOpenCluster()
+	c.separatePods()
+	c.refuseUnusedPolicies()
+	c.orderHooks()
 }
 
 // rank returns the order of conversion: objects that others refer to come first.
@@ -168,7 +173,7 @@ func (c *converter) convert(d document) {
 	case c.isCustom(d):
 		if c.hasName(d) {
 			c.customObject(d)
-			c.warnOfPluginPolicy(d)
+			c.refusePluginPolicy(d)
 		}
 	case d.kind == policyKind:
 		if c.hasName(d) {

@@ -18,14 +18,14 @@ const (
 	policyVersion = "networking.k8s.io/v1"
 )
 
-// networkPolicy is a NetworkPolicy that limits egress. It becomes no object, but a part of those that it selects.
+// networkPolicy is a NetworkPolicy. It becomes no object, but a part of those that it selects.
 type networkPolicy struct {
 	document
 	selector  labelSelector
-	allow     []v1.Destination
-	allowsAll bool
-	isUsed    bool // it selects a workload
-	isInForce bool // and that has got its rules
+	in, out   direction
+	allow     []v1.Destination // outside the cluster
+	allowsAll bool             // of those
+	isUsed    bool             // it selects a workload
 }
 
 // Kubernetes adds these labels to pods. The values of generatedLabels are not known from the files.
@@ -44,23 +44,29 @@ func (c *converter) networkPolicy(d document) {
 	c.top(new(map[string]string), fields{"spec": c.exactly(fields{
 		"podSelector": c.labelSelector(&p.selector), "policyTypes": readAfter, "ingress": readAfter, "egress": readAfter,
 	})})
-	limitsIngress, limitsEgress := c.policyTypes(spec)
-	if limitsIngress {
-		c.warnOfIngress(spec)
-	}
-	if !limitsEgress {
-		readFirst(spec, "spec", "egress", func(n *yaml.Node, path string) {
-			c.warn(n, path, "has no effect, as in Kubernetes, since policyTypes lacks Egress")
+	p.in.isLimited, p.out.isLimited = c.policyTypes(spec)
+	c.checkLabels(p.selector, spec, "spec.podSelector")
+	rules := func(name, kind string, of *direction, read func(p *networkPolicy, n *yaml.Node, path string)) {
+		readFirst(spec, "spec", name, func(n *yaml.Node, path string) {
+			if of.isLimited {
+				c.each(func(_ int, n *yaml.Node, path string) { read(p, n, path) })(n, path)
+			} else {
+				c.warn(n, path, "has no effect, as in Kubernetes, since policyTypes lacks %s", kind)
+			}
 		})
-		return
 	}
-	for _, r := range p.selector {
-		if slices.Contains(generatedLabels, r.key) {
-			c.refuse(spec, "spec.podSelector", "tasks have no label %s; select by a label of the pod template", r.key)
+	rules("ingress", "Ingress", &p.in, c.ingressRule)
+	rules("egress", "Egress", &p.out, c.egressRule)
+	c.policies[d.namespace] = append(c.policies[d.namespace], p)
+}
+
+// checkLabels refuses a selector that needs a label whose value is not known from the files.
+func (c *converter) checkLabels(s labelSelector, n *yaml.Node, path string) {
+	for _, r := range s {
+		if slices.Contains(generatedLabels, r.Key) {
+			c.refuse(n, path, "tasks have no label %s; select by a label of the pod template", r.Key)
 		}
 	}
-	readFirst(spec, "spec", "egress", c.each(func(_ int, n *yaml.Node, path string) { c.egressRule(p, n, path) }))
-	c.policies[d.namespace] = append(c.policies[d.namespace], p)
 }
 
 // policyTypes returns the directions that a policy limits. By default these are ingress, and egress if it has such rules.
@@ -82,38 +88,26 @@ func (c *converter) policyTypes(spec *yaml.Node) (ingress, egress bool) {
 	return true, rules != nil && !oneOf()(rules)
 }
 
-// warnOfIngress reports a policy that limits ingress, unless one of its rules admits everybody.
-func (c *converter) warnOfIngress(spec *yaml.Node) {
-	const why = "here every task in the same network can connect, and every machine to a published port"
-	admitsAll := func(rule *yaml.Node) bool { return rule.Kind == yaml.MappingNode && isEmpty(rule) }
-	switch rules := manifest.Child(spec, "ingress"); {
-	case rules == nil || len(rules.Content) == 0:
-		c.warn(c.at.node, "spec.policyTypes", "Ingress is not enforced: %s", why)
-	case !slices.ContainsFunc(rules.Content, admitsAll):
-		c.warn(rules, "spec.ingress", "is not enforced: %s", why)
-	}
-}
-
-// egressOf returns what the policies allow the pods of a workload together, or nil if they set no limit.
-func (c *converter) egressOf(w *workload) *v1.Egress {
+// policiesOf returns the policies that select the pods of a workload.
+func (c *converter) policiesOf(w *workload) (selecting []*networkPolicy) {
 	labels := w.labelsOfPods()
-	var selecting []*networkPolicy
 	for _, p := range c.policies[w.namespace] {
 		if p.selector.matches(labels) {
 			selecting, p.isUsed = append(selecting, p), true
 		}
 	}
-	if len(selecting) == 0 || slices.ContainsFunc(selecting, func(p *networkPolicy) bool { return p.allowsAll }) {
-		return nil
-	}
-	if w.service.Spec.HostNetwork { // most network plugins of Kubernetes ignore such pods, too
-		c.warn(w.node, "hostNetwork", "NetworkPolicy/%s is not enforced in the network of the node, so the tasks reach everything",
-			selecting[0].name)
+	return selecting
+}
+
+// egressOf returns what the policies allow the pods of a workload outside the cluster, or nil if they set no limit.
+func (c *converter) egressOf(w *workload) *v1.Egress {
+	selecting := slices.DeleteFunc(c.policiesOf(w), func(p *networkPolicy) bool { return !p.out.isLimited })
+	allowsAll := slices.ContainsFunc(selecting, func(p *networkPolicy) bool { return p.allowsAll })
+	if len(selecting) == 0 || allowsAll || w.service.Spec.HostNetwork {
 		return nil
 	}
 	e := &v1.Egress{}
 	for _, p := range selecting {
-		p.isInForce = true
 		for _, d := range p.allow {
 			e.Allow = addDestination(e.Allow, d)
 		}
@@ -137,58 +131,21 @@ func (w *workload) labelsOfPods() map[string]string {
 	return labels
 }
 
-func (c *converter) warnOfUnusedPolicies() {
+// refuseUnusedPolicies refuses those that may be meant for the workloads of other files.
+func (c *converter) refuseUnusedPolicies() {
 	for _, namespace := range meta.SortedKeys(c.policies) {
 		for _, p := range c.policies[namespace] {
 			if c.at = p.document; !p.isUsed {
-				c.warn(p.node, "spec.podSelector", "selects no workload of the namespace %s in these files, so the policy "+
-					"has no effect; apply it together with its workloads", namespace)
+				c.refuse(p.node, "spec.podSelector", "selects no workload of the namespace %s in these files, and policies are "+
+					"not stored; apply it together with its workloads, or remove it", namespace)
 			}
 		}
 	}
 }
 
-// warnOfOpenCluster says, once for each namespace, what Kubernetes would refuse although no rule mentions it.
-func (c *converter) warnOfOpenCluster() {
-	for _, namespace := range meta.SortedKeys(c.policies) {
-		all := c.policies[namespace]
-		if i := slices.IndexFunc(all, func(p *networkPolicy) bool { return p.isInForce }); i >= 0 {
-			c.at = all[i].document
-			c.warn(c.at.node, "spec.egress", "is enforced only outside the cluster: tasks still reach all other tasks in their "+
-				"network, and can look up any name")
-		}
-	}
-}
-
-// warnOfPluginPolicy reports a custom resource that is the policy of a network plugin, like CiliumNetworkPolicy.
-func (c *converter) warnOfPluginPolicy(d document) {
+// refusePluginPolicy refuses a custom resource that is the policy of a network plugin, like CiliumNetworkPolicy.
+func (c *converter) refusePluginPolicy(d document) {
 	if strings.HasSuffix(d.kind, policyKind) {
-		c.warn(d.node, "kind", "is stored, but not enforced; only a NetworkPolicy of %s limits what tasks reach", policyVersion)
+		c.refuse(d.node, "kind", "would not be enforced; write a NetworkPolicy of %s, or remove it", policyVersion)
 	}
-}
-
-// noteLiftedEgress tells the user about objects that lose their rules. Kubernetes would keep a policy when its
-// workload is applied alone.
-func (k *keeper) noteLiftedEgress(all []meta.Object) {
-	for _, o := range all {
-		from := originOf(o)
-		if from.name == "" || v1.TemplateOf(o) == nil {
-			continue
-		}
-		if !hasEgress(o) && hasEgress(k.get(o.Key().Kind, o.Key().Name)) {
-			k.notes = append(k.notes, refName(o)+" loses its egress rules, since no NetworkPolicy in these files limits it")
-		}
-	}
-}
-
-func hasEgress(o meta.Object) bool {
-	switch o := o.(type) {
-	case *v1.Service:
-		return o.Spec.Egress != nil
-	case *v1.Job:
-		return o.Spec.Egress != nil
-	case *v1.CronJob:
-		return o.Spec.JobTemplate.Egress != nil
-	}
-	return false
 }

@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/kubernetes"
 	"warren.io/warren/runtime/manifest"
 )
 
@@ -53,7 +52,7 @@ func egressOf(t *testing.T, text string) string {
 }
 
 func isOfInside(w manifest.Problem) bool {
-	return strings.Contains(w.Reason, "only outside the cluster")
+	return strings.Contains(w.Reason, "can look up names") || strings.Contains(w.Reason, "talks only with")
 }
 
 // checkEgress compares each result with a text, in which "..." stands for anything.
@@ -105,8 +104,8 @@ func TestEgressRules(t *testing.T) {
 		ports("{port: modbus}"):                                             "web={} warning: spec.egress[0].ports[0].port: is left out...",
 		ports("{port: 9, protocol: SCTP}"):                                  "web={} warning: spec.egress[0].ports[0]: is left out...",
 		ports("{port: modbus}, {port: 502}"):                                "web={allow:[{to:192.0.2.0/24,ports:[502]}]} warning: ...",
-		rules("{to: [{namespaceSelector: {}}]}"):                            "web={} warning: spec.egress[0].to[0]: is left out...",
-		rules("{to: [{podSelector: {}}, {ipBlock: {cidr: 192.0.2.1/32}}]}"): "web={allow:[{to:192.0.2.1/32}]} warning: ...",
+		rules("{to: [{namespaceSelector: {}}]}"):                            "web={}",
+		rules("{to: [{podSelector: {}}, {ipBlock: {cidr: 192.0.2.1/32}}]}"): "web={allow:[{to:192.0.2.1/32}]}",
 
 		rules("{to: [{namespaceSelector: {}, podSelector: {matchLabels: {k8s-app: kube-dns}}}]}"): "web={}",
 		rules("{to: [{namespaceSelector: {matchLabels: {name: kube-system}}}], " + dns + "}"):     "web={}",
@@ -133,39 +132,20 @@ func TestEgressRules(t *testing.T) {
 	})
 }
 
-// In Kubernetes, a policy that names no pods keeps its own from all of them.
-func TestPoliciesDoNotPartTasks(t *testing.T) {
-	const toDNS = ", egress: [{to: [{namespaceSelector: {}}], ports: [{port: 53}]}]"
-	closed := policy("default", "closed", denyAll)
-	for policies, want := range map[string]int{
-		closed:                                  1,
-		policy("default", "dns", denyAll+toDNS): 1,
-		closed + policy("default", "dns", denyAll+toDNS):            1,
-		closed + policy("default", "all", denyAll+", egress: [{}]"): 0,
-		policy("prod", "unused", denyAll):                           0,
-	} {
-		_, warnings, err := convert(web("", "") + policies)
-		got := slices.DeleteFunc(warnings, func(w manifest.Problem) bool { return !isOfInside(w) })
-		if err != nil || len(got) != want {
-			t.Errorf("%s gives %v and %v, want %d such warnings", policies, got, err, want)
-		}
-	}
-}
-
 func TestPolicyTypes(t *testing.T) {
 	spec := func(text string) string { return web("", "") + policy("default", "p", text) }
 	const rule = "egress: [{to: [{ipBlock: {cidr: 192.0.2.0/24}}]}]"
 	checkEgress(t, map[string]string{
-		spec(""):                               "web=null warning: spec.policyTypes: Ingress is not enforced...",
-		spec(rule):                             "web={allow:[{to:192.0.2.0/24}]} warning: spec.policyTypes: Ingress is not enforced...",
+		spec(""):                               "web=null",
+		spec(rule):                             "web={allow:[{to:192.0.2.0/24}]}",
 		spec("ingress: [{}], " + rule):         "web={allow:[{to:192.0.2.0/24}]}",
 		spec("ingress: [{}], egress: []"):      "web=null warning: spec.egress: has no effect, as in Kubernetes...",
-		spec("policyTypes: [Ingress, Egress]"): "web={} warning: spec.policyTypes: Ingress is not enforced...",
+		spec("policyTypes: [Ingress, Egress]"): "web={}",
 		spec("policyTypes: [egress]"):          "refused: ...use one of Ingress, Egress",
 		spec("egres: []"):                      "refused: ...the fields here are egress,",
 
 		spec("policyTypes: [Ingress], ingress: [{}], " + rule): "web=null warning: spec.egress: has no effect...",
-		spec("ingress: [{from: [{podSelector: {}}]}]"):         "web=null warning: spec.ingress: is not enforced...",
+		spec("ingress: [{from: [{podSelector: {}}]}]"):         "web=null",
 	})
 }
 
@@ -180,13 +160,12 @@ func TestPoliciesSelectWorkloads(t *testing.T) {
 		return policy("default", name, denyAll+", podSelector: {matchLabels: {app: web}}, egress: [{"+rule+"}]")
 	}
 	checkEgress(t, map[string]string{
-		selecting(""):                             "cron={} db={} job={} prod-web=null web={}",
-		all + policy("prod", "p", denyAll):        "cron=null db=null job=null prod-web={} web=null",
-		selecting("matchLabels: {app: web}"):      "cron=null db=null job=null prod-web=null web={}",
-		selecting("matchLabels: {job-name: job}"): "cron=null db=null job={} prod-web=null web=null",
-		selecting("matchLabels: {app: web, a: b}"): "cron=null db=null job=null prod-web=null web=null " +
-			"warning: spec.podSelector: selects no workload...",
-		policy("default", "p", denyAll): "warning: spec.podSelector: selects no workload...",
+		selecting(""):                              "cron={} db={} job={} prod-web=null web={}",
+		all + policy("prod", "p", denyAll):         "cron=null db=null job=null prod-web={} web=null",
+		selecting("matchLabels: {app: web}"):       "cron=null db=null job=null prod-web=null web={}",
+		selecting("matchLabels: {job-name: job}"):  "cron=null db=null job={} prod-web=null web=null",
+		selecting("matchLabels: {app: web, a: b}"): "refused: ...selects no workload",
+		policy("default", "p", denyAll):            "refused: ...selects no workload",
 
 		expression("key: app, operator: In, values: [db, batch]"):     "cron={} db={} job={} prod-web=null web=null",
 		expression("key: app, operator: NotIn, values: [db]"):         "cron={} db=null job={} prod-web=null web={}",
@@ -202,30 +181,14 @@ func TestPoliciesSelectWorkloads(t *testing.T) {
 			"db={} job={} prod-web=null web={allow:[{to:10.0.0.0/8},{to:11.0.0.0/8}]}",
 		selecting("") + allowWeb("a", ""): "cron={} db={} job={} prod-web=null web=null",
 
-		web("hostNetwork: true,", "") + policy("default", "p", denyAll): "web=null warning: hostNetwork: NetworkPolicy/p is not enforced...",
+		web("hostNetwork: true,", "") + policy("default", "p", denyAll): "web=null warning: hostNetwork: NetworkPolicy/p does not apply...",
 	})
 }
 
-// Earlier releases stored the policies of network plugins as custom resources, also Calico's, which has the same kind.
+// Calico's policy has the same kind.
 func TestPoliciesOfPlugins(t *testing.T) {
 	check(t, []conversion{
-		{"{apiVersion: projectcalico.org/v3, kind: NetworkPolicy, metadata: {name: p}, spec: {types: [Egress]}}", "warned", "not enforced"},
-		{"{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: p}, spec: {}}", "warned", "not enforced"},
+		{"{apiVersion: projectcalico.org/v3, kind: NetworkPolicy, metadata: {name: p}, spec: {types: [Egress]}}", "refused", "not be enforced"},
+		{"{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: p}, spec: {}}", "refused", "not be enforced"},
 	})
-}
-
-func TestWorkloadWithoutItsPolicy(t *testing.T) {
-	c := newCluster(t)
-	fenced := web("", "") + policy("default", "p", denyAll)
-	c.apply(fenced)
-	for text, want := range map[string]string{fenced: "", web("", ""): "service/web loses its egress rules"} {
-		objects, _, err := convert(text)
-		if err != nil {
-			t.Fatal(err)
-		}
-		_, notes, err := kubernetes.KeepNames(t.Context(), c.Store, objects)
-		if got, _, _ := strings.Cut(strings.Join(notes, ""), ","); err != nil || got != want {
-			t.Errorf("%s gives the notes %q and %v, want %q", text, notes, err, want)
-		}
-	}
 }

@@ -44,7 +44,8 @@ func (c *converter) otherAnnotations(n *yaml.Node, path string, converted fields
 		if c.at.kind == "Service" && key == annotationScheme && value == "https" { // see warnOfUnusedSchemes
 			return true
 		}
-		if c.at.kind == "Job" && slices.Contains(hookKeys, key) && n == c.at.annotations() { // see markHook
+		if c.at.kind == "Job" && (slices.Contains(hookKeys, key) || slices.Contains(weightKeys, key) && len(c.at.hooks(hookKeys...)) > 0) &&
+			n == c.at.annotations() { // see markHook
 			return true
 		}
 		if key == unfilled.Annotation && n == c.at.annotations() {
@@ -62,7 +63,8 @@ func (c *converter) otherAnnotations(n *yaml.Node, path string, converted fields
 func (c *converter) namespace() {
 	var labels map[string]string
 	c.top(&labels, fields{"spec": c.nested(fields{"finalizers": descriptive})})
-	if delete(labels, "kubernetes.io/metadata.name"); len(labels) > 0 {
+	c.namespaces[c.at.name] = labels
+	if delete(labels, namespaceLabel); len(labels) > 0 && !c.hasPolicies {
 		c.warn(c.at.node, "metadata.labels", "have no effect here: %s", strings.Join(meta.SortedKeys(labels), ", "))
 	}
 }

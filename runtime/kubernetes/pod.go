@@ -51,7 +51,7 @@ func (c *converter) pod(w *workload, n *yaml.Node, path string) {
 	maps.Copy(known, c.podNames(w, text(n, "dnsPolicy")))
 	c.read(n, path, known)
 	if w.namespace != defaultNamespace && len(x.DNS.Nameservers) == 0 {
-		x.DNS.Searches = append([]string{w.namespace + ".warren"}, x.DNS.Searches...)
+		x.DNS.Searches = append([]string{w.namespace + ".warren", v1.SearchOwnNamespace}, x.DNS.Searches...)
 	}
 	keepCapabilities(&x.TaskTemplate)
 }

@@ -13,8 +13,9 @@ type labelSelector []requirement
 
 // requirement is an entry of matchExpressions.
 type requirement struct {
-	key, operator string
-	values        []string
+	Key      string   `json:"key"`
+	Operator string   `json:"operator"`
+	Values   []string `json:"values,omitempty"`
 }
 
 func (s labelSelector) matches(labels map[string]string) bool {
@@ -22,9 +23,9 @@ func (s labelSelector) matches(labels map[string]string) bool {
 }
 
 func (r requirement) matches(labels map[string]string) bool {
-	value, exists := labels[r.key]
-	isIn := exists && slices.Contains(r.values, value)
-	switch r.operator {
+	value, exists := labels[r.Key]
+	isIn := exists && slices.Contains(r.Values, value)
+	switch r.Operator {
 	case "In":
 		return isIn
 	case "NotIn":
@@ -50,14 +51,14 @@ func (c *converter) labelSelector(to *labelSelector) handler {
 }
 
 func (c *converter) requirement(n *yaml.Node, path string) (r requirement) {
-	c.exactly(fields{"key": into(c, &r.key), "operator": into(c, &r.operator), "values": into(c, &r.values)})(n, path)
-	compares := r.operator == "In" || r.operator == "NotIn"
+	c.exactly(fields{"key": into(c, &r.Key), "operator": into(c, &r.Operator), "values": into(c, &r.Values)})(n, path)
+	compares := r.Operator == "In" || r.Operator == "NotIn"
 	switch {
-	case r.key == "":
+	case r.Key == "":
 		c.refuse(n, path+".key", "is required")
-	case !slices.Contains([]string{"In", "NotIn", "Exists", "DoesNotExist"}, r.operator):
-		c.refuse(n, path+".operator", "%q is not allowed; use one of In, NotIn, Exists, DoesNotExist", r.operator)
-	case compares != (len(r.values) > 0):
+	case !slices.Contains([]string{"In", "NotIn", "Exists", "DoesNotExist"}, r.Operator):
+		c.refuse(n, path+".operator", "%q is not allowed; use one of In, NotIn, Exists, DoesNotExist", r.Operator)
+	case compares != (len(r.Values) > 0):
 		c.refuse(n, path+".values", "are required with In and NotIn, and not allowed with other operators")
 	}
 	return r

@@ -1,8 +1,6 @@
 package kubernetes
 
 import (
-	"cmp"
-
 	"go.yaml.in/yaml/v3"
 
 	"warren.io/warren/apis/meta"
@@ -20,6 +18,8 @@ type workload struct {
 	subdomain   string
 	runAs       runAs          // for containers that do not say
 	ports       map[string]int // by name
+	declared    []port         // by its containers
+	object      meta.Object    // the Service, Job or CronJob that it becomes
 	volumes     map[string]*volume
 	frontends   []frontend // the Kubernetes Services that select it
 }
@@ -59,7 +59,11 @@ func (c *converter) workload(d document) {
 		x.Hostname = "{{.Node.Hostname}}"
 	}
 	w.setDomain()
-	c.workloads = append(c.workloads, w)
+	if d.kind == "Pod" && len(d.hooks(hookKeys...)) > 0 {
+		c.refuse(d.annotations(), "metadata.annotations", "a Pod that is a hook would run beside the release; write it as a Job")
+	}
+	w.object = w.service
+	c.workloads, c.pods = append(c.workloads, w), append(c.pods, w)
 	for key, value := range w.labels {
 		l := label{d.namespace, key, value}
 		c.selectable[l] = append(c.selectable[l], w)
@@ -131,8 +135,9 @@ func (c *converter) statefulSet(w *workload, n *yaml.Node, path string, known fi
 	c.read(n, path, known)
 	x := &w.service.Spec
 	x.Hostname, x.HostnameOrdinal, w.subdomain = w.name, true, governing
-	if cmp.Or(policy, "OrderedReady") == "OrderedReady" && x.Replicas != nil && *x.Replicas > 1 {
-		c.warn(n, path+".podManagementPolicy", "OrderedReady has no effect here: new replicas start at the same time")
+	x.NodeLoss = &v1.NodeLoss{Action: v1.Keep} // a task on a node that is down may still run, under the same name
+	if policy != "Parallel" {
+		w.service.Metadata.Annotate(v1.AnnotationOrderedReady, "true")
 	}
 }
 

@@ -45,7 +45,7 @@ type Request struct {
 func (s Store) Submit(ctx context.Context, r Request) (number int64, err error) {
 	s, r = s.forRequest(r)
 	var notes []string
-	if r.Objects, notes, err = kubernetes.KeepNames(ctx, s.Admit(s.Store), r.Objects); err != nil {
+	if r.Objects, notes, err = s.fitKubernetes(ctx, r); err != nil {
 		return 0, err
 	}
 	c, err := s.encode(r.Objects)
@@ -68,6 +68,18 @@ func (s Store) Submit(ctx context.Context, r Request) (number int64, err error) 
 		return err
 	})
 	return number, err
+}
+
+// fitKubernetes returns the objects of a request under their names in the cluster, if their NetworkPolicies hold there.
+func (s Store) fitKubernetes(ctx context.Context, r Request) (objects []meta.Object, notes []string, err error) {
+	in, pruned := s.Admit(s.Store), ""
+	if objects, notes, err = kubernetes.KeepNames(ctx, in, r.Objects); err != nil {
+		return nil, nil, err
+	}
+	if r.Version.Prune {
+		pruned = r.Set
+	}
+	return objects, notes, kubernetes.CheckPolicies(ctx, in, objects, pruned)
 }
 
 func (s Store) submit(ctx context.Context, set *v1.Set, r Request, c content, guards []store.Op) (int64, error) {
@@ -207,7 +219,7 @@ func (s Store) Preview(ctx context.Context, r Request, emptyFiles ...string) (ma
 	} else if err != nil {
 		return manifest.Plan{}, err
 	}
-	if r.Objects, _, err = kubernetes.KeepNames(ctx, s.Admit(s.Store), r.Objects); err != nil {
+	if r.Objects, _, err = s.fitKubernetes(ctx, r); err != nil {
 		return manifest.Plan{}, err
 	}
 	people, o := s.Admit(s.Store), s.requestOptions(ctx, set, r)

@@ -188,6 +188,7 @@ var annotations = sync.OnceValue(func() rules {
 		compose.warren.io/mode images.warren.io/healthcheck images.warren.io/pinned images.warren.io/pull-policy
 		mounts.warren.io/create-host-paths network.warren.io/all-ports jobs.warren.io/resume
 		kubernetes.warren.io/hook kubernetes.warren.io/hook-configs run.warren.io/session
+		kubernetes.warren.io/network-policies kubernetes.warren.io/ordered-ready
 		warren.io/sync-at warren.io/retry-at warren.io/compare-at warren.io/suspended warren.io/applied-revision
 		warren.io/before-revision compose.warren.io/container-name compose.warren.io/expose`) {
 		all[name] = nil

@@ -33,27 +33,29 @@ var annotations = map[string]class{
 	"warren.io/unapplied":     state,
 
 	// Service
-	"warren.io/aborted":                   state,
-	"warren.io/hostnames":                 state,
-	"warren.io/paused":                    state,
-	"warren.io/promoted":                  state,
-	"warren.io/restarted-at":              state,
-	"warren.io/restarted-tasks":           state,
-	"warren.io/undone":                    state,
-	"warren.io/undone-to":                 state,
-	"compose.warren.io/anonymous-volumes": setting,
-	"compose.warren.io/container-name":    setting,
-	"compose.warren.io/expose":            setting,
-	"compose.warren.io/ingresses":         setting,
-	"compose.warren.io/mode":              setting,
-	"images.warren.io/healthcheck":        composeSetting,
-	"images.warren.io/imported":           setting, // a set adds it to the manifests of a revision
-	"images.warren.io/pinned":             setting, // likewise
-	"images.warren.io/pull-policy":        setting,
-	"kubernetes.warren.io/origin":         setting,
-	"mounts.warren.io/create-host-paths":  setting,
-	"network.warren.io/all-ports":         setting,
-	"rollout.warren.io/restored":          setting, // an undo lasts until the next manifest
+	"warren.io/aborted":                     state,
+	"warren.io/hostnames":                   state,
+	"warren.io/paused":                      state,
+	"warren.io/promoted":                    state,
+	"warren.io/restarted-at":                state,
+	"warren.io/restarted-tasks":             state,
+	"warren.io/undone":                      state,
+	"warren.io/undone-to":                   state,
+	"compose.warren.io/anonymous-volumes":   setting,
+	"compose.warren.io/container-name":      setting,
+	"compose.warren.io/expose":              setting,
+	"compose.warren.io/ingresses":           setting,
+	"compose.warren.io/mode":                setting,
+	"images.warren.io/healthcheck":          composeSetting,
+	"images.warren.io/imported":             setting, // a set adds it to the manifests of a revision
+	"images.warren.io/pinned":               setting, // likewise
+	"images.warren.io/pull-policy":          setting,
+	"kubernetes.warren.io/network-policies": setting,
+	"kubernetes.warren.io/ordered-ready":    setting,
+	"kubernetes.warren.io/origin":           setting,
+	"mounts.warren.io/create-host-paths":    setting,
+	"network.warren.io/all-ports":           setting,
+	"rollout.warren.io/restored":            setting, // an undo lasts until the next manifest
 
 	// Job
 	"warren.io/earlier-spec":            state,

@@ -20,6 +20,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/rollout"
 	"warren.io/warren/cmd/warrenctl/internal/upgrade"
 	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/kubernetes"
 	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/store"
@@ -122,6 +123,9 @@ func prepareApply(p *ctl.Program, c *cli.Context, read *loader.Result, o *manife
 	}
 	objects, err := resource.KeepNames(p, c, read.Objects())
 	if err != nil {
+		return nil, nil, err
+	}
+	if err := kubernetes.CheckPolicies(c.Context, s, objects, ctl.When(o.Prune, o.Set)); err != nil {
 		return nil, nil, err
 	}
 	o.Inherits = manifest.Orphans(c.Context, s)

@@ -50,6 +50,8 @@ func main() {
 		}
 	case "lookup":
 		lookup(arg[1])
+	case "dial":
+		dial(arg[1])
 	case "lookups":
 		lookups(arg[1])
 	case "record":

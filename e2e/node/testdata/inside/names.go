@@ -25,6 +25,17 @@ func lookup(name string) {
 	fmt.Println(strings.Join(found, " "))
 }
 
+// dial prints "connected", or why there is no TCP connection to an address.
+func dial(address string) {
+	c, err := net.DialTimeout("tcp", address, 5*time.Second)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	_ = c.Close()
+	fmt.Println("connected")
+}
+
 // lookups resolves a name 100 times a second until its input ends, each time independently, and prints failures.
 func lookups(name string) {
 	end := make(chan struct{})
