@@ -24,12 +24,15 @@ var annotations = map[string]class{
 	// any kind
 	"manifests.warren.io/literal": setting,
 	"warren.io/bounds":            state,
+	"warren.io/confines":          state,
 	"warren.io/limited":           state,
 	"warren.io/project":           origin,
 
 	// Cluster and Authority
+	"warren.io/confined":      state,
 	"warren.io/overrides":     state,
 	"warren.io/removed-nodes": state,
+	"warren.io/teams":         state,
 	"warren.io/unapplied":     state,
 
 	// Service
@@ -39,6 +42,7 @@ var annotations = map[string]class{
 	"warren.io/promoted":                    state,
 	"warren.io/restarted-at":                state,
 	"warren.io/restarted-tasks":             state,
+	"warren.io/route-checks":                state,
 	"warren.io/undone":                      state,
 	"warren.io/undone-to":                   state,
 	"compose.warren.io/anonymous-volumes":   setting,
