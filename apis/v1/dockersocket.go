@@ -8,13 +8,12 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// DockerGrant lets a service read its project's tasks through a Docker socket. A service in no project reads all tasks.
-// Since 0.2.6.
+// DockerGrant lets a service read its project's tasks through a Docker socket. A service in no project needs
+// allProjects. Since 0.2.6.
 type DockerGrant struct {
 	// Service is the name of the service.
 	Service string `json:"service"`
-	// AllProjects shows all tasks to a service in a project. It is refused to a service that users who are limited to
-	// projects can change.
+	// AllProjects shows all tasks. It is refused to a service that users who are limited to projects can change.
 	AllProjects bool `json:"allProjects,omitempty"`
 }
 
@@ -60,8 +59,39 @@ func checkDockerGranted(s *Service, get func(meta.Key) meta.Object, p *meta.Prob
 		return
 	}
 	c, ok := get(meta.Key{Kind: "Cluster", Name: ClusterName}).(*Cluster)
-	if !ok || c.Spec.DockerGrantOf(s.Metadata.Name) == nil {
+	var grant *DockerGrant
+	if ok {
+		grant = c.Spec.DockerGrantOf(s.Metadata.Name)
+	}
+	switch {
+	case !namesProject(s) && (grant == nil || !grant.AllProjects):
+		p.Add("spec.dockerSocket", showsAllProjects, s.Metadata.Name)
+	case grant == nil:
 		p.Add("spec.dockerSocket", "shows the tasks and logs of the service's project, or with :all after its name those of "+
 			"all projects; an administrator can grant that: warrenctl cluster set docker-socket=%s", s.Metadata.Name)
 	}
+}
+
+const showsAllProjects = "service/%s is in no project, so its socket shows the tasks and logs of all; put it in one with " +
+	"the annotation " + AnnotationProject + ", or have an administrator run: warrenctl cluster set docker-socket=%[1]s:all"
+
+// checkNarrowedGrants refuses a new grant for one project to a service that is in none.
+func checkNarrowedGrants(old, o meta.Object, get func(meta.Key) meta.Object, p *meta.Problems) {
+	was, _ := old.(*Cluster)
+	for i, grant := range o.(*Cluster).Spec.DockerAccess {
+		if grant.AllProjects || was != nil && slices.Contains(was.Spec.DockerAccess, grant) {
+			continue
+		}
+		if s, ok := get(meta.Key{Kind: "Service", Name: grant.Service}).(*Service); ok && s.Spec.DockerSocket != "" && !namesProject(s) {
+			p.Add("spec.dockerAccess"+index(i), showsAllProjects, grant.Service)
+		}
+	}
+}
+
+// namesProject reports whether a service has its project on record, or has the origin from which it gets that record.
+func namesProject(s *Service) bool {
+	annotations := s.Metadata.Annotations
+	namespace, _, _ := strings.Cut(annotations[AnnotationKubernetes], "/")
+	return annotations[AnnotationProject] != "" || annotations[AnnotationCompose] != "" || s.Metadata.Labels[SetLabel] != "" ||
+		namespace != "" && namespace != "default"
 }

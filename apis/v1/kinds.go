@@ -17,7 +17,7 @@ var Kinds = meta.Kinds{ClusterKind, NodeKind, ServiceKind, JobKind, CronJobKind,
 
 // The kinds.
 var (
-	ClusterKind   = meta.Define[ClusterSpec, ClusterStatus](meta.Kind{Columns: clusterColumns, UserUpdates: true, CheckImmutable: clusterFixed, CheckChange: checkNetworkChange})
+	ClusterKind   = meta.Define[ClusterSpec, ClusterStatus](meta.Kind{Columns: clusterColumns, UserUpdates: true, CheckImmutable: clusterFixed, CheckChange: checkNetworkChange, CheckPermissions: checkNarrowedGrants})
 	NodeKind      = meta.Define[NodeSpec, NodeStatus](meta.Kind{Short: []string{"no"}, Columns: nodeColumns, UserUpdates: true, UserDeletes: true, CheckDelete: nodeRemovable})
 	ServiceKind   = meta.Define[ServiceSpec, ServiceStatus](meta.Kind{Short: []string{"svc"}, Columns: serviceColumns, UserWrites: true, Claims: serviceClaims, CheckPermissions: servicePermit, Index: serviceIndex})
 	ConfigKind    = meta.Define[ConfigSpec, ConfigStatus](meta.Kind{Short: []string{"cm", "configmap"}, Columns: configColumns, UserWrites: true})

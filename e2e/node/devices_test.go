@@ -114,6 +114,6 @@ func TestExamplesOfDevices(t *testing.T) {
 	w := startNode(t, "--device", "serial=/dev/loop7")
 	w.Apply("---\napiVersion: warren.io/v1\nkind: Cluster\nmetadata: {name: warren}\nspec: {allow: [Privileged, HostNetwork]}\n")
 	w.Ctl("cluster", "set", "api-read=dashboard:Service,Task")
-	w.Ctl("cluster", "set", "docker-socket=log-viewer")
+	w.Ctl("cluster", "set", "docker-socket=log-viewer:all")
 	w.Ctl("apply", "-f", "../../manifests/privileged", "-f", "../../manifests/devices", "--wait")
 }

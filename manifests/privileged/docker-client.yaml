@@ -1,5 +1,5 @@
 # A service that reads Docker's API. apply rejects it unless the cluster grants it the socket:
-#   warrenctl cluster set docker-socket=log-viewer
+#   warrenctl cluster set docker-socket=log-viewer:all
 apiVersion: warren.io/v1
 kind: Service
 metadata: {name: log-viewer}
