@@ -64,6 +64,12 @@ type Project struct {
 	disabled map[string]bool
 	// services are the places of the services, by name.
 	services map[string]manifest.Document
+	// These are what the objects were made of.
+	files   []manifest.Text
+	options Options
+	tree    Tree
+	project *types.Project
+	missing []missing
 }
 
 // Place returns where a service, or the service of an Ingress, is written. For other objects it returns "" and 0.
@@ -122,7 +128,8 @@ func Load(ctx context.Context, files []manifest.Text, o Options) (*Project, erro
 		return nil, err
 	}
 	out := &Project{Name: label(c.project.Name), DockerName: c.project.Name, FormerImages: map[string]string{}, disabled: map[string]bool{},
-		services: map[string]manifest.Document{}, written: map[string]string{}, sources: c.sources}
+		services: map[string]manifest.Document{}, written: map[string]string{}, sources: c.sources,
+		files: files, options: o, tree: c.tree, project: c.project, missing: c.missing}
 	for name := range c.project.DisabledServices {
 		out.disabled[c.name(name)] = true
 	}
@@ -225,6 +232,7 @@ type converter struct {
 	// globalWriters counts the global services that write a volume.
 	globalWriters map[string]int
 	unset         []manifest.Problem // variables without a value
+	missing       []missing          // the same, with their names
 }
 
 // at returns a path in a Compose file.

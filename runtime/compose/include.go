@@ -32,6 +32,8 @@ type includer struct {
 	tree   Tree
 	budget *budget
 	name   string // of the project
+	// isPrivate, if not nil, selects the variables to mask.
+	isPrivate func(variable string) bool
 	// loads and bases count what was read and added; open are the files that are being loaded.
 	loads, bases int
 	open         []string
@@ -80,10 +82,10 @@ func (x *includer) model(ctx context.Context, d types.ConfigDetails, options ...
 	if err := x.budget.spendFiles(d.Environment, d.ConfigFiles...); err != nil {
 		return nil, err
 	}
-	m, err := loader.LoadModelWithContext(ctx, d, append(options, func(l *loader.Options) {
+	m, err := x.load(ctx, d, append(options, func(l *loader.Options) {
 		l.SetProjectName(x.name, true)
 		l.SkipInclude, l.ResolvePaths, l.ResourceLoaders = true, false, []loader.ResourceLoader{noFiles{}}
-	})...)
+	}))
 	if err != nil {
 		return nil, err
 	}

@@ -213,7 +213,7 @@ func (c *converter) notes(all []string, strict bool) {
 				p.Reason = fmt.Sprintf("$%[1]s is not set; set it in .env or in the values of the site, "+
 					"or write ${%[1]s:-} if it may be empty", found[1])
 			}
-			c.unset = append(c.unset, p)
+			c.unset, c.missing = append(c.unset, p), append(c.missing, missing{found[1], p})
 		}
 		c.warnings = append(c.warnings, p)
 	}

@@ -32,7 +32,8 @@ type Decrypted struct {
 // Size implements fs.FileInfo.
 func (d Decrypted) Size() int64 { return d.Length }
 
-// PrivateKey is the result of Stat for a file that has a private key, whatever its mode says: git does not keep that.
+// PrivateKey is the result of Stat for a file that has or may have a private key or a password, whatever its mode says:
+// git does not keep that, and a browser does not tell it.
 type PrivateKey struct{ fs.FileInfo }
 
 // isSecret reports whether a file belongs into a Secret: it is encrypted, has a private key, or others cannot read it.

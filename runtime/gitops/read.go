@@ -100,7 +100,8 @@ func (r *Repositories) read(ctx context.Context, c *localCopy, s *v1.GitSource, 
 	if err := commit.CheckDir(dirOf(s)); err != nil {
 		return nil, err
 	}
-	o := loader.Options{FS: commit.Files, Name: cloneName(s.Spec.URL), Recursive: true, Values: values, Most: v1.MaxSetObjects}
+	o := loader.Options{FS: commit.Files, Name: cloneName(s.Spec.URL), Recursive: true, Values: values, PublicValues: true,
+		Most: v1.MaxSetObjects}
 	d := sops.WithSecret(ctx, r.Sets.Store, s.Spec.Decryption.Secret, "spec.decryption.secret")
 	if s.Spec.IsLimited() {
 		view := boundary.OfSource(r.Sets.Store, s)

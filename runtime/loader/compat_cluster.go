@@ -155,6 +155,7 @@ func (r *Result) wasMadeFrom(applied meta.Object, loaded *v1.Service) bool {
 	if r.Project != nil && r.Project.FormerImages[s.Metadata.Name] == s.Spec.Image {
 		s.Spec.Image = loaded.Spec.Image
 	}
+	unhide(&s.Spec.TaskTemplate, &loaded.Spec.TaskTemplate)
 	has, written := imagesOf(s), imagesOf(loaded)
 	for i := range min(len(has), len(written)) {
 		if strings.HasPrefix(*has[i], *written[i]+"@") {

@@ -33,6 +33,7 @@ func (l *loader) convert(all layer) {
 	c := &conversion{loader: l, origins: map[string]origin{}}
 	for _, t := range all.texts {
 		if !l.isFull() && !c.isSpent() && l.ctx.Err() == nil {
+			c.noteValues(t)
 			c.warren(t)
 			c.collect(t)
 		}
@@ -41,7 +42,9 @@ func (l *loader) convert(all layer) {
 		c.generate(g)
 	}
 	c.kubernetes()
-	c.compose(all.projects)
+	if c.masked == nil { // a project masks itself
+		c.compose(all.projects)
+	}
 }
 
 // conversion converts manifests.
@@ -83,7 +86,7 @@ func (c *conversion) warren(t *text) {
 	if c.report(t.Name, err); len(texts) == 0 {
 		return
 	}
-	r := manifest.Reader{Values: t.values, Warn: c.warnAt, Files: func(_ string, entries []string) (map[string][]byte, error) {
+	r := manifest.Reader{Values: t.values, Masked: c.masked, Warn: c.warnAt, Files: func(_ string, entries []string) (map[string][]byte, error) {
 		c.out.Converted = true
 		return c.readFiles(t.Name, entries)
 	}}
@@ -103,7 +106,7 @@ func (c *conversion) collect(t *text) {
 		}
 		if t.values != nil && (p.edited || bytes.Contains(p.Text, []byte("${"))) {
 			for _, doc := range p.documents() {
-				c.report(t.Name, manifest.Substitute(t.Name, p.Section, doc, t.values))
+				c.report(t.Name, manifest.Reader{Values: t.values, Masked: c.masked}.Substitute(t.Name, p.Section, doc))
 				p.edited = true
 				substituted += manifest.ExpandedSize(doc)
 				if substituted > maxSubstitutedFile {

@@ -29,6 +29,8 @@ import (
 type Options struct {
 	// FS, if not nil, has all files. Then nothing else is read, and links cannot lead out of it.
 	FS fs.FS
+	// ModesUnknown says that the modes in FS are made up, so that each file may be one that only its owner can read.
+	ModesUnknown bool
 	// Name is the name of the top directory of FS. A Compose project in there is called so, unless it has a name.
 	Name string
 	// Stdin is read for the path "-".
@@ -37,6 +39,8 @@ type Options struct {
 	Recursive bool
 	// Values, if not nil, replace ${KEY} in all formats. They take precedence over the values of kustomizations, and over .env.
 	Values map[string]string
+	// PublicValues says that every viewer can read Values anyway, so that HideValues leaves them where they are.
+	PublicValues bool
 	// EnvFiles have more Values. For Compose files that are given by name they replace .env, as with docker compose.
 	EnvFiles []string
 	// Env is the environment of Compose projects, like os.Environ, and Profiles are their profiles.
@@ -55,6 +59,8 @@ type Options struct {
 	earlierSites []string
 	// uncorrected converts services as release 0.2.3 did.
 	uncorrected bool
+	// masked is manifest.Reader.Masked. With it, the result has the objects that could be read, even after a mistake.
+	masked func(variable string) bool
 }
 
 // Result is what a tree holds.
@@ -84,6 +90,16 @@ func (r *Result) Builds() (all []compose.Build) {
 	return all
 }
 
+// CheckAllSet refuses the Compose projects that would be deployed with an empty text for a variable that is not set.
+func (r *Result) CheckAllSet(ctx context.Context) error {
+	for _, p := range r.projects {
+		if err := p.CheckAllSet(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // CheckBuilds adds to the Problems of each build.
 func (r *Result) CheckBuilds(check func(compose.Build) []manifest.Problem) {
 	for _, p := range r.projects {
@@ -103,6 +119,8 @@ type input struct {
 	corrected []string
 	// correctedProjects are those that release 0.2.3 converted differently.
 	correctedProjects []*compose.Project
+	// hasPrivateValues is set if manifests were read with any.
+	hasPrivateValues bool
 }
 
 // File is a file that was read.
@@ -184,7 +202,7 @@ func loadTree(ctx context.Context, o Options, t *tree, paths []string) (*Result,
 		}
 	}
 	l.tree.tidy(l.out.Warnings)
-	if err == nil {
+	if err == nil || o.masked != nil {
 		return l.out, nil
 	}
 	l.out.Documents = nil

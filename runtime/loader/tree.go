@@ -39,6 +39,8 @@ type tree struct {
 	fsys    fs.FS
 	root    string // the absolute name of fsys
 	decrypt func(name string, data []byte) ([]byte, error)
+	// modesUnknown is Options.ModesUnknown.
+	modesUnknown bool
 
 	files   map[string]*content // by absolute name
 	visited map[string]bool
@@ -55,7 +57,7 @@ type content struct {
 }
 
 func newTree(o Options) *tree {
-	t := &tree{fsys: o.FS, decrypt: o.Decrypt, files: map[string]*content{}, visited: map[string]bool{}}
+	t := &tree{fsys: o.FS, decrypt: o.Decrypt, modesUnknown: o.ModesUnknown, files: map[string]*content{}, visited: map[string]bool{}}
 	if o.FS != nil {
 		t.root, _ = filepath.Abs(virtualTop + cmp.Or(strings.Trim(path.Base("/"+o.Name), "/."), "default")) // only adds a drive
 	}
@@ -143,7 +145,7 @@ func (t *tree) Stat(name string) (fs.FileInfo, error) {
 	}
 	if c := t.load(name); c.Encrypted {
 		return compose.Decrypted{FileInfo: info, Length: int64(len(c.plain))}, nil
-	} else if hasPrivateKey(c.plain) {
+	} else if t.modesUnknown || hasPrivateKey(c.plain) {
 		return compose.PrivateKey{FileInfo: info}, nil
 	}
 	return info, nil

@@ -12,8 +12,8 @@ import (
 	"warren.io/warren/runtime/internal/unfilled"
 )
 
-// checkVariables warns of the unfilled variables that a step brings in, and fails if one replaces a real value.
-// Managers refuse that themselves, but only since 0.2.6. written is the step's object with the values of its secrets.
+// checkVariables refuses the unfilled variables that a step brings in, and warns of those that a script may mean. Managers refuse
+// only those that replace a real value, and only since 0.2.6. written is the step's object with the values of its secrets.
 func (s *Step) checkVariables(written meta.Object, before State) (findings []Finding, _ error) {
 	if s.To == nil || !s.writes() {
 		return nil, nil
@@ -23,7 +23,7 @@ func (s *Step) checkVariables(written meta.Object, before State) (findings []Fin
 		isHidden := u.Before == unfilled.HiddenValue
 		switch {
 		case isHidden && digestOfKey(s.From, u.Key) == digestOfKey(s.To, u.Key):
-		case u.Destroys(), isHidden && !u.InFile && !managersCheckVariables(before):
+		case u.IsMissing(), isHidden && !u.InFile && !managersCheckVariables(before):
 			refused = append(refused, u)
 		case u.InFile && u.Before == unfilled.Nothing:
 		default:

@@ -287,7 +287,9 @@ func (r *reader) substitute(file string, before int, n *yaml.Node) (ok bool) {
 				return found[1:]
 			}
 			value, known := r.Values[parts[1]]
-			added += len(value)
+			if added += len(value); value != "" && r.masks(n, path, parts[1]) {
+				value = Mask
+			}
 			switch {
 			case added > maxSubstituted:
 				return ""

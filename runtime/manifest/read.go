@@ -29,6 +29,8 @@ type Reader struct {
 	Most int
 	// Values, if not nil, replace ${KEY} in texts.
 	Values map[string]string
+	// Masked, if not nil, selects the Values for which variables, commands and the contents of Configs get Mask.
+	Masked func(name string) bool
 	// Files, if not nil, returns the content of spec.files of a Config in a file. Without it that field is a mistake.
 	Files func(file string, entries []string) (map[string][]byte, error)
 }

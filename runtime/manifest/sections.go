@@ -38,7 +38,12 @@ func (s Section) Documents() (all []*yaml.Node, err error) {
 
 // Substitute replaces variables in a document of another format, as Values does. Mistakes are returned as *Problems.
 func Substitute(file string, s Section, doc *yaml.Node, values map[string]string) error {
-	r := &reader{Reader: Reader{Values: values}, last: s.Before + bytes.Count(s.Text, []byte("\n")) + 1}
+	return Reader{Values: values}.Substitute(file, s, doc)
+}
+
+// Substitute is like the function of that name, with the Values of a Reader.
+func (x Reader) Substitute(file string, s Section, doc *yaml.Node) error {
+	r := &reader{Reader: x, last: s.Before + bytes.Count(s.Text, []byte("\n")) + 1}
 	r.substitute(file, s.Before, doc)
 	return r.problems.err()
 }

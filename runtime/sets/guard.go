@@ -46,8 +46,8 @@ func (s Store) checkVariables(ctx context.Context, objects []meta.Object, plan m
 	written := undo.Index(objects)
 	var wrong []error
 	for _, step := range plan.Steps {
-		if o := written[step.Key]; o != nil && step.Action == manifest.Configured {
-			wrong = append(wrong, unfilled.Check(ctx, s.Store, o))
+		if o := written[step.Key]; o != nil && (step.Action == manifest.Created || step.Action == manifest.Configured) {
+			wrong = append(wrong, unfilled.CheckFile(ctx, s.Store, o))
 		}
 	}
 	return errors.Join(wrong...)

@@ -34,7 +34,7 @@ func seenByTasks(objects []meta.Object) map[string]string {
 			}
 		}
 	}
-	maps.DeleteFunc(all, func(key, _ string) bool { return strings.Contains(key, ".sops/") })
+	maps.DeleteFunc(all, func(key, _ string) bool { return strings.Contains(key, ".sops/") || strings.Contains(key, "-private.") })
 	return all
 }
 

@@ -13,6 +13,7 @@ import (
 	"warren.io/warren/runtime/compose"
 	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/store"
 )
 
 // Load is loader.Load for a tree that may have encrypted files. It sets Options.Decrypt.
@@ -56,6 +57,9 @@ func (d *Decrypter) Load(ctx context.Context, o loader.Options, paths ...string)
 	if err == nil {
 		err = d.keepUnmarked(r)
 	}
+	if err == nil {
+		err = d.hideValues(ctx, r)
+	}
 	if err != nil {
 		r.Documents = nil
 		return r, err
@@ -63,6 +67,18 @@ func (d *Decrypter) Load(ctx context.Context, o loader.Options, paths ...string)
 	d.dropGranted(ctx, r)
 	r.CheckBuilds(d.checkBuild)
 	return r, nil
+}
+
+// hideValues moves the values of the env files that are not encrypted to Secrets, too.
+func (d *Decrypter) hideValues(ctx context.Context, r *loader.Result) error {
+	site := loader.Site{Submitted: d.submitted}
+	if d.connect != nil {
+		site.Connect = func() (store.Store, error) {
+			d.usedCluster = true
+			return d.connect()
+		}
+	}
+	return r.HideValues(ctx, site)
 }
 
 // checkBuild refuses a build with an encrypted value, in whose place the builder would get a token.

@@ -35,7 +35,12 @@ func (w *worker) PreStop() error {
 	w.inPreStop.Store(true)
 	go func() {
 		var output taskexec.OutputTail
-		switch code, err := w.h.exec.Run(ctx, w.name, host.Command{Args: command, Stdout: &output, Stderr: &output}); {
+		var code int
+		args, err := w.h.sources.FillIn(w.name, command)
+		if err == nil {
+			code, err = w.h.exec.Run(ctx, w.name, host.Command{Args: args, Stdout: &output, Stderr: &output})
+		}
+		switch {
 		case err != nil:
 			ended <- "could not be run: " + err.Error()
 		case code != 0:

@@ -109,6 +109,10 @@ func (h *Host) suspectShim(task string) {
 func (h *Host) probeCommand(life context.Context, task string) func(context.Context, []string) (int, string, error) {
 	prober := h.exec.NewProber(life, task)
 	return func(ctx context.Context, command []string) (int, string, error) {
+		command, err := h.sources.FillIn(task, command)
+		if err != nil {
+			return 0, "", err
+		}
 		silent := make(chan bool, 1)
 		inTime := context.AfterFunc(ctx, func() { // Run may return only when the shim is back
 			isSilent := life.Err() == nil && h.shims.IsSilent(task)

@@ -11,17 +11,25 @@ import (
 
 // Check fails if an object would destroy a value that it has in a store, which has to decrypt Secrets.
 func Check(ctx context.Context, in store.Store, written meta.Object) error {
+	return check(ctx, in, written, Use.Destroys)
+}
+
+// CheckFile is Check for an object from a file, which also must not bring a new value that lacks its variable.
+func CheckFile(ctx context.Context, in store.Store, written meta.Object) error {
+	return check(ctx, in, written, Use.IsMissing)
+}
+
+func check(ctx context.Context, in store.Store, written meta.Object, isRefused func(Use) bool) error {
 	if treeOf(written) == nil && len(Find(nil, written)) == 0 { // most writes need no read
 		return nil
 	}
 	old, err := in.Get(ctx, written.Key())
 	if errors.Is(err, store.ErrNotFound) {
-		return nil
-	}
-	if err != nil {
+		old = nil
+	} else if err != nil {
 		return err
 	}
-	return Refuse(written.Key(), slices.DeleteFunc(Find(old, written), func(u Use) bool { return !u.Destroys() }))
+	return Refuse(written.Key(), slices.DeleteFunc(Find(old, written), func(u Use) bool { return !isRefused(u) }))
 }
 
 // Guard is a store that passes each write through Check.

@@ -53,6 +53,9 @@ type Use struct {
 // Destroys reports whether the variable certainly replaces a real value by mistake.
 func (u Use) Destroys() bool { return u.Before == RealValue && !u.InFile }
 
+// IsMissing reports whether the variable certainly stands for a value that its file has not got.
+func (u Use) IsMissing() bool { return u.Before != HiddenValue && !u.InFile }
+
 // Advice says how to fill the variable in, and how to insist on it.
 func (u Use) Advice() string {
 	return fmt.Sprintf("give it a value (--env-file, site each --list, or substitute in a GitSource), "+
@@ -68,14 +71,49 @@ func Find(old, written meta.Object) []Use {
 	}
 	is := treeOf(written)
 	_, isOfCompose := written.Meta().Annotations[v1.AnnotationCompose] // which has filled in all but the escaped ones
-	if is == nil || old == nil || isOfCompose || isUndo(old, written) {
+	if is == nil || isOfCompose || old != nil && isUndo(old, written) {
 		return nil
 	}
 	var was any
-	data, _ := json.Marshal(old.SpecOf()) // it was stored like this
-	_ = json.Unmarshal(data, &was)
+	if old != nil {
+		data, _ := json.Marshal(old.SpecOf()) // it was stored like this
+		_ = json.Unmarshal(data, &was)
+	}
 	f.walk("spec", was, is)
-	return f.uses
+	return slices.DeleteFunc(f.uses, func(u Use) bool { return u.Before == Nothing && isForProgram(written, u) })
+}
+
+// isForProgram reports whether a new variable is most likely one that a task's program fills in: its task has another of
+// that name, or the file was written for Kubernetes, which fills in none.
+func isForProgram(o meta.Object, u Use) bool {
+	if t := v1.TemplateOf(o); t != nil {
+		for v := range t.AllEnv() {
+			if v.Name == u.Name && !strings.Contains(v.Value, "${") {
+				return true
+			}
+		}
+	}
+	return o.Meta().Annotations[v1.AnnotationKubernetes] != ""
+}
+
+// Declare says that a Secret means all its variables literally.
+func Declare(s *v1.Secret) {
+	var names []string
+	for _, data := range s.Spec.Data.Values {
+		names = append(names, namesIn(string(data))...)
+	}
+	for _, text := range s.Spec.StringData.Values {
+		names = append(names, namesIn(text)...)
+	}
+	slices.Sort(names)
+	s.Metadata.Annotate(Annotation, strings.Join(slices.Compact(names), ","))
+}
+
+func namesIn(text string) (names []string) {
+	for _, found := range variable.FindAllStringSubmatch(strings.TrimSpace(text), -1) {
+		names = append(names, found[1]+found[2])
+	}
+	return names
 }
 
 // isUndo reports whether a service goes back to a template that it has had.
@@ -100,7 +138,11 @@ func Refuse(key meta.Key, uses []Use) error {
 	}
 	invalid := &store.InvalidError{Key: key}
 	for _, u := range uses {
-		invalid.Add(u.Path, "the unfilled variable ${%s} would replace a real value; %s", u.Name, u.Advice())
+		if u.Before == Nothing {
+			invalid.Add(u.Path, "the variable ${%s} is not set; %s", u.Name, u.Advice())
+		} else {
+			invalid.Add(u.Path, "the unfilled variable ${%s} would replace a real value; %s", u.Name, u.Advice())
+		}
 	}
 	return invalid
 }
@@ -114,10 +156,7 @@ func Guarded(path, text string) (names []string) {
 	if isTemplate || !isUsersKey && slices.Contains(expanding, field) {
 		return nil
 	}
-	for _, found := range variable.FindAllStringSubmatch(text, -1) {
-		names = append(names, found[1]+found[2])
-	}
-	return names
+	return namesIn(text)
 }
 
 type finder struct {
@@ -133,8 +172,9 @@ func (f *finder) add(u Use, was, is string) {
 	if was != "" {
 		u.Before = RealValue
 	}
+	isNewFile := was == "" && u.Key == "" && strings.HasSuffix(is, "\n")
 	is = strings.TrimSpace(is)
-	u.InFile = strings.Contains(is, "\n")
+	u.InFile = isNewFile || strings.Contains(is, "\n")
 	if u.InFile && u.Key != "" {
 		if lines := overwritingLines(was, is); f.hasUndeclared(lines) {
 			is, u.InFile = lines, false
@@ -196,14 +236,18 @@ func (f *finder) secret(old meta.Object, written *v1.SecretSpec) {
 func (f *finder) walk(path string, was, is any) {
 	switch is := is.(type) {
 	case string:
-		if text, _ := was.(string); text != "" {
-			f.add(Use{Path: path}, text, is)
-		}
+		text, _ := was.(string)
+		f.add(Use{Path: path}, text, is)
 	case map[string]any:
 		fields, _ := was.(map[string]any)
 		for _, name := range meta.SortedKeys(is) {
-			if isUsersKey := path == "spec.data"; isUsersKey || !slices.Contains(expanding, name) {
-				f.walk(path+"."+name, fields[name], is[name])
+			before := fields[name]
+			if secret, _ := fields["secret"].(string); name == "value" && secret != "" {
+				before = secret // the variable has had its value from there
+			}
+			hadPrivateValue := v1.RefersToPrivate(fmt.Sprint(before))
+			if isUsersKey := path == "spec.data"; isUsersKey || hadPrivateValue || !slices.Contains(expanding, name) {
+				f.walk(path+"."+name, before, is[name])
 			}
 		}
 	case []any:

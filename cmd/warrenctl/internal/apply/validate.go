@@ -75,6 +75,9 @@ func LoadForNewCluster(p *ctl.Program, c *cli.Context, values map[string]string)
 	o.Values = values
 	keys := sops.NewDecrypter(func() (sops.Keys, error) { return sops.UserKeys(p.Getenv) })
 	read, err := keys.Load(c.Context, o, ctl.FileNames(c)...)
+	if err == nil {
+		err = read.CheckAllSet(c.Context)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -111,6 +114,9 @@ func loadWithOptionalKeys(p *ctl.Program, c *cli.Context) (read *loader.Result, 
 	read, err = ctl.LoadWith(c, d, ctl.LoadOptions(p, c))
 	for _, name := range d.Unopened() {
 		p.Note("warning: %s: its encrypted values and its MAC are not checked; for that, set SOPS_AGE_KEY_FILE", name)
+	}
+	if err == nil {
+		err = read.CheckAllSet(c.Context)
 	}
 	if err == nil {
 		ctl.PrintRemarks(p, read.Listing)

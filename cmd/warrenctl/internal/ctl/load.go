@@ -90,6 +90,9 @@ func load(p *Program, c *cli.Context, connect func() (store.Store, error)) (*loa
 	if err == nil && p.Listed != nil {
 		err = checkAllSet(read)
 	}
+	if err == nil {
+		err = read.CheckAllSet(c.Context)
+	}
 	p.explainEmptyCells(err)
 	if err == nil {
 		shown := read.Listing

@@ -40,7 +40,7 @@ func (u *Upload) load(ctx context.Context, connect func() (store.Store, error)) 
 		return nil, ctx.Err()
 	}
 	o := loader.BundleOptions(&u.Tree, u.Files)
-	o.Values, o.MostBytes = u.Values, store.MaxCommit
+	o.Values, o.MostBytes, o.ModesUnknown = u.Values, store.MaxCommit, true
 	d := sops.NewDecrypter(func() (sops.Keys, error) { return sops.Keys{}, errNoKeys })
 	d.CompareWith(connect)
 	read, err := d.Load(ctx, o, u.Tree.Paths...)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -190,4 +191,27 @@ func (s Store) WriteEnvironment(task string, e *Environment, usr specs.User) err
 		}
 	}
 	return nil
+}
+
+// FillIn returns the command of a check or a hook with the values of its private words, as WriteEnvironment has written them.
+func (s Store) FillIn(task string, command []string) ([]string, error) {
+	if !slices.ContainsFunc(command, v1.RefersToPrivate) {
+		return command, nil
+	}
+	data, err := os.ReadFile(filepath.Join(s.Path(task), runtimespec.EnvFile))
+	if err != nil {
+		return nil, fmt.Errorf("read variables from secrets: %w", err)
+	}
+	values := map[string]string{}
+	for variable := range strings.SplitSeq(string(data), "\x00") {
+		name, value, _ := strings.Cut(variable, "=")
+		values["$("+name+")"] = value
+	}
+	filled := slices.Clone(command)
+	for i, word := range command {
+		if value, known := values[word]; known && v1.PrivateWord(word) != "" {
+			filled[i] = value
+		}
+	}
+	return filled, nil
 }

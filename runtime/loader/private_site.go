@@ -1,0 +1,105 @@
+package loader
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/nilmap"
+	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/store"
+)
+
+// Site is where files are about to be applied. The zero value is none.
+type Site struct {
+	// Connect is called only if the outcome depends on the cluster.
+	Connect func() (store.Store, error)
+	// Submitted returns the objects that the files gave before, if nobody has asked to apply them again.
+	Submitted func(*Result) ([]meta.Object, error)
+}
+
+// deployed says which private values a site cannot hide, since that would change what runs there.
+type deployed struct {
+	Site
+	ctx  context.Context
+	read *Result
+
+	listed    map[string][]meta.Object // by kind
+	submitted map[meta.Key]meta.Object
+	err       error
+}
+
+func (d *deployed) list(kind string) []meta.Object {
+	all, known := d.listed[kind]
+	if known || d.Connect == nil || d.err != nil {
+		return all
+	}
+	in, err := d.Connect()
+	if err == nil {
+		all, err = manifest.ListKinds(d.ctx, in, kind)
+	}
+	if !errors.Is(err, store.ErrForbidden) { // whoever may not read the site cannot apply to it either, and is told so then
+		d.err = err
+	}
+	nilmap.Set(&d.listed, kind, all)
+	return all
+}
+
+// before returns the template that the same files gave a workload, if they are read again unasked. Otherwise it returns nil.
+func (d *deployed) before(o meta.Object) *v1.TaskTemplate {
+	if d.submitted == nil && d.Submitted != nil {
+		all, err := d.Submitted(d.read)
+		d.submitted, d.err = map[meta.Key]meta.Object{}, errors.Join(d.err, err)
+		for _, earlier := range all {
+			d.submitted[earlier.Key()] = earlier
+		}
+	}
+	return v1.TemplateOf(d.submitted[o.Key()])
+}
+
+// keepsAsItIs reports whether a workload was deployed with its values in the clear, and must not change for their sake:
+// a kiosk replaces no task at its start, and a job would run again.
+func (d *deployed) keepsAsItIs(o meta.Object) bool {
+	if t := d.before(o); t != nil {
+		return !hidesValues(t)
+	}
+	job, isJob := o.(*v1.Job)
+	return isJob && slices.ContainsFunc(d.list(v1.JobKind.Name), func(other meta.Object) bool {
+		t := v1.TemplateOf(other)
+		isSameImage := t.Image == job.Spec.Image || strings.HasPrefix(t.Image, job.Spec.Image+"@")
+		return isSameWorkload(job, other) && isSameImage && !hidesValues(t) && slices.Equal(t.Env, job.Spec.Env) &&
+			slices.Equal(t.Command, job.Spec.Command) && slices.Equal(t.Args, job.Spec.Args)
+	})
+}
+
+// isSameWorkload also recognizes one from Kubernetes that has another name in the cluster.
+func isSameWorkload(loaded, stored meta.Object) bool {
+	origin := loaded.Meta().Annotations[v1.AnnotationKubernetes]
+	return loaded.Key() == stored.Key() || origin != "" && origin == stored.Meta().Annotations[v1.AnnotationKubernetes]
+}
+
+// fillsInChecks reports whether the checks of a workload can have private words.
+func (d *deployed) fillsInChecks(o meta.Object) bool {
+	if t := d.before(o); t != nil {
+		return t.HasPrivateChecks()
+	}
+	return !slices.ContainsFunc(d.list(v1.NodeKind.Name), func(o meta.Object) bool {
+		n := o.(*v1.Node)
+		return n.Status.Version != "" && !meta.Supports(v1.EffectiveRelease(n), "Since 0.2.7.")
+	})
+}
+
+// hasOtherUsers reports whether something that is not in the files needs a Config.
+func (d *deployed) hasOtherUsers(config meta.Key) bool {
+	loaded := d.read.Objects()
+	isOther := func(o meta.Object) bool {
+		t := v1.LiveTemplateOf(o)
+		uses := needsAsConfig(o, config.Name) || t != nil && refersTo(t, config)
+		return uses && !slices.ContainsFunc(loaded, func(own meta.Object) bool { return isSameWorkload(own, o) })
+	}
+	kinds := []string{v1.ServiceKind.Name, v1.CronJobKind.Name, v1.GitSourceKind.Name}
+	return slices.ContainsFunc(kinds, func(kind string) bool { return slices.ContainsFunc(d.list(kind), isOther) })
+}
