@@ -46,6 +46,9 @@ func valuesUnknownTo(o meta.Object, release string) (unknown []string) {
 	case *Revision:
 		t = &o.Spec.Template
 	}
+	if t != nil && t.HasPrivateChecks() && !meta.Supports(release, "Since 0.2.7.") {
+		unknown = append(unknown, "a private value in a check")
+	}
 	if t == nil || meta.Supports(release, "Since 0.2.4.") {
 		return unknown
 	}

@@ -17,7 +17,7 @@ import (
 func RolesFor(kind string) kinds.Roles { return kinds.Of(kind).Roles }
 
 // person is the store as a viewer or an operator sees and writes it. Rights are for whole kinds, so only the
-// few objects with addresses have to be decoded, and only for a viewer.
+// few objects with addresses or former values have to be decoded, and only for a viewer.
 type person struct {
 	store.Store
 	caller   Caller
@@ -112,8 +112,8 @@ func (p person) ListRaw(ctx context.Context, kinds ...string) ([]store.RawObject
 		if !p.canRead(raw.Key) {
 			continue
 		}
-		if p.caller.Role == v1.RoleViewer && mask.HasAddress(raw.Key.Kind) {
-			if raw.JSON = withoutAddresses(raw.JSON); raw.JSON == nil {
+		if p.caller.Role == v1.RoleViewer && mask.MayHideFromViewers(raw.Key.Kind, raw.JSON) {
+			if raw.JSON = forViewers(raw.JSON); raw.JSON == nil {
 				continue
 			}
 		}

@@ -11,13 +11,13 @@ import (
 // masked returns an object, which may be nil, as a technician sees it.
 func masked(o meta.Object) meta.Object { return mask.Object(o) }
 
-// withoutAddresses returns a stored object as a viewer sees it, or nil if it is damaged.
-func withoutAddresses(stored []byte) []byte {
+// forViewers returns a stored object as a viewer sees it, or nil if it is damaged.
+func forViewers(stored []byte) []byte {
 	o, err := v1.Kinds.Decode(stored)
 	if err != nil {
 		return nil
 	}
-	text, _ := meta.Encode(mask.Addresses(o)) // what was decoded can be encoded
+	text, _ := meta.Encode(mask.For(v1.RoleViewer, o)) // what was decoded can be encoded
 	return text
 }
 

@@ -107,11 +107,14 @@ func newSecret(of meta.Object) *v1.Secret {
 	return secret
 }
 
+// HoldsPrivateValues reports whether a key is that of a Secret that HideValues makes.
+func HoldsPrivateValues(key meta.Key) bool {
+	return key.Kind == v1.SecretKind.Name && strings.Contains(key.Name, privateInfix)
+}
+
 // hidesValues reports whether a template has been through HideValues, and had private values.
 func hidesValues(t *v1.TaskTemplate) bool {
-	return slices.ContainsFunc(t.SourceUses(), func(u v1.SourceUse) bool {
-		return u.From.Kind == v1.SecretKind.Name && strings.Contains(u.From.Name, privateInfix)
-	})
+	return slices.ContainsFunc(t.SourceUses(), func(u v1.SourceUse) bool { return HoldsPrivateValues(u.From) })
 }
 
 func refersTo(t *v1.TaskTemplate, source meta.Key) bool {

@@ -11,8 +11,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/rogpeppe/go-internal/diff"
-
-	v1 "warren.io/warren/apis/v1"
 )
 
 // FieldDiff is a FieldChange as it is shown to users. Invisible characters are escaped as in Go, such as \r.
@@ -26,10 +24,6 @@ type FieldDiff struct {
 // Diff returns the change as it is shown to users. It takes O(n log n) time for n lines.
 func (c FieldChange) Diff() FieldDiff {
 	d := FieldDiff{Path: visible(c.Path)}
-	if c.becomesPrivate() {
-		d.From, d.To = "(not shown)", visible(c.To)
-		return d
-	}
 	was, is, isFile := c.contents()
 	if !isFile && !strings.Contains(was+is, "\n") {
 		d.From, d.To = visible(c.From), visible(c.To)
@@ -46,14 +40,6 @@ func (c FieldChange) Diff() FieldDiff {
 		d.Lines = append(d.Lines, visible(strings.TrimSuffix(line, "\n")))
 	}
 	return d
-}
-
-// becomesPrivate reports whether a value moves to a Secret, so that the former one must not be shown either.
-func (c FieldChange) becomesPrivate() bool {
-	isPrivate := func(value string) bool {
-		return v1.RefersToPrivate(value) || strings.Contains(c.Path, "env[") && strings.Contains(value, " of secret/")
-	}
-	return c.From != "" && !isPrivate(c.From) && isPrivate(c.To)
 }
 
 // contents returns the two values as texts to compare. isFile is set for binaryData, which also has all text that is

@@ -33,10 +33,19 @@ func Changes(from, to meta.Object) []FieldChange {
 		_, was := a[path]
 		_, is := b[path]
 		if was != is || a[path] != b[path] {
-			out = append(out, FieldChange{Path: path, From: shownA[path], To: shownB[path]})
+			c := FieldChange{Path: path, From: shownA[path], To: shownB[path]}
+			if c.From != "" && !isPrivate(path, c.From) && isPrivate(path, c.To) { // the former value may still be the password
+				c.From = "(hidden)"
+			}
+			out = append(out, c)
 		}
 	}
 	return out
+}
+
+// isPrivate reports whether a value from flat is taken from a Secret, or a part of it.
+func isPrivate(path, value string) bool {
+	return v1.RefersToPrivate(value) || strings.Contains(path, ".env[") && strings.Contains(value, " of secret/")
 }
 
 // flat returns the leaves of spec, labels and annotations by path.

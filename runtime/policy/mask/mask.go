@@ -1,5 +1,5 @@
 // Package mask hides from technicians the values into which users write passwords, and from viewers the tokens in
-// addresses. The API masks what it answers, and diff the files that it compares with those answers.
+// addresses and former values. The API masks what it answers, and diff the files that it compares with those answers.
 package mask
 
 import (
@@ -20,7 +20,7 @@ func For(role v1.Role, o meta.Object) meta.Object {
 	case v1.RoleTechnician:
 		return Object(o)
 	case v1.RoleViewer:
-		return Addresses(o)
+		return Addresses(formerValues(o))
 	default:
 		return o
 	}
