@@ -3,9 +3,19 @@ package v1
 import (
 	"slices"
 	"strconv"
+	"strings"
 
 	"warren.io/warren/apis/meta"
 )
+
+// PrivateInfix is in the names of the Secrets that hold the values from env files for a workload or a Config. Its dash keeps
+// them among the names of a project that is called like its service.
+const PrivateInfix = "-private."
+
+// HoldsPrivateValues reports whether a key is that of such a Secret.
+func HoldsPrivateValues(key meta.Key) bool {
+	return key.Kind == SecretKind.Name && strings.Contains(key.Name, PrivateInfix)
+}
 
 // PrivateVariable returns the name of a variable that holds a private part of a command, or of another variable.
 func PrivateVariable(n int) string { return "WARREN_VALUE_" + strconv.Itoa(n) }

@@ -223,6 +223,9 @@ func settle(ctx context.Context, mem *memstore.Store, c store.Change) {
 		}
 		s.Status = v1.ServiceStatus{ObservedGeneration: s.Metadata.Generation, Desired: n, Tasks: n, Updated: n, Ready: n, Image: v1.ServiceImage{Template: hash},
 			Conditions: meta.Conditions{{Type: v1.ConditionAvailable, Status: meta.True}}}
+		if _, pinned := s.Spec.Sources(); len(pinned) > 0 {
+			s.Status.Inputs = &v1.ServiceInputs{Template: hash}
+		}
 		_, _ = mem.Commit(ctx, append(readyTasks(s), store.UpdateOp(s))...) // a conflict brings another change
 	}
 }

@@ -122,7 +122,7 @@ func (c colleague) deployShop() {
 	c.holds("document.activeElement.ariaLabel === 'Value of PASSWORD'")
 	c.paste("correct-horse")
 	c.click("#deploy-preview")
-	c.sees("#deploy-diff", `^\+ volume/shop-data \+ secret/shop-password \+ service/shop-web$`)
+	c.sees("#deploy-diff", `^\+ volume/shop-data \+ secret/shop-password \+ secret/shop-web-private.env \+ service/shop-web$`)
 	c.sees("#deploy-command", "apply -f compose.yaml --set shop --wait$")
 	c.look("deploy-preview")
 	c.click("#deploy-confirm")

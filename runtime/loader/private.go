@@ -89,14 +89,11 @@ type hiding struct {
 	secrets map[meta.Key]*v1.Secret
 }
 
-// privateInfix is in the names of those Secrets. Its dash keeps them among the names of a project that has its service's name.
-const privateInfix = "-private."
-
 // newSecret returns the empty Secret for the private values of an object.
 func newSecret(of meta.Object) *v1.Secret {
-	name, suffix := of.Key().Name, privateInfix+strings.ToLower(of.Key().Kind)
+	name, suffix := of.Key().Name, v1.PrivateInfix+strings.ToLower(of.Key().Kind)
 	if of.Key().Kind == v1.ServiceKind.Name {
-		suffix = privateInfix + "env"
+		suffix = v1.PrivateInfix + "env"
 	}
 	if len(name+suffix) > meta.MaxName {
 		sum := sha256.Sum256([]byte(name))
@@ -107,14 +104,9 @@ func newSecret(of meta.Object) *v1.Secret {
 	return secret
 }
 
-// HoldsPrivateValues reports whether a key is that of a Secret that HideValues makes.
-func HoldsPrivateValues(key meta.Key) bool {
-	return key.Kind == v1.SecretKind.Name && strings.Contains(key.Name, privateInfix)
-}
-
 // hidesValues reports whether a template has been through HideValues, and had private values.
 func hidesValues(t *v1.TaskTemplate) bool {
-	return slices.ContainsFunc(t.SourceUses(), func(u v1.SourceUse) bool { return HoldsPrivateValues(u.From) })
+	return slices.ContainsFunc(t.SourceUses(), func(u v1.SourceUse) bool { return v1.HoldsPrivateValues(u.From) })
 }
 
 func refersTo(t *v1.TaskTemplate, source meta.Key) bool {

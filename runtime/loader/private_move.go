@@ -228,7 +228,7 @@ func unhide(applied, loaded *v1.TaskTemplate) {
 		applied.Startup, applied.Readiness, applied.Liveness, applied.PreStop = loaded.Startup, loaded.Readiness, loaded.Liveness, loaded.PreStop
 	}
 	for i := range min(len(applied.Mounts), len(loaded.Mounts)) {
-		if strings.Contains(applied.Mounts[i].Secret, privateInfix) {
+		if strings.Contains(applied.Mounts[i].Secret, v1.PrivateInfix) {
 			applied.Mounts[i] = loaded.Mounts[i]
 		}
 	}

@@ -35,8 +35,11 @@ func (r Removal) Objects() (keys []meta.Key) {
 	})
 }
 
-// IsWritten reports whether the files have an object, or there are none to ask.
-func (r Removal) IsWritten(k meta.Key) bool { return r.Files == nil || r.written(k) != nil }
+// IsWritten reports whether the files have an object, or there are none to ask. Without their variables, they do not
+// tell the Secrets for the values of those.
+func (r Removal) IsWritten(k meta.Key) bool {
+	return r.Files == nil || r.written(k) != nil || v1.HoldsPrivateValues(k)
+}
 
 func (r Removal) written(k meta.Key) meta.Object {
 	if i := slices.IndexFunc(r.Files, func(o meta.Object) bool { return o.Key() == k }); i >= 0 {

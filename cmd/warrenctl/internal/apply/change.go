@@ -138,7 +138,7 @@ func (x *change) maskAsStored() {
 	case x.dry.Role == v1.RoleViewer && !slices.EqualFunc(written, x.objects, func(a, b meta.Object) bool { return !meta.SpecChanged(a, b) }):
 		x.p.Note("note: addresses that are hidden from viewers are not compared")
 	}
-	isPrivate := func(o meta.Object) bool { return loader.HoldsPrivateValues(o.Key()) }
+	isPrivate := func(o meta.Object) bool { return v1.HoldsPrivateValues(o.Key()) }
 	if x.dry.ReadOnly && slices.ContainsFunc(x.objects, isPrivate) {
 		x.objects = slices.DeleteFunc(x.objects, isPrivate)
 		x.p.Note("note: values from env files and from the environment are not compared: that takes the role operator")
