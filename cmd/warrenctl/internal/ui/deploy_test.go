@@ -98,6 +98,12 @@ func (d *deploySite) apply(q deployment) {
 func (d *deploySite) stored() string {
 	all, _, _ := d.mem.List(d.t.Context())
 	text, _ := json.Marshal(all)
+	for _, o := range all {
+		if secret, ok := o.(*v1.Secret); ok {
+			values, _ := v1.ValuesOf(secret)
+			text = fmt.Appendf(text, "\n%s: %s", o.Key(), values)
+		}
+	}
 	return string(text)
 }
 
@@ -170,6 +176,9 @@ func TestUploadedFilesAndVariablesAreUsed(t *testing.T) {
 		if !strings.Contains(d.stored(), want) {
 			t.Errorf("%s is not in %s", want, d.stored())
 		}
+	}
+	if public, _, _ := strings.Cut(d.stored(), "\n"); strings.Contains(public, "from-") {
+		t.Errorf("a value of a variable or an uploaded file is outside the Secrets: %s", public)
 	}
 	if strings.Contains(d.stored(), "compose-project") {
 		t.Errorf("the volume differs from that of warrenctl apply: %s", d.stored())
