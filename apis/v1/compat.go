@@ -89,6 +89,8 @@ var featureSince = map[Feature]string{
 	FeatureStandbySets: "0.2.7",
 
 	FeatureImageVolumes: "0.2.7",
+
+	FeatureFirewalls: "0.2.7",
 }
 
 // versionHas reports whether the release of a version came with a feature.

@@ -92,6 +92,8 @@ const (
 	FeatureStandbySets Feature = "StandbySets" // it copies the volumes of a task at one instant, and knows status.standby.copy.set
 
 	FeatureImageVolumes Feature = "ImageVolumes" // as the leader, it adds the volumes of images to services that are not from Compose
+
+	FeatureFirewalls Feature = "Firewalls" // spec.firewall of a VIP, and status.firewalled of a node
 )
 
 // Supports reports whether a node is known to have a feature. A node that has not reported yet supports none.

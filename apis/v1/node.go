@@ -153,6 +153,9 @@ type NodeStatus struct {
 
 	// Blocked lists the traffic of the node that its firewall or its network blocks. Since 0.2.1.
 	Blocked []Blockage `json:"blocked,omitempty"`
+	// Firewalled lists the services with published ports at which the firewall of the node admits no other machine. That may be
+	// intended, so it is no fault of the node. Since 0.2.7.
+	Firewalled []Blockage `json:"firewalled,omitempty"`
 	// Overlaps are the networks of the machine that share addresses with those of the cluster. Since 0.2.2.
 	Overlaps []Overlap `json:"overlaps,omitempty"`
 

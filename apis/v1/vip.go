@@ -53,6 +53,9 @@ type VIPSpec struct {
 	DefaultPort int `json:"defaultPort,omitempty"`
 	// LAN has the addresses of the service on local networks. Since 0.2.5.
 	LAN []LANInterface `json:"lan,omitempty"`
+	// Firewall is set if other machines could reach a port of the service, once all managers know it. Until then all ports
+	// count as earlier ones. Since 0.2.7.
+	Firewall *VIPFirewall `json:"firewall,omitempty"`
 	// Turn grows with every change of any VIP: a node that has applied one change has applied all earlier ones.
 	Turn int64 `json:"turn,omitempty"`
 }

@@ -64,7 +64,7 @@ func checkConfig(cfg node.Config, manager string) check.Config {
 	return check.Config{DataDir: cfg.DataDir, RunDir: cfg.RunDir, Listen: cfg.Listen, MetricsListen: cfg.MetricsListen,
 		MeshPort: cfg.Mesh.Port, Containerd: cfg.Containerd, TaskNetwork: cfg.Networks.Tasks, ServiceNetwork: cfg.Networks.Services,
 		Manager: manager, Managers: cfg.Managers, Built: time.Unix(seconds, 0), VolumePool: cfg.VolumePool,
-		ReleaseKeys: cfg.ReleaseKeys}
+		ReleaseKeys: cfg.ReleaseKeys, BypassFirewall: cfg.BypassFirewall}
 }
 
 func reportJSON(report check.Report) ([]byte, error) {

@@ -67,6 +67,7 @@ var proven = map[string]string{
 	"run --ipv6-publish":           "e2e/network/ipv6_e2e_test.go:TestIPv6",
 	"run --ipv6-outbound":          "e2e/network/ipv6_e2e_test.go:TestIPv6",
 	"run --direct-access":          "e2e/network/matrix_e2e_test.go:TestWhoReachesWhat",
+	"run --bypass-firewall":        "e2e/network/published_e2e_test.go:TestUpgradeKeepsPortsOpen",
 	"run --mesh-port":              "e2e/network/mesh_e2e_test.go:TestMesh",
 	"run --mesh-key-age":           "e2e/network/mesh_e2e_test.go:TestKeys",
 	"run --mesh-endpoint":          "e2e/network/mesh_e2e_test.go:TestMesh",

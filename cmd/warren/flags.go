@@ -66,6 +66,8 @@ func runFlags() []cli.Flag {
 		&cli.BoolFlag{Name: "ipv6-outbound", Usage: "let tasks connect to IPv6 hosts, from the address of this machine"},
 		&cli.BoolFlag{Name: "direct-access",
 			Usage: "let other machines reach tasks, virtual IPs, and ports that are published on another network card"},
+		&cli.StringFlag{Name: "bypass-firewall", Value: string(host.BypassEarlier),
+			Usage: "open these published `PORTS` whatever the firewall says: none, all, or earlier for those from before release 0.2.7"},
 		volumePoolFlag(),
 		evictionFlag(),
 		rebootFlag(),
@@ -83,6 +85,14 @@ func runFlags() []cli.Flag {
 		&cli.StringFlag{Name: "log-format", Value: "text", Usage: "text or json"},
 		&cli.StringFlag{Name: "log-level", Value: "info", Usage: "debug, info, warn or error"},
 	)
+}
+
+func readBypass(c *cli.Context) (host.Bypass, error) {
+	b := host.Bypass(c.String("bypass-firewall"))
+	if b != host.BypassEarlier && b != host.BypassNone && b != host.BypassAll {
+		return "", usagef("--bypass-firewall %q: write none, earlier or all", b)
+	}
+	return b, nil
 }
 
 func readConfig(c *cli.Context) (node.Config, error) {
@@ -118,6 +128,7 @@ func readConfig(c *cli.Context) (node.Config, error) {
 		func() (err error) { cfg.KeptLogs, err = readKeptLogs(c); return err },
 		func() error { return readSettings(c, &cfg) },
 		func() (err error) { cfg.Backups, err = readBackups(c); return err },
+		func() (err error) { cfg.BypassFirewall, err = readBypass(c); return err },
 		func() (err error) { cfg.VolumePool, err = readVolumePool(c); return err },
 		func() (err error) { cfg.EvictionOff, err = readEvictionOff(c); return err },
 		func() error { return readRelayToken(c, &cfg) },

@@ -109,7 +109,7 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	tasks := attached(tx, svc)
 	want := decide(svc, tasks)
 	want.Turn, want.NodePorts = had.Turn, openPorts(tx, svc, had.NodePorts)
-	want.DefaultPort = defaultPort(tx, &had, &want)
+	want.DefaultPort, want.Firewall = defaultPort(tx, &had, &want), firewall(tx, &had, &want)
 	if len(svc.Spec.LAN) > 0 && v1.ManagerLacking(control.List[v1.Node](tx), v1.FeatureExclusiveLAN) == nil {
 		want.LAN = slices.Clone(svc.Spec.LAN)
 	}
@@ -133,6 +133,7 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	}
 	want.Turn = int64(tx.Revision()) // it grows, since each commit is based on a snapshot with the previous one
 	if there {
+		announceEarlierPorts(tx, svc, &had, &want)
 		control.Modify(tx, vip, func(v *v1.VIP) { v.Spec = want })
 		tx.Requeue() // a task may wait to be released
 		return tx.Result(), nil

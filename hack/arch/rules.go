@@ -69,7 +69,7 @@ var externalImports = []struct {
 	{"github.com/hiddeco/sshsig", []string{"runtime/signature"}},
 	{"charm.land/", []string{"cmd/warrenctl/internal/ui/terminal"}},
 	{"github.com/charmbracelet/", []string{"cmd/warrenctl/internal/ui/terminal"}},
-	{"github.com/cilium/ebpf", []string{"runtime/host/dns"}},
+	{"github.com/cilium/ebpf", []string{"runtime/host/dns", "runtime/host/nftables/reentry"}},
 	{"github.com/miekg/dns", []string{"runtime/host/dns", "runtime/host/network", "runtime/host/internal/fencerules"}},
 	{"github.com/coreos/go-systemd/v22/dbus", []string{"runtime/host/systemd"}},
 }

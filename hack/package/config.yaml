@@ -95,6 +95,9 @@
 # Let other machines reach tasks and virtual IPs, and not only published ports: warrenctl help networking
 #direct-access: false
 
+# The published ports that are open whatever the firewall says: none, all, or earlier for those from before release 0.2.7
+#bypass-firewall: earlier
+
 # The ports of the ingress, open only while an Ingress selects this node: warrenctl help ingress
 #ingress-http-port: 80
 #ingress-https-port: 443

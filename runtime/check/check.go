@@ -15,6 +15,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/machine/datadisk"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/nodeaddr"
@@ -36,6 +37,8 @@ type Config struct {
 	VolumePool meta.Bytes
 	// ReleaseKeys is the file with the public keys whose releases the node runs.
 	ReleaseKeys string
+	// BypassFirewall is as in the configuration of a node.
+	BypassFirewall host.Bypass
 }
 
 // examination is a Config with what the node on this machine knows.

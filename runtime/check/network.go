@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd"
@@ -247,5 +248,29 @@ func (e *examination) firewall() (out []Finding) {
 		}
 		out = append(out, f.failedIf(!slices.Contains(tolerable, b.Traffic)))
 	}
-	return or(out, ok("no rule is known to drop traffic that the node needs"))
+	return append(or(out, ok("no rule is known to drop traffic that the node needs")), e.publishedPorts()...)
+}
+
+// publishedPorts names the ports that the firewall closes, and those that are open although it would.
+func (e *examination) publishedPorts() (out []Finding) {
+	if e.running == nil {
+		return nil
+	}
+	for _, b := range e.running.closed {
+		out = append(out, warning("%s", b.Message).try("%s", b.Remedy))
+	}
+	bypassing := map[string][]v1.PortRange{}
+	for _, vip := range e.running.vips {
+		if _, ports := e.BypassFirewall.Split(&vip.Spec, vip.Spec.PublishedOn(e.running.info.Node)); len(ports) > 0 {
+			bypassing[vip.Metadata.Name] = ports
+		}
+	}
+	if len(bypassing) == 0 || !firewall.Exists() {
+		return out
+	}
+	for _, service := range meta.SortedKeys(bypassing) {
+		out = append(out, warning("the firewall does not apply to %s of service %s", v1.DescribePorts(bypassing[service]), service).
+			try("allow the ports that you need in the firewall, set bypass-firewall: none in /etc/warren/config.yaml, and restart warren"))
+	}
+	return out
 }

@@ -34,8 +34,10 @@ type runningNode struct {
 	cluster  *v1.Cluster // nil while it has no store
 	problems []string    // in its status
 	subnet   netip.Prefix
-	ingress  [2]int     // its ports
-	others   []*v1.Node // a worker shows none
+	ingress  [2]int // its ports
+	vips     []*v1.VIP
+	closed   []v1.Blockage // status.firewalled
+	others   []*v1.Node    // a worker shows none
 }
 
 // withNode calls f with a connection to the node that has a run directory.
@@ -61,13 +63,15 @@ func askNode(ctx context.Context, dir string) (*runningNode, error) {
 			switch o := o.(type) {
 			case *v1.Cluster:
 				n.cluster = o
+			case *v1.VIP:
+				n.vips = append(n.vips, o)
 			case *v1.Node:
 				if o.Metadata.Name != n.info.Node {
 					n.others = append(n.others, o)
 				} else {
 					n.subnet, _ = netip.ParsePrefix(o.Status.Subnet)
 					n.ingress = host.IngressPortsOf(o)
-					n.problems = o.Status.Problems
+					n.problems, n.closed = o.Status.Problems, o.Status.Firewalled
 				}
 			}
 		}

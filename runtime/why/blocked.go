@@ -10,7 +10,7 @@ import (
 
 // addBlockages adds the blockages of a node that are not the cause, and the remedies of all.
 func (s *explainer) addBlockages(n *v1.Node) {
-	for i, b := range n.Status.Blocked {
+	for i, b := range slices.Concat(n.Status.Blocked, n.Status.Firewalled) {
 		if i > 0 || !s.isCause(b) {
 			s.addDetail("%s", b.Message)
 		}
@@ -29,6 +29,16 @@ func (s *explainer) addServiceBlockages(all []health.NodeBlockage) {
 	}
 	if len(all) > 0 {
 		s.addCommand("warrenctl why node/%s   # shows how to fix it", all[0].Node)
+	}
+}
+
+// addFirewalled adds the first few nodes whose firewalls close ports of a service, with the rules to add.
+func (s *explainer) addFirewalled(svc *v1.Service) {
+	closed, _ := s.Firewalled(svc)
+	for _, b := range closed[:min(len(closed), maxTasks)] {
+		if !strings.Contains(s.Cause, "on node "+b.Node+" "+b.Message) {
+			s.addDetail("%s", b.WithRemedy())
+		}
 	}
 }
 

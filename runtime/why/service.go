@@ -76,6 +76,7 @@ func (s *explainer) service(svc *v1.Service) {
 	}
 	s.addUnfitNode()
 	s.addServiceBlockages(blocked)
+	s.addFirewalled(svc)
 	s.addShortagesOfTasks(tasks...)
 	s.addServiceDetails(svc, tasks, ill)
 }
@@ -247,7 +248,7 @@ func (s *explainer) describeHealthy(tasks []*v1.Task, blocked []health.NodeBlock
 		named = t
 	case len(blocked) > 0 && blocked[0].Severity() > 0:
 		s.setCauseUpTo(Degraded, "is running, but on node %s %s", blocked[0].Node, blocked[0].Message)
-	case s.assessment.Reason == health.ReasonPortInUse, s.assessment.Reason == v1.IngressNotListening:
+	case s.assessment.Reason == health.ReasonPortInUse, s.assessment.Reason == health.ReasonFirewalled, s.assessment.Reason == v1.IngressNotListening:
 		s.setCause("is running, but %s", s.assessment.Message)
 	case len(troubled) > 0 && s.assessment.Health == Healthy:
 		named = troubled[0]

@@ -1,5 +1,5 @@
 // Package blockages reports network traffic of a node that is blocked: packets that the machine's firewall drops, and UDP packets
-// that are lost on the way to other nodes. It also reports published ports that other programs hold or forward,
+// that are lost on the way to other nodes. It also reports published ports that other programs hold, forward or close,
 // and networks around the machine that overlap with the cluster's.
 package blockages
 
@@ -42,7 +42,7 @@ func (c *Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: Name, Runs: control.OnEveryNode,
 		Reads:  []control.Input{control.On(c.nodeChanged), control.On(c.vipChanged), {Kind: "Cluster"}},
-		Writes: []string{"Node.status.{blocked,overlaps}"},
+		Writes: []string{"Node.status.{blocked,firewalled,overlaps}"},
 	}
 }
 
@@ -85,8 +85,10 @@ func (c *Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (con
 			break
 		}
 	}
-	overlaps := c.overlaps(tx, n, others)
-	control.Modify(tx, n, func(n *v1.Node) { n.Status.Blocked, n.Status.Overlaps = blocked, overlaps })
+	firewalled, overlaps := c.firewalled(tx), c.overlaps(tx, n, others)
+	control.Modify(tx, n, func(n *v1.Node) {
+		n.Status.Blocked, n.Status.Firewalled, n.Status.Overlaps = blocked, firewalled, overlaps
+	})
 	return control.Result{After: again}, nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/control/controltest"
@@ -23,6 +24,7 @@ type machine struct {
 	Forwarded    int           `json:"forwarded"` // a port
 
 	lostPorts []v1.Blockage
+	obeying   map[string][]v1.PortRange
 }
 
 // Blocked implements host.Firewall.
@@ -30,10 +32,21 @@ func (m *machine) Blocked(host.Needs) ([]v1.Blockage, error) {
 	return slices.Concat(m.Drops, m.lostPorts), nil
 }
 
-// SetPublished implements portWatcher.
-func (m *machine) SetPublished(byService map[string][]v1.NodePort) {
-	m.lostPorts = nil
-	for service, ports := range byService {
+// Bypass implements host.PortWatcher.
+func (m *machine) Bypass() host.Bypass { return host.BypassEarlier }
+
+// Firewalled implements host.PortWatcher for a firewall that admits nothing.
+func (m *machine) Firewalled() (all []v1.Blockage) {
+	for _, service := range meta.SortedKeys(m.obeying) {
+		all = append(all, v1.Blockage{Traffic: v1.TrafficPort, Service: service, Message: v1.DescribePorts(m.obeying[service])})
+	}
+	return all
+}
+
+// SetPublished implements host.PortWatcher.
+func (m *machine) SetPublished(p host.Published) {
+	m.lostPorts, m.obeying = nil, p.Obeying
+	for service, ports := range p.All {
 		if ports[0].HostPort == m.Forwarded {
 			b := v1.Blockage{Traffic: v1.TrafficPort, Service: service, Message: "the port is forwarded"}
 			m.lostPorts = append(m.lostPorts, b)

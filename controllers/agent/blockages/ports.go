@@ -1,21 +1,19 @@
 package blockages
 
 import (
+	"reflect"
 	"slices"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/host"
 )
-
-// portWatcher is a host.Firewall that also reports the published ports that the machine forwards elsewhere.
-type portWatcher interface {
-	SetPublished(byService map[string][]v1.NodePort)
-}
 
 func isPort(b v1.Blockage) bool { return b.Traffic == v1.TrafficPort }
 
 func (c *Controller) vipChanged(old, new *v1.VIP) []string {
-	if slices.Equal(c.publishedHere(old), c.publishedHere(new)) {
+	sameRecord := old == nil || new == nil || reflect.DeepEqual(old.Spec.Firewall, new.Spec.Firewall)
+	if sameRecord && slices.Equal(c.publishedHere(old), c.publishedHere(new)) {
 		return nil
 	}
 	return control.One(old, new)
@@ -26,29 +24,35 @@ func (c *Controller) publishedHere(vip *v1.VIP) []v1.NodePort {
 	if vip == nil {
 		return nil
 	}
-	all := (&v1.ServiceSpec{Ports: vip.Spec.Ports}).Published()
-	for _, p := range vip.Spec.NodePorts {
-		all = append(all, p.NodePort)
-	}
-	runsHere := slices.ContainsFunc(vip.Spec.Backends, func(b v1.Backend) bool { return b.Node == c.Node })
-	return slices.DeleteFunc(all, func(p v1.NodePort) bool {
-		return p.HostPort == 0 || p.Publish == v1.PublishHost && !runsHere
-	})
+	return vip.Spec.PublishedOn(c.Node)
 }
 
 // watchPorts tells the firewall which ports are published.
 func (c *Controller) watchPorts(tx *control.Tx) {
-	watcher, ok := c.Firewall.(portWatcher)
+	watcher, ok := c.Firewall.(host.PortWatcher)
 	if !ok {
 		return
 	}
-	published := map[string][]v1.NodePort{}
+	published := host.Published{All: map[string][]v1.NodePort{}, Obeying: map[string][]v1.PortRange{}}
 	for _, vip := range control.List[v1.VIP](tx) {
-		if ports := c.publishedHere(vip); len(ports) > 0 {
-			published[vip.Metadata.Name] = ports
+		ports := c.publishedHere(vip)
+		if len(ports) > 0 {
+			published.All[vip.Metadata.Name] = ports
+		}
+		if obeying, _ := watcher.Bypass().Split(&vip.Spec, ports); len(obeying) > 0 {
+			published.Obeying[vip.Metadata.Name] = obeying
 		}
 	}
 	watcher.SetPublished(published)
+}
+
+// firewalled returns status.firewalled of the node.
+func (c *Controller) firewalled(tx *control.Tx) []v1.Blockage {
+	watcher, ok := c.Firewall.(host.PortWatcher)
+	if !ok || v1.ManagerLacking(control.List[v1.Node](tx), v1.FeatureFirewalls, c.Node) != nil {
+		return nil
+	}
+	return watcher.Firewalled()
 }
 
 // withPorts returns the blockages with those of ports last, one for each service. A program that holds a port is named

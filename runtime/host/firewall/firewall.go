@@ -41,13 +41,17 @@ func PublicPort(listen string) int {
 
 // Examine returns what the packet filters of this network namespace drop of a node's traffic. If it cannot read some of them, it returns an
 // error, too.
-func Examine(n Node) ([]v1.Blockage, error) { return n.examineMachine(nil) }
+func Examine(n Node) ([]v1.Blockage, error) {
+	blocked, _, err := n.examineMachine(host.Published{})
+	return blocked, err
+}
 
-// examineMachine is Examine, and adds the published ports that the machine forwards elsewhere.
-func (n Node) examineMachine(published map[string][]v1.NodePort) ([]v1.Blockage, error) {
+// examineMachine is Examine, and adds the published ports that the machine forwards elsewhere. It also returns those that
+// the firewall closes.
+func (n Node) examineMachine(published host.Published) (blocked, closed []v1.Blockage, err error) {
 	links, err := netif.Uplinks()
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	var uplinks []string
 	for name, addresses := range links {
@@ -55,17 +59,23 @@ func (n Node) examineMachine(published map[string][]v1.NodePort) ([]v1.Blockage,
 			uplinks = append(uplinks, name)
 		}
 	}
-	filters, done, err := readNftables()
-	if err != nil {
-		return nil, fmt.Errorf("read nftables: %w", err)
-	}
+	filters, done, err := readFilters()
 	defer done()
+	blocked = append(n.examine(filters, uplinks), portForwards{filters, links}.blockages(published.All)...)
+	return blocked, publishedPorts{filters, links}.blockages(published.Obeying), err
+}
+
+// readFilters returns the filters of both kinds, which can be used until done is called. With ErrLegacy it returns the others.
+func readFilters() (filters []*filter, done func(), err error) {
+	filters, done, err = readNftables()
+	if err != nil {
+		return nil, func() {}, fmt.Errorf("read nftables: %w", err)
+	}
 	legacy, err := readLegacy()
 	if err != nil {
 		err = errors.Join(ErrLegacy, err)
 	}
-	filters = append(filters, legacy...)
-	return append(n.examine(filters, uplinks), portForwards{filters, links}.blockages(published)...), err
+	return append(filters, legacy...), done, err
 }
 
 // ErrLegacy means that the machine has rules of the legacy iptables that could not be read.

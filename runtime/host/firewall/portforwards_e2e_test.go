@@ -42,7 +42,7 @@ func TestPortForwardsAreFound(t *testing.T) {
 			if out, err := exec.Command("sh", "-ec", link+script).CombinedOutput(); err != nil {
 				t.Errorf("%s: %v\n%s", script, err, out)
 			}
-			all, err := n.examineMachine(published)
+			all, _, err := n.examineMachine(host.Published{All: published})
 			const rest = " forwards TCP port 8000 of 192.0.2.1 elsewhere, so connections to it do not reach service web"
 			var got []string
 			for _, b := range all {

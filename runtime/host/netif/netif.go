@@ -22,6 +22,9 @@ const FallbackMetric = 1 << 24
 // MeshProtocol identifies the routes to other nodes.
 const MeshProtocol = 87
 
+// LoopbackIndex is the index of the link lo in every namespace.
+const LoopbackIndex = 1
+
 // RelayTable has the routes for the packets that a node relays.
 const RelayTable = 7073
 
@@ -135,16 +138,21 @@ func WatchAddresses(ctx context.Context, routes bool, changed func()) error {
 const RouteProtocol = 88
 
 // WatchIPv4 is like WatchAddresses with routes, but ignores what Warren causes itself with each task and service: the
-// IPv6 addresses of links, and new routes of RouteProtocol. It also reports a new MTU of an uplink.
+// IPv6 addresses of links, and new routes of RouteProtocol. It also reports a new MTU of an uplink, and the removal
+// of a qdisc or filter from lo.
 func WatchIPv4(ctx context.Context, changed func()) error {
 	mtus := linkMTUs{}
 	matters := func(m syscall.NetlinkMessage) bool {
 		if m.Header.Type == unix.RTM_NEWLINK || m.Header.Type == unix.RTM_DELLINK {
 			return mtus.update(m)
 		}
+		if m.Header.Type >= unix.RTM_NEWQDISC {
+			isRemoval := m.Header.Type == unix.RTM_DELQDISC || m.Header.Type == unix.RTM_DELTFILTER
+			return isRemoval && len(m.Data) >= nl.SizeofTcMsg && nl.DeserializeTcMsg(m.Data).Ifindex == LoopbackIndex
+		}
 		return isNews(m) && !isOwnRoute(m, unix.RTM_NEWROUTE)
 	}
-	return watch(ctx, []uint{unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV4_ROUTE}, matters, changed)
+	return watch(ctx, []uint{unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV4_ROUTE, unix.RTNLGRP_TC}, matters, changed)
 }
 
 // linkMTUs has the last reported MTU of links, by index. Wireless links report every scan.

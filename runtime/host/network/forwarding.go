@@ -10,6 +10,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/netif"
 	"warren.io/warren/runtime/host/nftables"
+	"warren.io/warren/runtime/host/nftables/reentry"
 )
 
 // The kernel forwards an IPv4 packet if the link by which it has arrived has the setting "forwarding". Warren sets it
@@ -47,6 +48,7 @@ func (n *Network) forwardForTasks(c host.NetworkConfig, m *machine) error {
 	if err != nil && !canDoWithout {
 		return err
 	}
+	n.allowReentry(m)
 	err = writeSysctl(Bridge, forwarding, on)
 	for _, name := range m.onlyForTasks {
 		err = errors.Join(err, replaceSysctl(name, forwarding, off, onByWarren))
@@ -55,6 +57,25 @@ func (n *Network) forwardForTasks(c host.NetworkConfig, m *machine) error {
 		return fmt.Errorf("enable IP forwarding: %w", err)
 	}
 	return nil
+}
+
+// allowReentry prepares the links by which clients of published ports may arrive. If the kernel cannot do that, the load
+// balancer notices. The bridge is always among them, so that it can also tell on a machine without an uplink.
+func (n *Network) allowReentry(m *machine) {
+	links := map[int]string{}
+	for index, l := range m.links {
+		if m.isRouted(index) || l.Type() == "vrf" {
+			links[index] = l.Attrs().Name
+		}
+	}
+	if bridge, err := n.links.LinkByName(Bridge); err == nil {
+		links[bridge.Attrs().Index] = Bridge
+	}
+	err := reentry.Set(links)
+	if failure := fmt.Sprint(err); err != nil && failure != n.reentryFailure {
+		n.config.Log.Info("published ports may be closed while this machine has a firewall", "cause", failure)
+	}
+	n.reentryFailure = fmt.Sprint(err)
 }
 
 // restoreSysctls turns off what Warren has turned on for the machine's links.

@@ -79,9 +79,10 @@ type Network struct {
 	hasRules         bool              // the routing rules are set
 	markedOpen       bool              // connections that are older than the packet rules are marked
 	outsidersFailure string            // as it was last logged
-	ipv6Failure      string            // likewise
-	segmentsFailure  string            // likewise
-	finsFailure      string            // likewise
+	reentryFailure   string
+	ipv6Failure      string // likewise
+	segmentsFailure  string // likewise
+	finsFailure      string // likewise
 }
 
 // Open reads the attachments that exist on the machine. It changes nothing, but removes links of ours that belong to no id.

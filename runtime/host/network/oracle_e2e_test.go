@@ -103,17 +103,21 @@ func newOracleTown(t *testing.T, m oracleMachine) *town {
 	w.runProgram(w.tasks[0].NetNS, taskPort)
 	w.runProgram(w.outside, plainPort)
 	w.b.PublishOnIPv6(t.Context(), w.ipv6Process())
-	w.set(w.service(func(s *v1.VIPSpec) {
+	w.set(w.oracleService())
+	_, err := w.oracleClients()["neighbour"].request(0, plainPort, oracleTraffics["TCP"]) // waits for the switch
+	w.must(err)
+	return w
+}
+
+func (w *town) oracleService() host.Service {
+	return w.service(func(s *v1.VIPSpec) {
 		for _, protocol := range []v1.Protocol{v1.TCP, v1.UDP} {
 			all := v1.NodePort{HostPort: publishedPort, TargetPort: taskPort, Count: 1, Protocol: protocol}
 			one := all
 			one.HostIP, one.HostPort = machineAddress, oneAddressPort
 			s.NodePorts = append(s.NodePorts, v1.OpenPort{NodePort: all}, v1.OpenPort{NodePort: one})
 		}
-	}, 1))
-	_, err := w.oracleClients()["neighbour"].request(0, plainPort, oracleTraffics["TCP"]) // waits for the switch
-	w.must(err)
-	return w
+	}, 1)
 }
 
 // runProgram answers each request with its sender and its size. A request over TCP ends when the client closes its side.

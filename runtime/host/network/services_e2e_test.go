@@ -55,7 +55,7 @@ func newTown(t *testing.T, tasks int) *town {
 }
 
 func newBalancer(n *Network) *loadbalancer.Balancer {
-	return &loadbalancer.Balancer{Node: "n1", Bridge: Bridge, Network: n.Current, Log: n.config.Log}
+	return &loadbalancer.Balancer{Node: "n1", Bridge: Bridge, Network: n.Current, Log: n.config.Log, Bypass: host.BypassNone}
 }
 
 // answer makes task i reply "i SOURCE" on port 80, over TCP and UDP.

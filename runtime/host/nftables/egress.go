@@ -19,6 +19,7 @@ import (
 	"warren.io/warren/runtime/host/nftables/isolation"
 	"warren.io/warren/runtime/host/nftables/loadbalancer"
 	"warren.io/warren/runtime/host/nftables/nft"
+	"warren.io/warren/runtime/host/nftables/reentry"
 )
 
 // TableName is the name of our table, of the family ip.
@@ -88,7 +89,7 @@ func namePrefixes(names []string) (out [][]byte) {
 
 // Remove deletes our tables, and our rules in other chains. It is no error if there are none.
 func Remove() error {
-	if err := errors.Join(loadbalancer.Remove(), isolation.Remove()); err != nil {
+	if err := errors.Join(loadbalancer.Remove(), isolation.Remove(), reentry.Remove()); err != nil {
 		return err
 	}
 	c, err := nftables.New()

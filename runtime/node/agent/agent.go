@@ -71,6 +71,8 @@ type Options struct {
 	IPv6Outbound bool // tasks reach IPv6 hosts
 	DirectAccess bool // other machines reach tasks and virtual IPs
 
+	BypassFirewall host.Bypass
+
 	devices map[string][]string // for Devices.Declare
 }
 

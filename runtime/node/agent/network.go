@@ -84,7 +84,7 @@ func (a *Agent) openServices(ctx context.Context) {
 	services := a.enqueue(serviceproxy.Name)
 	balancer := &loadbalancer.Balancer{Node: a.Controllers.Node.Node, Bridge: network.Bridge, Network: a.network.Current, Log: a.Log.WithName("services"),
 		Resync: services, OnEvent: a.OnEvent, OnApply: a.Metrics.VIPsUpdated, OnHeldPorts: a.enqueue(blockages.Name)}
-	balancer.DirectAccess = a.DirectAccess
+	balancer.DirectAccess, balancer.Bypass, balancer.HasFirewall = a.DirectAccess, a.BypassFirewall, firewall.Exists
 	balancer.OnIPv6 = func(err error) { a.fitness.setFailure("ipv6 ports", "ipv6-publish is not in force", err) }
 	a.balancer = balancer
 	a.setIPv6Ports(ctx, a.currentOptions().IPv6Publish)
@@ -116,18 +116,20 @@ func (a *Agent) openServices(ctx context.Context) {
 	filters := firewall.NewMonitor(firewall.Node{Bridge: network.Bridge, Instance: containerd.InstanceOf(a.DataDir), MeshPort: a.Mesh.Port, APIPort: a.APIPort},
 		a.Log.WithName("firewall"), a.enqueue(blockages.Name))
 	a.Controllers.Firewall, a.Controllers.Overlaps = filters, a.network.Overlaps
-	a.Controllers.HeldPorts = balancer.HeldPorts
+	a.Controllers.HeldPorts, filters.Bypassing, filters.CannotAsk = balancer.HeldPorts, a.BypassFirewall, balancer.CannotAsk
 	a.watchNames(ctx, names)
-	rulesChanged := func() { filters.Changed(); a.network.RecheckDNS() }
+	rulesChanged := func() { balancer.RecheckFirewall(); filters.Changed(); a.network.RecheckDNS() }
 	a.work.Go(func() { filters.Run(ctx) })
 	a.work.Go(func() { a.checkKernel(ctx) })
 	for what, watch := range map[string]func() error{
-		"packet rules":   func() error { return nftables.Watch(ctx, repair, links, rulesChanged) },
-		"iptables rules": func() error { return nftables.WatchLegacy(ctx, func() { links(); filters.Changed() }) },
-		"addresses":      func() error { return netif.WatchAddresses(ctx, false, filters.Changed) },
-		"routes":         func() error { return a.network.WatchMachine(ctx, a.enqueue(blockages.Name)) },
-		"IPv6 settings":  func() error { return a.network.WatchIPv6(ctx) },
-		"links":          func() error { return netif.WatchRemovals(ctx, links) },
+		"packet rules": func() error { return nftables.Watch(ctx, repair, links, rulesChanged) },
+		"iptables rules": func() error {
+			return nftables.WatchLegacy(ctx, func() { links(); balancer.RecheckFirewall(); filters.Changed() })
+		},
+		"addresses":     func() error { return netif.WatchAddresses(ctx, false, filters.Changed) },
+		"routes":        func() error { return a.network.WatchMachine(ctx, a.enqueue(blockages.Name)) },
+		"IPv6 settings": func() error { return a.network.WatchIPv6(ctx) },
+		"links":         func() error { return netif.WatchRemovals(ctx, links) },
 	} {
 		a.work.Go(func() {
 			if err := watch(); err != nil && ctx.Err() == nil {

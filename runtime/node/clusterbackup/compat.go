@@ -24,7 +24,7 @@ func downgrade(objects []meta.Object) (map[meta.Key][]byte, error) {
 		case *v1.Node:
 			o.Status.Settings = v1.NodeSettingsStatus{}
 			o.Status.Reboot, o.Status.RebootOrder = v1.RebootReport{}, v1.RebootOrder{}
-			o.Status.ImageOrders, o.Status.ImageReports, o.Status.Platforms = nil, nil, nil
+			o.Status.ImageOrders, o.Status.ImageReports, o.Status.Platforms, o.Status.Firewalled = nil, nil, nil, nil
 			o.Status.FullVolumes, o.Status.CannotRestart, o.Status.Upgrade.Reason = nil, false, ""
 			for i := range o.Status.Kept {
 				o.Status.Kept[i].Records = ""
@@ -45,7 +45,7 @@ func downgrade(objects []meta.Object) (map[meta.Key][]byte, error) {
 			o.Status.RoomNeeded, o.Status.Fence, o.Status.ExposedPorts = 0, "", nil
 			o.Status.StopRequest, o.Status.UpdateLock, o.Status.ChangedFiles = v1.StopRequest{}, "", false
 		case *v1.VIP:
-			o.Spec.SourceNAT, o.Spec.DefaultPort, o.Spec.LAN = nil, 0, nil
+			o.Spec.SourceNAT, o.Spec.DefaultPort, o.Spec.LAN, o.Spec.Firewall = nil, 0, nil, nil
 		case *v1.Volume:
 			o.Spec.Owner, o.Spec.Mode = "", ""
 			o.Status.Standby.Writer.Delegation, o.Status.Inherited = 0, ""

@@ -59,13 +59,13 @@ func AssessPorts(v Input, svc *v1.Service) Assessment {
 			return assessed(Degraded, ReasonPortInUse, "on node %s %s", b.Node, b.Message).because(node)
 		}
 	}
-	return Assessment{}
+	return v.assessFirewalls(svc)
 }
 
 // assessPortsOfMembers returns AssessPorts for the first service of a set that lacks a port.
 func (v *Input) assessPortsOfMembers(set string) Assessment {
 	for _, n := range ObjectsOf[v1.Node](v) {
-		for _, b := range n.Status.Blocked {
+		for _, b := range slices.Concat(n.Status.Blocked, n.Status.Firewalled) {
 			if svc := Get[v1.Service](v, b.Service); svc != nil && svc.Metadata.Labels[v1.SetLabel] == set {
 				if a := AssessPorts(*v, svc); a.Health != Healthy {
 					return a

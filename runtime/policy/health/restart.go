@@ -41,6 +41,8 @@ func holdsRestart(kind *meta.Kind, a Assessment) bool {
 	switch {
 	case a.Reason == reasonCheckFailed, a.Reason == reasonSettingsFailed, a.Reason == ReasonPortInUse, a.Reason == v1.ReasonDiskLow:
 		return false
+	case a.Reason == ReasonFirewalled:
+		return false
 	case a.Reason == ReasonRebootLate, a.Reason == ReasonDrainStalled: // or it would hold off itself
 		return false
 	case a.Reason == ReasonRequirementMissing: // tasks outlast a restart of warren

@@ -52,11 +52,17 @@ func (j *Judge) Inability(node string) string {
 }
 
 // Warnings returns what is wrong with the services whatever the verdict is: volumes of their images at which they have no
-// mount.
+// mount, and ports that are closed on some nodes.
 func (j *Judge) Warnings() (all []string) {
 	for _, key := range j.Keys {
 		if text := Unmounted(j.TasksOf(key.Name)); text != "" {
 			all = append(all, refName(key)+": "+text)
+		}
+		if s := j.Service(key); s != nil {
+			in := j.Input()
+			if closed, isEverywhere := in.Firewalled(s); len(closed) > 0 && !isEverywhere {
+				all = append(all, closed[0].WithRemedy())
+			}
 		}
 	}
 	return all

@@ -10,6 +10,9 @@ import (
 // releaseTime is how long a node may take to report that a port is free again. It tries every 30 s.
 const releaseTime = 40 * time.Second
 
+// openingTime is how long a node may take to report a new rule of its firewall.
+const openingTime = 8 * time.Second
+
 // assessPorts is not Healthy while clients do not reach a service at a published port. The report may be out of date:
 // the user has just stopped the other program, or that was an earlier task of the service itself.
 func (j *Judge) assessPorts(s *v1.Service) health.Assessment {
@@ -22,6 +25,9 @@ func (j *Judge) assessPorts(s *v1.Service) health.Assessment {
 		j.heldSince[s.Key()] = time.Now()
 	}
 	patience := releaseTime
+	if a.Reason == health.ReasonFirewalled {
+		patience = openingTime
+	}
 	if created := j.expect.written[s.Key()]; created != nil && created.Meta().UID == 0 { // so its report is new, too
 		patience = reportTime
 	}

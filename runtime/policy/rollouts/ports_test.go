@@ -1,6 +1,7 @@
 package rollouts
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -51,6 +52,32 @@ func TestHeldPortIsNoSuccess(t *testing.T) {
 		j.TakeCommit([]store.Change{{Key: node.Key(), Object: meta.New[v1.Node]("n2")}})
 		if !j.Verdict().IsDone {
 			t.Errorf("%s: the wait goes on although the port is free", name)
+		}
+	}
+}
+
+func TestFirewalledPortFailsOnlyIfClosedEverywhere(t *testing.T) {
+	const rule = "ufw allow 80/tcp"
+	for closed, wantsFailure := range map[int]bool{1: false, 2: true} {
+		web, task := runningService()
+		web.Spec.NodePorts = []v1.NodePort{{HostPort: 80, TargetPort: 80, Count: 1, Protocol: v1.TCP, Publish: v1.PublishCluster}}
+		objects := []meta.Object{web, task}
+		for i, name := range []string{"n2", "n3"} {
+			node := meta.New[v1.Node](name)
+			if node.Status.State = v1.NodeReady; i < closed {
+				node.Status.Firewalled = []v1.Blockage{{Traffic: v1.TrafficPort, Service: "web", Message: "ufw drops it", Remedy: rule}}
+			}
+			objects = append(objects, node)
+		}
+		j := NewJudge([]meta.Key{web.Key()}, func() time.Time { return noon.Add(time.Hour) }, nil)
+		j.TakeAll(objects)
+		j.heldSince[web.Key()] = time.Now().Add(-openingTime)
+		verdict, said := j.Verdict(), j.Warnings()
+		for _, f := range verdict.Failures {
+			said = append(said, f.Message)
+		}
+		if verdict.IsDone == wantsFailure || len(said) != 1 || !strings.HasSuffix(said[0], rule) {
+			t.Errorf("closed on %d of 2 nodes: done = %t, and the wait says %q", closed, verdict.IsDone, said)
 		}
 	}
 }

@@ -79,7 +79,7 @@ func (j *Judge) failureOf(s *v1.Service, a health.Assessment) *Failure {
 	switch r := s.Status.Rollout; a.Reason {
 	case string(v1.RolledBack):
 		text = fmt.Sprintf("%s was rolled back to revision %d: %s", name, r.To, r.Message)
-	case health.ReasonPortInUse:
+	case health.ReasonPortInUse, health.ReasonFirewalled:
 		text = fmt.Sprintf("%s runs, but %s", name, a.Message)
 	case health.ReasonUpdateFailed:
 		text = fmt.Sprintf("the update of %s failed: %s", name, a.Message)

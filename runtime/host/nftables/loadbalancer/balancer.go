@@ -46,6 +46,10 @@ type Balancer struct {
 	OnIPv6 func(error)
 	// DirectAccess offers other machines the virtual IPs, and the ports at the addresses of all links.
 	DirectAccess bool
+	// Bypass says which published ports do not obey the machine's firewall.
+	Bypass host.Bypass
+	// HasFirewall reports whether the machine may have one. nil means that it does.
+	HasFirewall func() bool
 
 	mu        sync.Mutex
 	kernel    *nftables.Conn      // nil: not connected
@@ -61,6 +65,9 @@ type Balancer struct {
 	ipv6      *ipv6Publisher      // nil: ports are published on IPv4 only
 
 	broadcasts *broadcasts // nil: none are relayed
+
+	hadFirewall, canCopy bool  // at any time so far
+	obstacle             error // to asking the firewall
 }
 
 // Stats is the result of a change, for metrics.
@@ -111,7 +118,7 @@ func (b *Balancer) apply(touched map[frontend]bool) error {
 	}
 	p := networkConfig{
 		Bridge: b.Bridge, Subnet: network.Subnet, Tasks: network.Tasks, Services: network.Services,
-		DirectAccess: b.DirectAccess,
+		DirectAccess: b.DirectAccess, asking: b.networks.asking,
 	}
 	if p != b.networks {
 		b.networks, b.installed = p, nil
@@ -169,6 +176,7 @@ func (b *Balancer) replace() error {
 	if err != nil {
 		return err
 	}
+	b.networks.asking = b.chooseAsking()
 	was, want := old.pools(), b.claims.winners(nil)
 	b.skipOccupied(want, was)
 	markSharedPorts(want)

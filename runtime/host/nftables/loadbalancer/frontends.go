@@ -36,10 +36,12 @@ type pool struct {
 	slots    []backend // see inherit; nil if they follow from the backends
 
 	onlyLocalhost bool // see markSharedPorts
+	published     bool // at an address of the machine
+	bypasses      bool // the firewall
 }
 
 func (w pool) equal(o pool) bool {
-	sameFlags := w.sticky == o.sticky && w.direct == o.direct && w.onlyLocalhost == o.onlyLocalhost
+	sameFlags := w.sticky == o.sticky && w.direct == o.direct && w.onlyLocalhost == o.onlyLocalhost && w.bypasses == o.bypasses
 	return sameFlags && slices.Equal(w.backends, o.backends)
 }
 
@@ -50,9 +52,10 @@ const maxBalancedRange = 64
 // poolsOf returns the pools of all frontends of a service.
 func (b *Balancer) poolsOf(s host.Service) map[frontend]pool {
 	out, sticky := map[frontend]pool{}, s.Affinity == v1.AffinityClientIP
-	add := func(f frontend, tasks [][4]byte, port int) {
+	add := func(f frontend, w pool, tasks [][4]byte, port int) {
 		if _, taken := out[f]; !taken && len(tasks) > 0 {
-			out[f] = pool{sticky: sticky, backends: backendsOf(tasks, port)}
+			w.sticky, w.backends = sticky, backendsOf(tasks, port)
+			out[f] = w
 		}
 	}
 	ready := addressesOf(s.Backends, "")
@@ -68,7 +71,7 @@ func (b *Balancer) poolsOf(s host.Service) map[frontend]pool {
 			out[frontend{vip.As4(), anyProtocol, 0}] = pool{sticky: sticky, direct: len(s.Networks) > 0, backends: backendsOf(tasks, 0)}
 		}
 		for _, p := range s.Ports {
-			add(frontend{vip.As4(), protocolOf(p.Protocol), uint16(p.Port)}, b.avoidNodeDNS(tasks, p.TargetPort), p.TargetPort)
+			add(frontend{vip.As4(), protocolOf(p.Protocol), uint16(p.Port)}, pool{}, b.avoidNodeDNS(tasks, p.TargetPort), p.TargetPort)
 		}
 	}
 	published := v1.ServiceSpec{Ports: s.Ports}
@@ -85,7 +88,8 @@ func (b *Balancer) poolsOf(s host.Service) map[frontend]pool {
 			tasks = tasks[:min(len(tasks), 1)]
 		}
 		for i := 0; ok && n.HostPort != 0 && i < n.Count; i++ {
-			add(frontend{address, protocolOf(n.Protocol), uint16(n.HostPort + i)}, tasks, n.TargetPort+i)
+			w := pool{published: true, bypasses: b.Bypass.Includes(&s.VIPSpec, n.Range().At(n.HostPort+i))}
+			add(frontend{address, protocolOf(n.Protocol), uint16(n.HostPort + i)}, w, tasks, n.TargetPort+i)
 		}
 	}
 	return out

@@ -21,16 +21,18 @@ func (p networkConfig) fromOutside() []expr.Any {
 
 // outsideRules offer other machines only the published ports, and those of one address only in its network.
 func (p networkConfig) outsideRules() [][]expr.Any {
+	atOne := jumpToChain(onePortGate.chainName())
+	atAny := join(nft.InNetwork(toAddress, p.Subnet, notEqual), gotoChain(publishedGate.chainName()))
 	if p.DirectAccess {
-		return [][]expr.Any{jumpToChain("services")}
+		return [][]expr.Any{join(nft.InNetwork(toAddress, p.Services, notEqual), atOne), atAny}
 	}
 	toAddressOfLink := []expr.Any{
 		&expr.Fib{Register: 1, ResultADDRTYPE: true, FlagDADDR: true, FlagIIF: true},
 		&expr.Cmp{Op: equal, Register: 1, Data: binary.NativeEndian.AppendUint32(nil, unix.RTN_LOCAL)},
 	}
 	return [][]expr.Any{
-		join(nft.InNetwork(toAddress, p.Services, notEqual), nft.ToSharedAddress.Match(equal), jumpToChain("ports")),
-		join(nft.InNetwork(toAddress, p.Services, notEqual), toAddressOfLink, jumpToChain("ports")),
-		join(nft.InNetwork(toAddress, p.Subnet, notEqual), gotoChain("published")),
+		join(nft.InNetwork(toAddress, p.Services, notEqual), nft.ToSharedAddress.Match(equal), atOne),
+		join(nft.InNetwork(toAddress, p.Services, notEqual), toAddressOfLink, atOne),
+		atAny,
 	}
 }

@@ -27,6 +27,7 @@ type networkConfig struct {
 	Services netip.Prefix // virtual IPs
 
 	DirectAccess bool
+	asking       asking
 }
 
 // chain is a chain with its rules. Base chains have a hook, where they see packets; the others are used by their rules.
@@ -66,10 +67,9 @@ func (p networkConfig) chains() []chain {
 		baseChain("answers", nat, nftables.ChainHookPostrouting, nftables.ChainPriorityNATSource, p.masqueradeRules()...),
 		baseChain("ipv6-clients", nat, nftables.ChainHookPostrouting, beforeIsolation, p.ipv6ClientRules()...),
 		baseChain("refusals", nftables.ChainTypeFilter, nftables.ChainHookForward, nftables.ChainPriorityFilter, refusals()...),
-		baseChain("own-refusals", nftables.ChainTypeFilter, nftables.ChainHookInput, nftables.ChainPriorityFilter, refusals()...),
 	}
 	// The machine itself answers at a published port without a task.
-	return slices.Concat(all, onePort.chains(), allPorts.chains(), published.chains())
+	return slices.Concat(all, p.firewallChains(), onePort.chains(), allPorts.chains(), published.chains())
 }
 
 // afterOwner is the priority of published ports, which get only what the machine's own port forwards leave. It orders

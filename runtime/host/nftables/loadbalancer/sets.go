@@ -38,7 +38,10 @@ var (
 	// directSet has the backends of direct pools. Each address is paired with itself, because a rule cannot compare two fields of a packet.
 	directSet = newSet("direct", nftables.TypeIPAddr, nftables.TypeIPAddr)
 	sets      = slices.Concat(onePort.sets(), allPorts.sets(), published.sets(),
-		[]*nftables.Set{pingSet, vacantSet, directSet, gatewaySet, localhostSet, releasedScope.slots})
+		[]*nftables.Set{pingSet, vacantSet, directSet, gatewaySet, localhostSet, releasedScope.slots},
+		[]*nftables.Set{onePortGate.obeying, onePortGate.bypassing, publishedGate.obeying, publishedGate.bypassing})
+	// dynamicSets are filled by the kernel.
+	dynamicSets = []*nftables.Set{refusedSet, passedSet}
 	// refusedSet has the clients, by address and port, whose connections were refused a moment ago. The kernel fills it.
 	refusedSet = &nftables.Set{Table: table, Name: "refused", Concatenation: true, Dynamic: true, HasTimeout: true, Timeout: 10 * time.Second, Size: 1 << 16,
 		KeyType: nftables.MustConcatSetType(nftables.TypeIPAddr, nftables.TypeInetService)}
@@ -141,6 +144,9 @@ func elementsBeyond(ways, others map[frontend]pool) elements {
 		}
 		if f.isOpenAtGateway(w) {
 			out[gatewaySet][string(key)] = ""
+		}
+		if set := f.gateSet(w); set != nil {
+			out[set][string(key)] = ""
 		}
 		if w.onlyLocalhost {
 			out[localhostSet][string(key)] = ""
@@ -258,7 +264,7 @@ func existingSets(c *nftables.Conn) (map[string]*nftables.Set, error) {
 
 // queueSets creates the sets, and empties those that exist. It replaces those of another form, as nft creates them from a saved listing.
 func queueSets(c *nftables.Conn, have map[string]*nftables.Set) error {
-	for _, s := range append(slices.Clone(sets), refusedSet) {
+	for _, s := range slices.Concat(sets, dynamicSets) {
 		if old := have[s.Name]; old != nil && (old.Concatenation != s.Concatenation || old.KeyType.GetNFTMagic() != s.KeyType.GetNFTMagic()) {
 			c.DelSet(s)
 		}
@@ -274,7 +280,7 @@ func queueSets(c *nftables.Conn, have map[string]*nftables.Set) error {
 // amid the old rules must still find their elements.
 func deleteStaleSets(c *nftables.Conn, have map[string]*nftables.Set) error {
 	for name, old := range have {
-		if !old.Anonymous && name != refusedSet.Name && !slices.ContainsFunc(sets, func(s *nftables.Set) bool { return s.Name == name }) {
+		if !old.Anonymous && !slices.ContainsFunc(slices.Concat(sets, dynamicSets), func(s *nftables.Set) bool { return s.Name == name }) {
 			c.DelSet(old)
 		}
 	}

@@ -20,6 +20,24 @@ const (
 // ForIPv6Client is set by the proxy of published ports. Its last four bits choose the usual band of a link's queue.
 const ForIPv6Client Tag = 0x57490010
 
+// The first packet of a connection from outside to a published port, at one address or at any, is asking on its way
+// through the machine's firewall. Then it is admitted.
+const (
+	AskingAtOne Tag = 0x57490020 + iota
+	AskingAtAny
+	AdmittedAtOne
+	AdmittedAtAny
+)
+
+// IsAskingOrAdmitted matches these four tags.
+func IsAskingOrAdmitted() []expr.Any {
+	return []expr.Any{
+		&expr.Meta{Key: expr.MetaKeyPRIORITY, Register: 1},
+		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 4, Mask: binary.NativeEndian.AppendUint32(nil, ^uint32(3)), Xor: make([]byte, 4)},
+		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: binary.NativeEndian.AppendUint32(nil, uint32(AskingAtOne))},
+	}
+}
+
 // Set gives a packet the tag.
 func (t Tag) Set() []expr.Any {
 	return []expr.Any{
