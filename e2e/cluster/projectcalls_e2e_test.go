@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
@@ -288,5 +289,45 @@ func (c colleague) usesVolumes() {
 	for _, command := range []string{"volume snapshots blog-data", "volume snapshot blog-data", "volume rm blog-data@first",
 		"volume restore blog-data first", "volume export blog-data -o -", "volume import blog-data " + archive} {
 		c.ctl(false, command, "")
+	}
+}
+
+// TestLimitedOperatorsAtTwoManagers has two of them ask for one host, and for the last of a ceiling, at the same moment.
+func TestLimitedOperatorsAtTwoManagers(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	m1, m2 := c.machine("m1"), c.machine("m2")
+	m1.StartManager()
+	m1.AwaitNodes(v1.NodeReady, "m1")
+	m2.JoinAsManager(m1)
+	m1.AwaitNodes(v1.NodeReady, "m1", "m2")
+	c.awaitQuorum(m1, m1, m2)
+	var operators [2]colleague
+	for i, m := range []*machine{m1, m2} {
+		operators[i] = colleague{developer{m, "at-" + m.Name, t.TempDir()}}
+		token := m.Ctl("token", "create", "--role", "operator", "--project", "shop,cafe", "--user", "at-"+m.Name)
+		operators[i].ctl(true, "login "+m.APIAddress()+" --token "+token, "")
+	}
+	oneWins := func(refusal string, manifests ...string) {
+		t.Helper()
+		var both sync.WaitGroup
+		var said [2]string
+		var errs [2]error
+		for i, o := range operators {
+			args := o.args("apply -f " + o.file("race.yaml", manifests[i]))
+			both.Go(func() { _, said[i], errs[i] = o.Try(args...) })
+		}
+		both.Wait()
+		if (errs[0] == nil) == (errs[1] == nil) || !strings.Contains(said[0]+said[1], refusal) {
+			t.Errorf("got %v: %q, want one success and one %q", errs, said, refusal)
+		}
+	}
+	const head = "{apiVersion: warren.io/v1, "
+	const ingress = head + "kind: Ingress, metadata: {name: %s-%d}, spec: {rules: [{host: h%[2]d.example.org, path: /%[1]s, service: %[1]s-web, port: 80}]}}"
+	const job = head + "kind: Job, metadata: {name: shop-%s%d}, spec: {image: shop/a:1, suspend: true, resources: {limits: {memory: 64Mi}}}}"
+	for round := 1; round <= 10; round++ {
+		oneWins("is taken", fmt.Sprintf(ingress, "shop", round), fmt.Sprintf(ingress, "cafe", round))
+		m1.Apply(fmt.Sprintf(head+"kind: Project, metadata: {name: shop}, spec: {limits: {memory: %dMi}}}", 64*round))
+		oneWins("would add up", fmt.Sprintf(job, "a", round), fmt.Sprintf(job, "b", round))
 	}
 }
