@@ -111,6 +111,17 @@ func TestLoginWithLink(t *testing.T) {
 	phone.sees(".logs", "listening")
 	m.Ctl("user", "rm", "anna")
 	phone.sees("body", "^Log in to Warren Your session has ended. Ask an admin for a link.$")
+
+	t.Log("keys end with the page, and do not come back with it")
+	d.enter(m, "bob")
+	token = d.eval("localStorage.getItem('token')")
+	m.Ctl("delete", "ingress", "ui")
+	publish(m)
+	d.open(pageURL + "/cluster/services")
+	d.sees("body", "^Log in to Warren")
+	if got := d.statusWith(token); got != "401" {
+		t.Errorf("a token from before gets the status %s", got)
+	}
 	d.checkConsole()
 	phone.checkConsole()
 }
