@@ -25,7 +25,7 @@ var layers = []struct {
 	{"core", `runtime/control/... runtime/store/... runtime/etcd/... runtime/pki/... runtime/backup/...
 		runtime/manifest/... runtime/compose/... runtime/kubernetes/... runtime/loader/... runtime/sops/...
 		runtime/bundle/... runtime/git/... runtime/why/... runtime/policy/... runtime/internal/trust/former
-		runtime/internal/trust/boundary`},
+		runtime/internal/trust/boundary runtime/internal/trust/browsers`},
 	{"API", `runtime/access/... runtime/apistore/... runtime/client/... runtime/server/... runtime/uplink/...`},
 	{"controllers", `controllers/...`},
 	// What the controllers decide, these carry out.
