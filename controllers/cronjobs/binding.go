@@ -6,10 +6,12 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/bounds"
 	"warren.io/warren/controllers/internal/jobplan"
 	"warren.io/warren/controllers/internal/timetable"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/nodesettings"
+	"warren.io/warren/runtime/policy/projects"
 )
 
 // One party decides the runs of a CronJob: the node in status.binding, or else the leader. The leader ends a binding only when the node
@@ -127,11 +129,18 @@ func (p *pass) bind() meta.Condition {
 // supplyNode tells the bound node what the template needs, and returns the condition of the CronJob.
 func (p *pass) supplyNode() meta.Condition {
 	c, b, report := p.cronJob, &p.status.Binding, &p.status.Report
+	p.limits.Guard()
+	refusal := p.lacking
+	if refusal == "" {
+		_, refusal = p.limits.Room().TakeUpTo(projects.MostTasks(c))
+	}
+	defer p.withhold()
 	if c.Spec.Node != b.Node {
+		b.Awaited = cmp.Or(refusal, b.Awaited)
 		return notReady("HandingOver", "node %s hands over when it is connected and its jobs have finished; if it is gone for good, remove the node", b.Node)
 	}
-	b.Awaited = jobplan.FirstAwaitedJob(p.tx, c.Spec.JobTemplate.DependsOn)
-	problem := cmp.Or(p.supplies.Missing, p.describeTemplate(), p.volumeElsewhere())
+	b.Awaited = cmp.Or(refusal, jobplan.FirstAwaitedJob(p.tx, c.Spec.JobTemplate.DependsOn))
+	problem := cmp.Or(refusal, p.supplies.Missing, p.describeTemplate(), p.volumeElsewhere())
 	n, _ := control.Get[v1.Node](p.tx, b.Node)
 	unknown := unknownFields(c, n)
 	refused := c.Spec.JobTemplate.RefusedHostPath(n)
@@ -156,6 +165,27 @@ func (p *pass) supplyNode() meta.Condition {
 	return scheduled("node " + b.Node)
 }
 
+// withhold pins the sources of which the node's runs get no further versions, and frees the others.
+func (p *pass) withhold() {
+	next := *p.cronJob
+	next.Status = *p.status
+	b, withheld := &p.status.Binding, bounds.Withheld(p.tx, &next)
+	for i, s := range slices.Clone(b.Sources) {
+		isSame := func(x v1.Source) bool { return x.Key() == s.Key() }
+		was := slices.IndexFunc(p.cronJob.Status.Binding.Sources, isSame)
+		switch {
+		case !slices.ContainsFunc(withheld, isSame):
+			b.Sources[i].Version = 0
+		case was < 0: // the node may have it for others
+			b.Sources[i] = bounds.Pin(s, nil)
+		case p.cronJob.Status.Binding.Sources[was].Version > 0:
+			b.Sources[i] = p.cronJob.Status.Binding.Sources[was]
+		default:
+			b.Sources[i] = bounds.Pin(s, control.Where[v1.Delivery](p.tx, v1.ByNode, b.Node))
+		}
+	}
+}
+
 // describeTemplate puts into the binding what a node cannot look up. It returns why the node cannot run the template, or "".
 func (p *pass) describeTemplate() (problem string) {
 	c, b, report := p.cronJob, &p.status.Binding, &p.status.Report
@@ -166,7 +196,8 @@ func (p *pass) describeTemplate() (problem string) {
 		b.Sources = nil // no job of an earlier template needs them
 	}
 	for _, s := range t.Spec.Sources {
-		if s.Version = 0; !slices.Contains(b.Sources, s) { // each run gets the latest
+		isSame := func(x v1.Source) bool { return x.Key() == s.Key() }
+		if s.Version = 0; !slices.ContainsFunc(b.Sources, isSame) { // each run gets the latest
 			b.Sources = append(b.Sources, s)
 		}
 	}

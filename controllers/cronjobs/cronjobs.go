@@ -11,6 +11,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/bounds"
 	"warren.io/warren/controllers/internal/jobplan"
 	"warren.io/warren/controllers/internal/timetable"
 	"warren.io/warren/controllers/internal/trigger"
@@ -28,7 +29,7 @@ type Controller struct{}
 func (Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: Name, Kind: "CronJob", Runs: control.OnLeader,
-		Reads: []control.Input{
+		Reads: bounds.Inputs(v1.CronJobKind, []control.Input{
 			{Kind: "CronJob"},
 			{Kind: "Job", Items: cronJobOf},
 			{Kind: "Job", Dependents: trigger.Users(v1.CronJobKind)},
@@ -40,7 +41,8 @@ func (Controller) Contract() control.Contract {
 			control.On(writerChanged),
 			{Kind: "Task", Items: control.NoItems},
 			{Kind: "Cluster", Items: control.NoItems},
-		},
+			{Kind: "Delivery", Items: control.NoItems},
+		}),
 		Owns: []string{"Job"},
 		Writes: []string{"CronJob.status.{observedGeneration,lastScheduleTime,lastSuccessfulTime,schedule,timeZone,suspended,cursor,decided," +
 			"missedTotal,missed,active,recovered,binding,conditions}"},
@@ -65,6 +67,8 @@ type pass struct {
 	status   *v1.CronJobStatus // as it becomes
 	jobs     []*v1.Job         // that it owns, oldest first
 	supplies *jobplan.Supplies
+	limits   *bounds.Bounds
+	lacking  string // a grant
 }
 
 // Reconcile implements control.Controller. A job is created in the same commit as the record of its run, so no leader starts it again.
@@ -79,7 +83,9 @@ func (Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (con
 			p.jobs = append(p.jobs, j)
 		}
 	}
-	p.supplies.Missing = cmp.Or(p.supplies.Missing, p.otherWriter())
+	p.limits = bounds.Of(tx, c)
+	p.lacking = p.limits.Lacking()
+	p.supplies.Missing = cmp.Or(p.lacking, p.supplies.Missing, p.otherWriter())
 	slices.SortStableFunc(p.jobs, func(a, b *v1.Job) int { return cmp.Compare(a.Metadata.UID, b.Metadata.UID) })
 	p.recover()
 	p.abandonHeld()
@@ -138,6 +144,9 @@ func (p *pass) decide() (string, error) {
 		}
 		if _, taken := control.Get[v1.Job](p.tx, v1.RunName(c.Metadata.Name, at)); taken {
 			return v1.MissNameTaken
+		}
+		if p.lacking != "" && len(active) > 0 { // which must not make way for a run that cannot start
+			return v1.MissStillRunning
 		}
 		return ""
 	}}

@@ -9,6 +9,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/bounds"
 	"warren.io/warren/controllers/internal/jobplan"
 	"warren.io/warren/controllers/internal/migration"
 	"warren.io/warren/controllers/internal/trigger"
@@ -23,7 +24,7 @@ type Controller struct{}
 func (Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: v1.JobFinalizer, Kind: "Job", Runs: control.OnLeader,
-		Reads: []control.Input{
+		Reads: bounds.Inputs(v1.JobKind, []control.Input{
 			{Kind: "Job"},
 			{Kind: "Job", Dependents: jobsUsing},
 			{Kind: "Job", Items: jobsAwaitedBy},
@@ -40,7 +41,7 @@ func (Controller) Contract() control.Contract {
 			control.On(volumeRestored),
 			{Kind: "ImageCopy", Items: control.NoItems},
 			{Kind: "Cluster", Items: control.NoItems},
-		},
+		}),
 		Owns:      []string{"Task"},
 		Writes:    []string{"Job", "Job.status", "Task.spec.stop", "Task.spec.dependsOn", "Task.metadata.owner"},
 		Finalizer: []string{"Task", "Job"},
@@ -90,10 +91,15 @@ func (Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (con
 	in := jobplan.Input{Job: j, Tasks: tasks, Now: tx.Now(), Room: tx.RoomFor(slices.Repeat([]meta.Object{j}, maxWrites+1)) - 1}
 	var supplies *jobplan.Supplies
 	var clients []string
+	limits := bounds.Of(tx, j)
 	if !j.Status.Finished() {
 		supplies, in.Nodes = jobplan.Supply(tx, &j.Spec.TaskTemplate), control.List[v1.Node](tx)
 		in.Nodes = append([]*v1.Node{}, in.Nodes...) // no node is not the same as unknown
-		in.Blocked = cmp.Or(oldManager(in.Nodes), supplies.Missing)
+		in.Blocked = cmp.Or(oldManager(in.Nodes), limits.Lacking(), supplies.Missing)
+		if bounds.IsOrphan(tx, j) {
+			in.Blocked = "its CronJob is deleted"
+		}
+		in.Fit = func(tasks int) (int, string) { return limits.Room().TakeUpTo(tasks) }
 		in.Awaited = jobplan.Awaited(tx, j)
 		clients = migration.Clients(tx, j.Key())
 		if earlier := migration.Superseded(tx, clients); earlier != nil {
@@ -118,6 +124,7 @@ func (Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (con
 		return control.Result{}, nil
 	}
 	for _, t := range p.Create {
+		limits.Guard()
 		supplies.Give(t)
 		migration.Mark(t, clients)
 		t.Metadata.Annotate(v1.AnnotationHome, homeOf(tx, j, t))

@@ -5,6 +5,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/bounds"
 	"warren.io/warren/controllers/internal/jobplan"
 	"warren.io/warren/controllers/internal/lockwait"
 	"warren.io/warren/controllers/internal/rollback"
@@ -17,7 +18,7 @@ import (
 func (Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: "reconciler", Kind: "Service", Runs: control.OnLeader, Batch: true,
-		Reads: health.Reads([]control.Input{
+		Reads: health.Reads(bounds.Inputs(v1.ServiceKind, []control.Input{
 			{Kind: "Service"},
 			{Kind: "Service", Dependents: relatedServices},
 			control.On(awaitedOneShots),
@@ -42,7 +43,7 @@ func (Controller) Contract() control.Contract {
 			{Kind: "Cluster", Items: control.NoItems},
 			{Kind: "Event", Items: control.NoItems},
 			{Kind: "Trial", Items: control.NoItems},
-		}),
+		})),
 		Writes: []string{"Task", "Task.metadata.{labels,annotations}", "Volume", "Volume.metadata.annotations", "Node.status.{homes,hostData}",
 			"Service.status.{observedGeneration,desired,tasks,updated,ready,unready,completed,count,image,previousImages,previousContainerImages}",
 			"Service.status.{rollout,inputs,nodes,imageVolumes,dependencies,conditions}", "Service.metadata.annotations",

@@ -8,6 +8,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/bounds"
 	"warren.io/warren/controllers/internal/jobplan"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy/ties"
@@ -15,7 +16,7 @@ import (
 
 // references are the Secrets, Configs and volumes that a template names.
 type references struct {
-	missing string // what does not exist, and how to create it; "" if nothing is missing
+	missing string // what does not exist or is not granted, and how to get it; "" if nothing is missing
 
 	sources []v1.Source       // for new tasks
 	digests []string          // of pinned Secrets and Configs: a change replaces tasks
@@ -31,6 +32,7 @@ type references struct {
 // referencesOf returns the references of a service, with the versions of Secrets and Configs of an earlier revision
 // if one is given.
 func referencesOf(tx *control.Tx, svc *v1.Service, earlier *v1.Revision) (s references) {
+	s.missing = bounds.Of(tx, svc).Lacking()
 	all, pinned := svc.Spec.Sources()
 	found, seen := map[meta.Key]meta.Object{}, []v1.Source(nil)
 	for _, key := range all {

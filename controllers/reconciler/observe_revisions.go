@@ -9,6 +9,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/bounds"
 	"warren.io/warren/controllers/internal/jobplan"
 	"warren.io/warren/controllers/internal/rollback"
 	"warren.io/warren/runtime/control"
@@ -340,6 +341,9 @@ func trialOf(tx *control.Tx, svc *v1.Service, h *history) (found trial) {
 		r := h.all[i]
 		if !maps.Equal(r.Spec.Template.Volumes(), svc.Spec.Volumes()) {
 			return found // others may write these volumes by now, which a disconnected node cannot know
+		}
+		if bounds.Of(tx, svc).LackingFor(&r.Spec.Template) != "" {
+			return found
 		}
 		e.Template, e.ImageDigest, e.Sources = pinnedTemplate(r), r.Status.Image.Digest, r.Spec.Sources
 		was := svc.Clone().(*v1.Service)

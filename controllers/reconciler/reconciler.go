@@ -50,6 +50,7 @@ import (
 	"context"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/bounds"
 	"warren.io/warren/controllers/internal/nodeset"
 	"warren.io/warren/controllers/internal/rollback"
 	"warren.io/warren/runtime/control"
@@ -90,6 +91,9 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	}
 	for _, t := range d.plan.create {
 		o.markRestores(tx, t)
+	}
+	if len(d.plan.create) > 0 {
+		bounds.Of(tx, svc).Guard()
 	}
 	if d.commit(tx, o); !d.informNodes(tx, o) {
 		tx.Requeue()

@@ -23,6 +23,7 @@ type replicas struct {
 
 	count     int64 // of the newest task, including planned ones
 	resolving bool  // see awaitsDigest
+	ceiling   ceiling
 }
 
 // filled are replicas after their repair. An update takes only these, so that repairs get the room in a commit first.
@@ -116,7 +117,7 @@ func (rs *replicas) create(s slot, why cause) bool {
 		return false
 	}
 	volumes, ok := rs.builder.newVolumes(p, s)
-	if !ok {
+	if !ok || !rs.fitsCeiling(s) {
 		return false
 	}
 	// An old migration must not run again on newer data. Its task is created as complete, and needs no image.
@@ -129,6 +130,7 @@ func (rs *replicas) create(s slot, why cause) bool {
 		p.explain(nil, "the other tasks are created with the next commit")
 		return false
 	}
+	rs.ceiling.room.Take(s.number, s.node)
 	rs.resolving = true
 	rs.count++
 	t := rs.builder.newTask(s, rs.count)

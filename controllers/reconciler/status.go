@@ -45,6 +45,9 @@ func statusOf(p *plan, rs *replicas, result progress) v1.ServiceStatus {
 	if isRolledBack && rs.refs.missing == "" {
 		st.Updated, updated = 0, rolledBackCondition(st.Rollout)
 	}
+	if rs.ceiling.refusal != "" {
+		updated = rs.reportCeiling(p)
+	}
 	st.Conditions = st.Conditions.With(available, rs.now).With(updated, rs.now)
 	rs.reportMigrations(p, &st, result.wait)
 	return st

@@ -59,6 +59,7 @@ func (u *update) classify() (isFull bool) {
 	isFull = true
 	for _, s := range u.replicas.wanted {
 		switch t := u.slots.holder[s]; {
+		case t == nil && u.replicas.ceiling.refused[s]: // the update may make room for it
 		case t == nil:
 			isFull = false
 		case u.mustMove(t): // it is replaced for another reason
@@ -124,7 +125,7 @@ func (u *update) step() {
 	need := u.svc.Spec.MinHealthyTime() + time.Duration(u.how.Delay)
 	busy := u.busy(need)
 	if len(u.old) == 0 {
-		if busy == 0 {
+		if busy == 0 && len(u.ready) >= min(len(u.replicas.ceiling.refused), 1) { // or no task has shown that it runs
 			u.complete()
 		}
 		return
@@ -169,6 +170,7 @@ func (u *update) replaceOutdated(s slot) {
 		u.slots.holder[s] = u.slots.standIns[s]
 		u.plan.removeTask(t, why)
 	case t.Status.Ready && u.plan.isHeld(u.slots.leaving[s]): // the slot has two tasks that serve
+	case !u.replicas.fitsCeiling(s):
 	case !worthKeeping(t) || u.slots.leaving[s] != nil: // both in one commit
 		if !u.plan.mayStop(t, why) {
 			return

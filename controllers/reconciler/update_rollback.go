@@ -1,6 +1,7 @@
 package reconciler
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -136,7 +137,7 @@ func (u *update) caseOf(failure string) rollback.Case {
 			c.Data = u.judge.DataOf(u.svc.Key(), rollback.Change{Revisions: later})
 			earlier := meta.CloneOf(u.svc)
 			good.Spec.Restore(earlier)
-			c.Missing = referencesOf(u.tx, earlier, good).missing
+			c.Missing = cmp.Or(referencesOf(u.tx, earlier, good).missing, u.replicas.refusalOfAll(earlier))
 		}
 	}
 	return c.WithRetry(r.Retry, u.managers)

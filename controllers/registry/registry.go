@@ -39,6 +39,7 @@ import (
 	"warren.io/warren/controllers/gitops"
 	"warren.io/warren/controllers/images"
 	"warren.io/warren/controllers/ingresses"
+	"warren.io/warren/controllers/internal/bounds"
 	"warren.io/warren/controllers/internal/fences"
 	"warren.io/warren/controllers/internal/nodeset"
 	"warren.io/warren/controllers/internal/projects"
@@ -105,6 +106,7 @@ func (l Leader) Controllers() []control.Controller {
 		cronjobs.Controller{},
 		fences.Controller{},
 		projects.Controller{},
+		bounds.Controller{},
 		scheduler.Controller{Cache: &scheduler.Cache{}},
 		scheduler.Balancer{Memory: cmp.Or(l.Balancer, &scheduler.BalancerMemory{})},
 		nodes.Controller{Liveness: l.Liveness},

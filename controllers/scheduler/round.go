@@ -5,6 +5,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/bounds"
 	"warren.io/warren/controllers/internal/standin"
 	"warren.io/warren/runtime/control"
 )
@@ -52,6 +53,8 @@ func (r *round) run(changed changes) {
 			return
 		case r.cluster.volumes.AwaitsCommit(t): // the next round knows where its volume is
 		case hasLostService(r.tx, t): // it is about to be deleted
+		case t.Spec.Job != "" && bounds.IsOrphan(r.tx, t): // likewise
+		case r.awaitsGrant(t):
 		case isNeedlessStandIn(r.tx, t):
 			r.retrySoon() // it is needed again if the node fails once more
 		default:
@@ -61,6 +64,18 @@ func (r *round) run(changed changes) {
 	if len(r.nominated) > 0 { // otherwise no vacancy keeps room from anybody
 		r.tx.RequeueAfter(firstExpiry)
 	}
+}
+
+// awaitsGrant reports whether a task has lost a grant since it was made, and records that.
+func (r *round) awaitsGrant(t *v1.Task) bool {
+	limits := bounds.OfTask(r.tx, t)
+	limits.Guard()
+	why := limits.LackingFor(&t.Spec.TaskTemplate)
+	if why != "" {
+		r.setPending(t, *because("grant", "%s", why))
+		r.queue.activate(t.Metadata.Name) // the cache does not follow projects
+	}
+	return why != ""
 }
 
 // scheduleOne binds a task to a node, or records why it has to wait.

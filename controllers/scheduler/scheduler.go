@@ -27,6 +27,7 @@ import (
 	"context"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/bounds"
 	"warren.io/warren/controllers/scheduler/internal/volumes"
 	"warren.io/warren/runtime/control"
 )
@@ -47,7 +48,7 @@ type Cache struct {
 func (c Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: "scheduler", Runs: control.OnLeader,
-		Reads: []control.Input{
+		Reads: bounds.Reads([]control.Input{
 			runIf(c.taskChanged),
 			{Kind: "Node", Same: control.Same(offersSame)},
 			runIf(serviceChanged),
@@ -56,7 +57,8 @@ func (c Controller) Contract() control.Contract {
 			runIf(moveRequested),
 			runIf(bindingChanged),
 			runIf(closedRangesChanged),
-		},
+			{Kind: "Project"},
+		}),
 		Writes: []string{"Task.spec.node", "Task.status.{pending,displacedBy}", "Volume.status.node",
 			"Volume.status.move.{turn,to,phase,leftovers}",
 			"Volume.status.standby.{node,former,turn,maxLoss,obstacle,silentSince,images,left,failover}"},

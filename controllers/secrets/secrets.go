@@ -12,6 +12,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/bounds"
 	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 )
@@ -28,7 +29,7 @@ type Controller struct {
 func (Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: "secrets", Kind: "Node", Runs: control.OnLeader,
-		Reads: []control.Input{
+		Reads: bounds.Reads([]control.Input{
 			{Kind: "Node", Same: control.Same(sameNode), Items: trigger.Itself},
 			{Kind: "Node", Same: control.Same(sameLogins), Items: trigger.Itself},
 			control.On(taskChanged),
@@ -43,8 +44,11 @@ func (Controller) Contract() control.Contract {
 			control.On(ingressChanged),
 			control.On(rulesChanged),
 			{Kind: "ContentRevision", Items: control.NoItems},
-		},
-		Writes: []string{"Delivery"},
+			{Kind: "Project", Items: trigger.All},
+			{Kind: "Service", Same: bounds.SameRecord, Dependents: pinnedNodes},
+			{Kind: "Job", Same: bounds.SameRecord, Dependents: pinnedNodes},
+		}),
+		Writes: []string{"Delivery", "Task.spec.{sources,earlier.sources}", "Task.metadata.annotations[" + v1.AnnotationExactSources + "]"},
 	}
 }
 
@@ -160,13 +164,14 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 				p.readable[d.Spec.Source.Key()] = append(p.readable[d.Spec.Source.Key()], d)
 			}
 		}
-		for _, t := range control.Where[v1.Task](tx, v1.ByNode, name) {
-			if !uses(t) {
-				continue
-			}
-			if err := p.deliverAll(sourcesOf(tx, t), t.Metadata.Annotations[v1.AnnotationExactSources] != ""); err != nil {
-				return control.Result{}, err
-			}
+		free, pinned, ok := p.withhold()
+		if !ok {
+			tx.Requeue() // nothing is delivered until all are pinned
+			return tx.Result(), nil
+		}
+		p.awaited = p.unpinnedOfRuns()
+		if err := p.deliverForTasks(free, pinned); err != nil {
+			return control.Result{}, err
 		}
 		for _, v := range control.Where[v1.Volume](tx, v1.ByNode, name) {
 			if s := passphrase(v); s.Name != "" && v.Status.Node == name {
@@ -208,6 +213,21 @@ type delivery struct {
 	readable map[meta.Key][]*v1.Delivery // deliveries that the node can decrypt, by source
 	damaged  []v1.Source                 // sources of damaged deliveries
 	used     map[string]bool             // by name
+	awaited  map[meta.Key]bool           // see unpinnedOfRuns
+}
+
+func (p *delivery) deliverForTasks(free, pinned []*v1.Task) error {
+	for _, t := range free {
+		if err := p.deliverAll(sourcesOf(p.tx, t), isExact(t)); err != nil {
+			return err
+		}
+	}
+	for _, t := range pinned {
+		if err := p.deliverPinned(sourcesOf(p.tx, t)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // deliverAll delivers the sources of a task, of an ingress, or of the backups of a volume. If they are exact, kept versions go before present ones.
@@ -279,7 +299,7 @@ func (p *delivery) deliver(o meta.Object) (*v1.Delivery, error) {
 		return nil, nil
 	}
 	s := v1.Source{Kind: o.Key().Kind, Name: o.Key().Name, Version: v1.ContentVersion(o)}
-	if p.node.Status.SealKey == "" || slices.Contains(p.damaged, s) {
+	if p.node.Status.SealKey == "" || slices.Contains(p.damaged, s) || p.awaited[o.Key()] {
 		return nil, nil
 	}
 	values, err := v1.ValuesOf(o)

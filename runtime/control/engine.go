@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -276,6 +277,15 @@ func (e *Engine) commit(ctx context.Context, p *runner, all []*run) error {
 	for _, r := range all {
 		ops = append(ops, r.ops...)
 	}
+	isGuarded := false
+	for _, r := range all {
+		for _, guard := range r.tx.guards {
+			isGuarded = true
+			if !slices.ContainsFunc(ops, func(op store.Op) bool { return op.Key == guard.Key }) {
+				ops = append(ops, guard)
+			}
+		}
+	}
 	start := time.Now()
 	rev, err := e.Store.Commit(e.asController(ctx, &p.contract), ops...)
 	for _, r := range all {
@@ -285,6 +295,9 @@ func (e *Engine) commit(ctx context.Context, p *runner, all []*run) error {
 		return err
 	}
 	p.lastCommit = rev
+	for i := 0; isGuarded && i < len(e.runners); i++ { // see Tx.Guard
+		e.runners[i].lastCommit = rev
+	}
 	for _, r := range all {
 		e.recordDecision(r.tx, r.item, rev)
 	}

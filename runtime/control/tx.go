@@ -21,6 +21,7 @@ type Tx struct {
 	sized        int // how many of order are in bytes
 	bytes        int // size of these
 	writes       map[meta.Key]*write
+	guards       []store.Op
 	events       []Event
 	reasons      map[meta.Key]Effect
 	explanations map[meta.Key][]string // nil: not kept
@@ -75,6 +76,25 @@ func Get[R any, P meta.Ptr[R]](tx *Tx, name string) (P, bool) {
 		return o.(P), true
 	}
 	return nil, false
+}
+
+// Object is Get for code that treats several kinds alike.
+func (tx *Tx) Object(k meta.Key) (meta.Object, bool) {
+	tx.mustRead(k.Kind)
+	return tx.get(k)
+}
+
+// Guard makes the commit fail if an object that the reconcile does not write has come, changed or gone since the snapshot.
+// And no controller of the engine runs until it sees that commit, so several can share out what the object allows.
+func (tx *Tx) Guard(k meta.Key) {
+	if slices.ContainsFunc(tx.guards, func(op store.Op) bool { return op.Key == k }) {
+		return
+	}
+	op := store.Op{Verb: store.Check, Key: k, Guard: store.Absent}
+	if o, ok := tx.Object(k); ok {
+		op.Guard = o.Meta().Revision
+	}
+	tx.guards = append(tx.guards, op)
 }
 
 // List returns all objects of a kind, sorted by name.

@@ -131,7 +131,7 @@ func (w *Cluster) User(ops ...store.Op) error {
 	if w.chaos {
 		scenario{w}.useSecrets(ops)
 	}
-	_, err := store.Admit(customkinds.Guard(boundary.Recorder{Store: w.store}), v1.Kinds, w.Now).Commit(context.Background(), ops...)
+	_, err := store.Admit(customkinds.Guard(boundary.Recorder{Store: boundary.Bounds{Store: w.store}}), v1.Kinds, w.Now).Commit(context.Background(), ops...)
 	for _, op := range ops {
 		delete(w.check.authors, op.Key)
 	}

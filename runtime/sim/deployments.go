@@ -48,7 +48,7 @@ func (w *Cluster) findImage(_ context.Context, image, _ string) error {
 func (w *Cluster) sets(s store.Store) sets.Store {
 	return sets.Store{Store: s, Now: w.Now, OpenSecrets: func(context.Context, meta.Object) error { return nil },
 		Admit: func(inner store.Store) store.Store {
-			return store.Admit(customkinds.Guard(boundary.Recorder{Store: inner}), v1.Kinds, w.Now)
+			return store.Admit(customkinds.Guard(boundary.Recorder{Store: boundary.Bounds{Store: inner}}), v1.Kinds, w.Now)
 		}}
 }
 

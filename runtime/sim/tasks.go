@@ -233,7 +233,7 @@ var rights = map[string][]string{
 		"Task.status.announced", "Task.status.displacedBy", "Task.spec.stop", "Task.spec.dependsOn", "Task.metadata.labels", "Task.metadata.annotations",
 		"Node.status.state", "Node.status.subnet", "Node.status.conditions", "Node.status.homes", "Node.status.hostData",
 		"Task.status.stopRequest", "Service.metadata.annotations", "Node.status.upgradeOrder", "Node.status.imageOrders",
-		"Node.status.rebootOrder", "Task.spec.internal", "Task.spec.egress"},
+		"Node.status.rebootOrder", "Task.spec.internal", "Task.spec.egress", "Task.spec.sources", "Task.spec.earlier.sources"},
 	"agent": {"Task.status", "Task.metadata.finalizers", "Node.status"},
 }
 

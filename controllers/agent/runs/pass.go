@@ -127,6 +127,10 @@ func (p *pass) refuse(time.Time) v1.MissReason {
 	if p.self().Spec.Drain != "" {
 		return v1.MissNodeUnavailable
 	}
+	hasBegun := func(r run) bool { return !r.Job.Status.Finished() && len(r.Tasks) > 0 }
+	if p.cronJob.Status.Binding.Awaited != "" && slices.ContainsFunc(p.entry.Runs, hasBegun) {
+		return v1.MissStillRunning // it must not make way for a run that cannot start
+	}
 	return ""
 }
 

@@ -183,12 +183,26 @@ func (c *Controller) Local() Local { return Local{c} }
 // Local implements tasks.Local.
 type Local struct{ c *Controller }
 
-// Tasks implements tasks.Local.
+// Tasks returns the tasks as the ledger has them.
 func (l Local) Tasks() (all []*v1.Task) {
 	l.c.load()
 	for e := range maps.Values(l.c.entries) {
 		for _, r := range e.Runs {
 			all = append(all, r.Tasks...)
+		}
+	}
+	return all
+}
+
+// Pinned implements tasks.Local.
+func (l Local) Pinned(tx *control.Tx) (all []*v1.Task) {
+	l.c.load()
+	for name, e := range l.c.entries {
+		c, _ := control.Get[v1.CronJob](tx, name)
+		for _, r := range e.Runs {
+			for _, t := range r.Tasks {
+				all = append(all, pinned(t, c))
+			}
 		}
 	}
 	return all

@@ -61,8 +61,35 @@ func (p *pass) obstacle(t *v1.TaskTemplate) string {
 	return ""
 }
 
+// pinned returns a task with the versions that the binding of its CronJob, which may be nil, has pinned.
+func pinned(t *v1.Task, c *v1.CronJob) *v1.Task {
+	for i, s := range t.Spec.Sources {
+		if is := boundSource(c, s); is != s {
+			t = meta.CloneOf(t)
+			t.Spec.Sources[i] = is
+			t.Metadata.Annotate(v1.AnnotationExactSources, "true")
+		}
+	}
+	return t
+}
+
+func boundSource(c *v1.CronJob, s v1.Source) v1.Source {
+	if c == nil {
+		return s
+	}
+	if i := slices.IndexFunc(c.Status.Binding.Sources, func(x v1.Source) bool { return x.Key() == s.Key() }); i >= 0 {
+		return c.Status.Binding.Sources[i]
+	}
+	return s
+}
+
 func (p *pass) delivery(s v1.Source) *v1.Delivery {
-	return v1.DeliveryFor(s, control.Where[v1.Delivery](p.tx, v1.ByNode, p.Node))
+	s = boundSource(p.cronJob, s)
+	d := v1.DeliveryFor(s, control.Where[v1.Delivery](p.tx, v1.ByNode, p.Node))
+	if d != nil && s.Version > 0 && d.Spec.Source != s {
+		return nil
+	}
+	return d
 }
 
 // undelivered returns which Secret or Config this node lacks, or "".

@@ -12,8 +12,9 @@ import (
 
 // Local has the tasks that a node starts by itself. The store gets a Task for each of them later, which only shows it.
 type Local interface {
-	// Tasks returns the tasks. The caller does not change them.
-	Tasks() []*v1.Task
+	// Pinned returns the tasks, with the versions of Secrets and Configs that the leader holds them to. The caller does
+	// not change them.
+	Pinned(tx *control.Tx) []*v1.Task
 	// Update takes the new status, deletion time and finalizers of a task.
 	Update(t *v1.Task)
 	// Prefetch takes the states on the host, and returns containers that only fetch an image.
@@ -34,7 +35,7 @@ func (c *Controller) withLocal(tx *control.Tx) ([]*v1.Task, localTasks) {
 		return all, l
 	}
 	l.own, l.shown = map[string]*v1.Task{}, map[string]*v1.Task{}
-	for _, t := range c.Local.Tasks() {
+	for _, t := range c.Local.Pinned(tx) {
 		l.own[t.Metadata.Name] = t
 	}
 	for i, t := range all {

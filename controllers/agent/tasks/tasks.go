@@ -71,7 +71,7 @@ func (c *Controller) Contract() control.Contract {
 			control.On(c.nodeChanged), {Kind: "Node", Items: c.labelsChanged},
 			control.On(c.beganReboot), control.On(featuresChanged), {Kind: "Service", Same: control.Same(sameService)},
 			{Kind: "Delivery"}, {Kind: "Trial"}, {Kind: "Volume", Same: control.Same(sameVolume)},
-			{Kind: "Ingress", Items: control.NoItems}},
+			{Kind: "Ingress", Items: control.NoItems}, {Kind: "CronJob", Items: control.NoItems}},
 		Writes: []string{"Task.status.{phase,ready,restarts,failures,initialized,reason,message,imageDigest,platforms,address,pid,exposedPorts," +
 			"startedAt,finishedAt,exitCode,exitReason,devices,unmounted,containerImages,imageFallback,roomNeeded,warning,changedFiles,updateLock,fence}"},
 		Finalizer: []string{"Task"},

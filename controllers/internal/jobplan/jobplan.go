@@ -30,6 +30,8 @@ type Input struct {
 	Room int
 	// Blocked says why no task can be created, or is "".
 	Blocked string
+	// Fit returns how many of some new tasks the ceiling of the project allows, and why no more. It may be nil.
+	Fit func(tasks int) (int, string)
 	// Awaited says for which dependency the next task waits, or is "".
 	Awaited string
 	// Migration says for which earlier migration the next task waits, or is "".
@@ -290,6 +292,13 @@ func waitsOnNode(t *v1.Task) bool {
 // start creates tasks, unless something is in the way.
 func (p *planner) start(n int) {
 	st := &p.Status
+	if n > 0 && p.Fit != nil && cmp.Or(p.Blocked, p.Migration, p.Awaited) == "" {
+		if fit, why := p.Fit(n); fit > 0 {
+			n = fit
+		} else {
+			p.Blocked = why
+		}
+	}
 	if n <= 0 || cmp.Or(p.Blocked, p.Migration, p.Awaited) == "" {
 		p.reportWaitingTasks()
 	}

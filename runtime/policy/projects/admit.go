@@ -20,7 +20,6 @@ type Write struct {
 type Cluster struct {
 	Task      Tasks
 	Revisions func() []*v1.Revision
-	Trials    func() []*v1.Trial
 }
 
 // Admit decides about all writes of one commit. It returns them as they are to be stored, in the same order. After them
@@ -50,9 +49,6 @@ func (s Scope) Admit(writes []Write, cluster Cluster) ([]Write, error) {
 		if w.New != nil {
 			problems = append(problems, a.check(w))
 		}
-	}
-	if errors.Join(problems...) == nil { // otherwise it would repeat them
-		problems = append(problems, a.checkEarlier(writes))
 	}
 	for _, project := range meta.SortedKeys(a.surveys) {
 		problems = append(problems, a.checkCeiling(project, writes))

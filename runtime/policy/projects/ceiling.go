@@ -3,7 +3,6 @@ package projects
 import (
 	"errors"
 	"fmt"
-	"reflect"
 	"slices"
 
 	"warren.io/warren/apis/meta"
@@ -21,6 +20,9 @@ type resource struct {
 	format  func(float64) string
 }
 
+// entry is its name in Bounds.Exempt.
+func (r resource) entry() string { return "limits=" + r.name }
+
 func resourcesOf(limits v1.ProjectLimits) []resource {
 	const most = 1 << 60
 	all := []resource{
@@ -35,7 +37,7 @@ func resourcesOf(limits v1.ProjectLimits) []resource {
 // checkCeiling refuses writes that take a project further beyond its ceiling. One that is beyond it can still shrink.
 func (a admission) checkCeiling(project string, writes []Write) error {
 	var problems []error
-	for _, r := range resourcesOf(a.Settings(project).Limits) {
+	for _, r := range resourcesOf(a.next.Settings(project).Limits) {
 		var last meta.Key
 		for _, w := range writes {
 			if w.New == nil || v1.TemplateOf(w.New) == nil || Recorded(w.New) != project {
@@ -66,7 +68,8 @@ func (a admission) checkCeiling(project string, writes []Write) error {
 	return errors.Join(problems...)
 }
 
-// usage counts a service with its last good revision if that needs more, since a rollback returns to it.
+// usage counts a service with its last good revision if that needs more, since a rollback returns to it, and a CronJob
+// with its running jobs, which may be of an earlier template.
 func (x *Index) usage(project string, r resource, revisions []*v1.Revision) (sum float64) {
 	lastGood := map[meta.Key]*v1.Revision{}
 	for _, rev := range revisions {
@@ -75,18 +78,25 @@ func (x *Index) usage(project string, r resource, revisions []*v1.Revision) (sum
 			lastGood[k] = rev
 		}
 	}
+	planned, running := map[meta.Key]float64{}, map[meta.Key]float64{}
 	for k, o := range x.objects {
-		t := v1.TemplateOf(o)
-		if t == nil || x.Of(o) != project {
+		if v1.TemplateOf(o) == nil || x.Of(o) != project {
 			continue
 		}
-		need := r.need(t)
-		if rev := lastGood[k]; rev != nil {
-			need = max(need, r.need(&rev.Spec.Template))
+		if cronJob, isRun := wholeOf(o); isRun && x.objects[cronJob] != nil {
+			running[cronJob] += x.planned(o, r)
+		} else if planned[k] = x.planned(o, r); lastGood[k] != nil {
+			planned[k] = max(planned[k], r.need(&lastGood[k].Spec.Template)*x.tasksOf(o))
 		}
-		sum += need * x.tasksOf(o)
+	}
+	for k, need := range planned {
+		sum += max(need, running[k])
 	}
 	return sum
+}
+
+func (x *Index) planned(workload meta.Object, r resource) float64 {
+	return r.need(v1.TemplateOf(workload)) * x.tasksOf(workload)
 }
 
 func (r resource) need(t *v1.TaskTemplate) float64 {
@@ -122,22 +132,10 @@ func (x *Index) tasksOf(o meta.Object) float64 {
 		}
 		return count(o.Spec.JobTemplate.Parallelism)
 	case *v1.Job:
-		// A failed job counts, since an annotation runs it again.
-		if !x.isCountedByCronJob(o) && o.Status.Conditions.Find(v1.ConditionComplete).Status != meta.True {
+		_, isRun := wholeOf(o) // any other job that has failed counts, since an annotation runs it again
+		if (!isRun || !o.Status.Finished()) && o.Status.Conditions.Find(v1.ConditionComplete).Status != meta.True {
 			return count(o.Spec.Parallelism)
 		}
 	}
 	return 0
-}
-
-// isCountedByCronJob reports whether a job is a run of a CronJob that no limited user has changed in what it runs.
-func (x *Index) isCountedByCronJob(j *v1.Job) bool {
-	owner, _ := wholeOf(j)
-	c, exists := x.objects[owner].(*v1.CronJob)
-	if j.Metadata.Owner.Kind != v1.CronJobKind.Name || !exists {
-		return false
-	}
-	planned := &c.Spec.JobTemplate
-	isAsPlanned := reflect.DeepEqual(j.Spec.Parallelism, planned.Parallelism) && reflect.DeepEqual(j.Spec.TaskTemplate, planned.TaskTemplate)
-	return isAsPlanned || j.Metadata.Annotations[v1.AnnotationLimited] == ""
 }

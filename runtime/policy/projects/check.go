@@ -20,6 +20,7 @@ type check struct {
 	tasks    Tasks
 	isNested bool // it is about an object that another one names
 	problems []error
+	lacking  []*Refusal // all that a grant would mend
 }
 
 // Tasks returns the task of a name, or nil.
@@ -31,6 +32,9 @@ const maxProblems = 10
 func (c *check) add(r *Refusal) {
 	if r.Key, r.Project = c.key, c.project; len(c.problems) < maxProblems {
 		c.problems = append(c.problems, r)
+	}
+	if r.Grant != "" {
+		c.lacking = append(c.lacking, r)
 	}
 }
 

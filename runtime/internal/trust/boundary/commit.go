@@ -161,11 +161,6 @@ func (v View) cluster(ctx context.Context, failed *error) projects.Cluster {
 			*failed = errors.Join(*failed, err)
 			return all
 		}),
-		Trials: sync.OnceValue(func() []*v1.Trial {
-			all, _, err := listwatch.List[*v1.Trial](ctx, v.Tracker.Store, v1.TrialKind.Name)
-			*failed = errors.Join(*failed, err)
-			return all
-		}),
 	}
 }
 

@@ -77,7 +77,7 @@ func newSite(t *testing.T, more string) site {
 		o.SetDefaults()
 	}
 	raw := memstore.New(objects...)
-	admin := store.Redact(store.Admit(Recorder{raw}, v1.Kinds, time.Now), v1.Kinds)
+	admin := store.Redact(store.Admit(Recorder{Bounds{Store: raw}}, v1.Kinds, time.Now), v1.Kinds)
 	return site{t, raw, admin, View{Inner: admin, Tracker: &Tracker{Store: admin}, Projects: []string{"shop"}}}
 }
 

@@ -94,8 +94,10 @@ func (m *ControlPlane) Admit(s store.Store) store.Store { return m.admit(s, nil)
 // admit takes awaitLeft only for the API, since the leader's controllers would wait for themselves.
 func (m *ControlPlane) admit(s store.Store, awaitLeft func(context.Context, string) error) store.Store {
 	s = former.Recorder{Store: s, Sealed: m.Link.Store, Log: m.Log}
-	people := store.Admit(customkinds.Guard(boundary.Recorder{Store: m.recorder().Wrap(s)}), v1.Kinds, time.Now)
-	if isAPI := awaitLeft != nil; isAPI { // a rollback may bring back a variable, so sets check only their new revisions
+	isAPI := awaitLeft != nil
+	bounded := boundary.Bounds{Store: m.recorder().Wrap(s), Refuses: isAPI, Tracker: &boundary.Tracker{Store: s}}
+	people := store.Admit(customkinds.Guard(boundary.Recorder{Store: bounded}), v1.Kinds, time.Now)
+	if isAPI { // a rollback may bring back a variable, so sets check only their new revisions
 		people = unfilled.Guard{Store: people}
 	}
 	return store.Redact(apistore.Guard{
