@@ -36,10 +36,33 @@ func TestRevisionsKeepNames(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if notes := set.Spec.Wanted.Files.Warnings; len(notes) != 1 || !strings.Contains(notes[0], "service/web is prod/Pod/web") {
+	if notes := set.Spec.Wanted.Files.Warnings; len(notes) != 2 || !strings.Contains(notes[0], "service/web is prod/Pod/web") {
 		t.Errorf("the revision has the warnings %q", notes)
 	}
 	if all, err := s.objects(t.Context(), set.Spec.Wanted); err != nil || len(all) != 1 || all[0].Key() != earlier.Key() {
 		t.Errorf("the revision has %v, %v", all, err)
+	}
+}
+
+// Files with a policy that bound nothing within the cluster are read again, and must not part what runs.
+func TestRevisionKeepsAllowedConnections(t *testing.T) {
+	s := newStore()
+	broker, web := meta.New[v1.Service]("broker"), meta.New[v1.Service]("prod-web")
+	broker.Spec.Image, broker.Spec.Ports, web.Spec.Image = "broker:1", []v1.ServicePort{{Port: 1883}}, "web:1"
+	web.Metadata.Annotate(v1.AnnotationKubernetes, "prod/Pod/web")
+	if _, err := manifest.Apply(t.Context(), s.Admit(s.Store), []meta.Object{broker, web}, manifest.Options{}); err != nil {
+		t.Fatal(err)
+	}
+	for types, isRefused := range map[string]bool{"Ingress": true, "Ingress, Egress": false} {
+		objects, err := kubernetes.Load([]manifest.Text{{Data: []byte(
+			"{apiVersion: v1, kind: Pod, metadata: {name: web, namespace: prod}, spec: {containers: [{name: c, image: 'web:1'}]}}\n---\n" +
+				"{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: p, namespace: prod}, spec: {policyTypes: [" + types + "]}}")}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = s.Submit(t.Context(), Request{Source: Source{Set: "shop"}, Version: v1.SetVersion{Name: types}, Objects: objects})
+		if isRefused != (err != nil) || isRefused && !strings.Contains(err.Error(), "would no longer reach service/broker") {
+			t.Errorf("a policy for %s: %v", types, err)
+		}
 	}
 }
