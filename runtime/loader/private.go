@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -119,14 +120,12 @@ func (h *hiding) hideWorkload(o meta.Object) {
 		return
 	}
 	m := &mover{template: t, masked: v1.TemplateOf(h.masked[o.Key()]), secret: newSecret(o)}
-	inContainers, inChecks := m.hasPrivateValues()
-	if !inContainers && !inChecks || h.site.keepsAsItIs(o) {
+	if !m.hasPrivateValues() || h.site.keepsAsItIs(o) {
 		return
 	}
+	m.hasOldNodes = sync.OnceValue(func() bool { return h.site.hasOldNodes(o) })
 	m.moveContainers()
-	if inChecks && h.site.fillsInChecks(o) {
-		m.moveChecks()
-	}
+	m.moveChecks()
 	if len(m.keys) > 0 {
 		h.secrets[o.Key()] = m.secret
 	}

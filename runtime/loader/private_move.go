@@ -19,6 +19,17 @@ type container struct {
 	expands       *bool
 }
 
+// program returns the word that may name the program, or nil.
+func (c container) program() *string {
+	switch {
+	case len(*c.command) > 0:
+		return &(*c.command)[0]
+	case len(*c.args) > 0 && !strings.HasPrefix((*c.args)[0], "-"):
+		return &(*c.args)[0]
+	}
+	return nil
+}
+
 func containersOf(t *v1.TaskTemplate) []container {
 	all := []container{{"", &t.Env, t.EnvFrom, &t.Command, &t.Args, &t.ExpandEnv}}
 	for _, list := range [][]v1.Container{t.InitContainers, t.Sidecars} {
@@ -36,6 +47,8 @@ type mover struct {
 	secret           *v1.Secret
 	keys             map[string]bool
 	parts            int // that have got a variable of their own
+	// hasOldNodes reports whether a node may not fill in the words of a check, nor the name of a program.
+	hasOldNodes func() bool
 }
 
 // setByNode are the variables that a node needs in order to start a program, and sets itself unless it sees them.
@@ -84,17 +97,18 @@ func (m *mover) privateWordsOfChecks() (words []*string) {
 	return words
 }
 
-func (m *mover) hasPrivateValues() (inContainers, inChecks bool) {
+func (m *mover) hasPrivateValues() bool {
 	return slices.ContainsFunc(containersOf(m.template), func(c container) bool {
 		variables, words := m.private(c)
 		return len(variables)+len(words) > 0
-	}), len(m.privateWordsOfChecks()) > 0
+	}) || len(m.privateWordsOfChecks()) > 0
 }
 
 func (m *mover) moveContainers() {
 	for _, c := range containersOf(m.template) {
 		*c.env, *c.command, *c.args = slices.Clone(*c.env), slices.Clone(*c.command), slices.Clone(*c.args) // others may share them
 		variables, words := m.private(c)
+		words = slices.DeleteFunc(words, func(word *string) bool { return word == c.program() && m.hasOldNodes() })
 		hasTemplate := func(i int) bool { return m.hasTemplate((*c.env)[i].Value) }
 		if !*c.expands && (len(words) > 0 || slices.ContainsFunc(variables, hasTemplate)) {
 			c.startExpanding()
@@ -118,6 +132,9 @@ func (m *mover) moveContainers() {
 }
 
 func (m *mover) moveChecks() {
+	if len(m.privateWordsOfChecks()) == 0 || m.hasOldNodes() {
+		return
+	}
 	for _, check := range m.template.ExecChecks() {
 		if check != nil {
 			check.Command = slices.Clone(check.Command)

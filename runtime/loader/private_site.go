@@ -81,12 +81,15 @@ func isSameWorkload(loaded, stored meta.Object) bool {
 	return loaded.Key() == stored.Key() || origin != "" && origin == stored.Meta().Annotations[v1.AnnotationKubernetes]
 }
 
-// fillsInChecks reports whether the checks of a workload can have private words.
-func (d *deployed) fillsInChecks(o meta.Object) bool {
+// hasOldNodes reports whether a workload has to run on nodes that fill in neither checks nor the name of a program, or had to
+// when its files were last applied.
+func (d *deployed) hasOldNodes(o meta.Object) bool {
 	if t := d.before(o); t != nil {
-		return t.HasPrivateChecks()
+		return !t.HasPrivateChecks() && !slices.ContainsFunc(containersOf(t), func(c container) bool {
+			return c.program() != nil && v1.RefersToPrivate(*c.program())
+		})
 	}
-	return !slices.ContainsFunc(d.list(v1.NodeKind.Name), func(o meta.Object) bool {
+	return slices.ContainsFunc(d.list(v1.NodeKind.Name), func(o meta.Object) bool {
 		n := o.(*v1.Node)
 		return n.Status.Version != "" && !meta.Supports(v1.EffectiveRelease(n), "Since 0.2.7.")
 	})

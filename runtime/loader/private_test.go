@@ -196,11 +196,12 @@ func TestHideValuesKeepsWhatRuns(t *testing.T) {
 		stored                []meta.Object
 		isStored, isSubmitted bool
 	}{
-		"a job that has run":       {text: warren + "kind: Job\nspec: {image: job, env: {A: '${PW}'}}", isStored: true},
-		"a kiosk at its start":     {text: config + strings.Replace(user, "image:", "env: {A: '${PW}'}, image:", 1), isSubmitted: true},
-		"a Config of others":       {text: config + user, stored: []meta.Object{other}},
-		"a Config by itself":       {text: config},
-		"a check on an older node": {text: warren + "kind: Service\nspec: {image: web, readiness: {exec: {command: ['${PW}']}}}", stored: []meta.Object{old}},
+		"a job that has run":   {text: warren + "kind: Job\nspec: {image: job, env: {A: '${PW}'}}", isStored: true},
+		"a kiosk at its start": {text: config + strings.Replace(user, "image:", "env: {A: '${PW}'}, image:", 1), isSubmitted: true},
+		"a Config of others":   {text: config + user, stored: []meta.Object{other}},
+		"a Config by itself":   {text: config},
+		"an older node": {text: warren + "kind: Service\nspec: {image: web, args: ['${PW}'], readiness: {exec: {command: ['${PW}']}}}",
+			stored: []meta.Object{old}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			load := func() *Result {

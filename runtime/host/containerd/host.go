@@ -241,7 +241,8 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 		return nil, err
 	}
 	h.exec = taskexec.Tasks{Config: taskexec.Config{Client: h.client, Context: life, Dir: p.Commands, Log: h.log,
-		State: h.runningState, Group: groups.Group, Slots: h.createSlots, Go: h.background.Go, Suspect: h.suspectShim}}
+		State: h.runningState, Group: groups.Group, Slots: h.createSlots, Go: h.background.Go, Suspect: h.suspectShim,
+		SecretEnv: h.sources.SecretEnv}}
 	h.TaskExec = h.exec
 	h.reportSupport()
 	h.allowInotify()

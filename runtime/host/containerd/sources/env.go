@@ -193,17 +193,26 @@ func (s Store) WriteEnvironment(task string, e *Environment, usr specs.User) err
 	return nil
 }
 
-// FillIn returns the command of a check or a hook with the values of its private words, as WriteEnvironment has written them.
-func (s Store) FillIn(task string, command []string) ([]string, error) {
-	if !slices.ContainsFunc(command, v1.RefersToPrivate) {
-		return command, nil
-	}
+// SecretEnv returns the variables that WriteEnvironment has written for a task, as NAME=value.
+func (s Store) SecretEnv(task string) ([]string, error) {
 	data, err := os.ReadFile(filepath.Join(s.Path(task), runtimespec.EnvFile))
 	if err != nil {
 		return nil, fmt.Errorf("read variables from secrets: %w", err)
 	}
+	return strings.Split(strings.TrimSuffix(string(data), "\x00"), "\x00"), nil
+}
+
+// FillIn returns the command of a check or a hook with the values of its private words.
+func (s Store) FillIn(task string, command []string) ([]string, error) {
+	if !slices.ContainsFunc(command, v1.RefersToPrivate) {
+		return command, nil
+	}
+	variables, err := s.SecretEnv(task)
+	if err != nil {
+		return nil, err
+	}
 	values := map[string]string{}
-	for variable := range strings.SplitSeq(string(data), "\x00") {
+	for _, variable := range variables {
 		name, value, _ := strings.Cut(variable, "=")
 		values["$("+name+")"] = value
 	}

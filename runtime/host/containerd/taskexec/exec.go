@@ -177,6 +177,11 @@ func (e *execution) start(ctx context.Context) error {
 			return err
 		}
 	}
+	if e.id != attachID {
+		if err := passSecretEnv(process, spec.Process, command, func() ([]string, error) { return e.tasks.SecretEnv(e.task) }); err != nil {
+			return err
+		}
+	}
 	if hasUnreadablePasswd(running) {
 		runtimespec.SetDefaultHome(process)
 	}

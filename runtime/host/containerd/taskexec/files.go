@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/runtimespec"
 	"warren.io/warren/runtime/host/containerd/treetar"
@@ -151,7 +152,7 @@ func hasUnreadablePasswd(s host.State) bool {
 // CheckProgram looks for the program of a process as runc does. Where runc finds our init instead, a mistake gets the same error in this way.
 func (t Tasks) CheckProgram(s host.State, p *specs.Process) error {
 	name := runtimespec.UserArgs(p.Args)[0]
-	if !runtimespec.RunsInit(p.Args) {
+	if !runtimespec.RunsInit(p.Args) || v1.RefersToPrivate(name) { // only init knows such a name
 		return nil
 	}
 	if strings.Contains(name, "/") {

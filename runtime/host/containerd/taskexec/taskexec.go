@@ -31,6 +31,8 @@ type Config struct {
 	Go func(func())
 	// Suspect is told, and does not wait, when the shim of a task is late.
 	Suspect func(task string)
+	// SecretEnv returns the variables that a task has from Secrets, as NAME=value.
+	SecretEnv func(task string) ([]string, error)
 }
 
 // ReportTimeout is how long a shim may take to report the end of a process before it is late.
