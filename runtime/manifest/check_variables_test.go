@@ -36,7 +36,9 @@ func TestVariablesInHiddenValues(t *testing.T) {
 			}
 			return err
 		}
-		if err := apply(x.was); err != nil {
+		earlier := meta.New[v1.Secret]("a")
+		earlier.Spec.Put("key", []byte(x.was))
+		if _, err := s.Commit(t.Context(), store.CreateOp(earlier)); err != nil {
 			t.Fatal(err)
 		}
 		if err := apply("${HOME}/b"); (err != nil) != x.refused {

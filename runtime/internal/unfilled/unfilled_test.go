@@ -78,3 +78,27 @@ func TestGuard(t *testing.T) {
 		})
 	}
 }
+
+func TestNewValuesOfFiles(t *testing.T) {
+	for _, x := range []struct {
+		kind, spec, value string
+		annotations       map[string]string
+		refused           bool
+	}{
+		{kind: "Secret", spec: `{"stringData": {"key": %q}}`, value: "${PW}", refused: true},
+		{kind: "Service", spec: `{"image": "a", "env": {"PW": %q}}`, value: "${PW}", refused: true},
+		{kind: "Service", spec: `{"image": "a", "env": {"PW": %q}}`, value: "${PW}", annotations: map[string]string{Annotation: "PW"}},
+		{kind: "Service", spec: `{"image": "a", "env": {"A": %q}}`, value: "${B}", annotations: map[string]string{v1.AnnotationKubernetes: "a"}},
+		{kind: "Service", spec: `{"image": "a", "env": {"HOST": "db", "URL": %q}}`, value: "db://${HOST}"},
+		{kind: "Service", spec: `{"image": "a", "args": [%q]}`, value: "${HOME}"},
+		{kind: "Config", spec: `{"data": {"script": %q}}`, value: "echo ${HOME}\n"},
+	} {
+		o, empty := put(t, x.kind, x.spec, x.value, x.annotations).Object, memstore.New()
+		if err := CheckFile(t.Context(), empty, o); (err != nil) != x.refused {
+			t.Errorf("%+v: %v", x, err)
+		}
+		if err := Check(t.Context(), empty, o); err != nil {
+			t.Errorf("%+v is refused to a program: %v", x, err)
+		}
+	}
+}
