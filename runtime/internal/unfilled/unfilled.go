@@ -172,9 +172,9 @@ func (f *finder) add(u Use, was, is string) {
 	if was != "" {
 		u.Before = RealValue
 	}
-	isNewFile := was == "" && u.Key == "" && strings.HasSuffix(is, "\n")
+	isNewFile := was == "" && u.Before == Nothing && strings.HasSuffix(is, "\n")
 	is = strings.TrimSpace(is)
-	u.InFile = isNewFile || strings.Contains(is, "\n")
+	u.InFile = isNewFile && variable.FindString(is) != is || strings.Contains(is, "\n")
 	if u.InFile && u.Key != "" {
 		if lines := overwritingLines(was, is); f.hasUndeclared(lines) {
 			is, u.InFile = lines, false

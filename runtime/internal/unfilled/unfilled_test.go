@@ -91,6 +91,8 @@ func TestNewValuesOfFiles(t *testing.T) {
 		{kind: "Service", spec: `{"image": "a", "env": {"A": %q}}`, value: "${B}", annotations: map[string]string{v1.AnnotationKubernetes: "a"}},
 		{kind: "Service", spec: `{"image": "a", "env": {"HOST": "db", "URL": %q}}`, value: "db://${HOST}"},
 		{kind: "Service", spec: `{"image": "a", "args": [%q]}`, value: "${HOME}"},
+		{kind: "Secret", spec: `{"stringData": {"key": %q}}`, value: "${PW}\n", refused: true},
+		{kind: "Secret", spec: `{"stringData": {"script": %q}}`, value: "echo ${HOME}\n"},
 		{kind: "Config", spec: `{"data": {"script": %q}}`, value: "echo ${HOME}\n"},
 	} {
 		o, empty := put(t, x.kind, x.spec, x.value, x.annotations).Object, memstore.New()

@@ -38,8 +38,8 @@ func (d *deploySite) edit(of string) (start editorStart, q deployment) {
 
 func TestConfigOfAComposeFileIsMended(t *testing.T) {
 	d := newDeploySite(t, fake.API{})
-	d.apply(filesOf("compose.yaml", webWith("volumes: ['./nginx.conf:/etc/nginx.conf:ro', './site:/site:ro']"),
-		"nginx.conf", "lisen ${PORT};\n", "site/index.html", "hello", "site/.htaccess", "deny"))
+	d.apply(filesOf("compose.yaml", webWith("configs: [nginx, access]")+"configs: {nginx: {file: nginx.conf}, access: {file: site/.htaccess}}",
+		"nginx.conf", "lisen ${PORT};\n", "site/.htaccess", "deny"))
 	var svc meta.Object
 	sitetest.Await(t, "the service", func() (exists bool) {
 		svc, exists = d.sites[0].State().Snapshot.Get(meta.Key{Kind: "Service", Name: "shop-web"})
