@@ -58,6 +58,8 @@ func partyOf(o meta.Object) *party {
 
 func (p *party) namespace() string { return originOf(p.Object).namespace }
 
+func (p *party) isLimited() bool { return p.LimitsIngress || p.LimitsEgress }
+
 // CheckPolicies refuses objects whose NetworkPolicies would mean something else in a cluster than in Kubernetes, where
 // they are stored, and apply to the workloads of all files. The objects are those of KeepNames. pruned is the set
 // whose whole content they are, or "".
@@ -115,7 +117,10 @@ func storedParties(ctx context.Context, in store.Store) (map[meta.Key]*party, er
 
 // checkLifted refuses a workload that would lose a limit because it is applied without its policy.
 func checkLifted(was, is *party) error {
-	isLifted := was.LimitsIngress && !is.LimitsIngress || was.LimitsEgress && !is.LimitsEgress || hasEgress(was.Object) && !hasEgress(is.Object)
+	opens := was.LimitsIngress && !is.LimitsIngress
+	reachesMore := was.LimitsEgress && !is.LimitsEgress
+	losesFence := hasEgress(was.Object) && !hasEgress(is.Object)
+	isLifted := opens || reachesMore || losesFence
 	lacks := func(name string) bool { _, has := is.Selectors[name]; return !has }
 	if !isLifted || len(is.Selectors) > 0 && !slices.ContainsFunc(meta.SortedKeys(was.Selectors), lacks) {
 		return nil
@@ -151,7 +156,7 @@ func checkSelected(p *party, others []*party) error {
 
 // missedPolicy returns a policy that limits p, and that another workload lacks although it is selected, or "".
 func (p *party) missedPolicy(other *party) string {
-	if !p.LimitsIngress && !p.LimitsEgress || p.namespace() != other.namespace() || v1.TemplateOf(other.Object).HostNetwork {
+	if !p.isLimited() || p.namespace() != other.namespace() || v1.TemplateOf(other.Object).HostNetwork {
 		return ""
 	}
 	for _, name := range meta.SortedKeys(p.Selectors) {
@@ -165,12 +170,13 @@ func (p *party) missedPolicy(other *party) string {
 // checkParted refuses to take a connection from running workloads that their policies allow.
 func checkParted(p *party, all []*party, stored map[meta.Key]*party) error {
 	was := stored[p.Key()]
-	if was == nil || !p.LimitsIngress && !p.LimitsEgress {
+	if was == nil || !p.isLimited() {
 		return nil
 	}
 	for _, other := range all {
 		before, t := stored[other.Key()], v1.TemplateOf(other.Object)
-		if before == nil || t.HostNetwork || t.NetworkOf != "" || !hasAny(was.networks, before.networks) || hasAny(p.networks, other.networks) {
+		isParted := before != nil && hasAny(was.networks, before.networks) && !hasAny(p.networks, other.networks)
+		if !isParted || t.HostNetwork || t.NetworkOf != "" {
 			continue
 		}
 		for _, pair := range [][2]*party{{p, other}, {other, p}} {

@@ -81,7 +81,8 @@ func isAwaitable(o meta.Object) bool {
 // await makes a workload depend on another, if they are of one release.
 func (c *converter) await(w, first *workload) {
 	a, b := w.release(), first.release()
-	if w.namespace != first.namespace || a != "" && b != "" && a != b {
+	isOtherRelease := a != "" && b != "" && a != b
+	if isOtherRelease || w.namespace != first.namespace {
 		return
 	}
 	on, all := v1.Dependency{Service: first.object.Key().Name}, dependenciesOf(w.object)
@@ -120,19 +121,22 @@ func dependenciesOf(o meta.Object) *[]v1.Dependency {
 func (k *keeper) skipUpgradeHooks(all []meta.Object) {
 	for _, o := range all {
 		j, ok := o.(*v1.Job)
-		if !ok || !isHookFor(j, "pre-upgrade") || isHookFor(j, "pre-install", "PreSync") || !k.isOfInstallation(j, all) {
+		isOnlyForUpgrades := ok && isHookFor(j, "pre-upgrade") && !precedesInstallation(j)
+		if !isOnlyForUpgrades || !k.isOfInstallation(j, all) {
 			continue
 		}
 		for _, other := range all {
 			hook, isJob := other.(*v1.Job)
-			isHook := isJob && hook.Metadata.Annotations[annotationHook] != ""
-			if originOf(other).name != "" && waitsFor(other, j) && (!isHook || isHookFor(hook, "pre-install", "PreSync")) {
+			isLaterHook := isJob && hook.Metadata.Annotations[annotationHook] != "" && !precedesInstallation(hook)
+			if originOf(other).name != "" && waitsFor(other, j) && !isLaterHook {
 				on := dependenciesOf(other)
 				*on = slices.DeleteFunc(*on, func(d v1.Dependency) bool { return d.Job == j.Metadata.Name })
 			}
 		}
 	}
 }
+
+func precedesInstallation(j *v1.Job) bool { return isHookFor(j, "pre-install", "PreSync") }
 
 // isOfInstallation reports whether none of the services that would wait for a hook exists, or whether its job has
 // started together with them, and has not failed.

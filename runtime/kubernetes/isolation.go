@@ -121,10 +121,13 @@ func passageOf(from, to *member) passage {
 	in := to.in.with(func(p peer) bool { return p.matches(from.identity) })
 	x := passage{from: from, to: to}
 	x.forbidden = slices.DeleteFunc(slices.Clone(to.listens), func(p port) bool { return out.allows(p) && in.allows(p) })
-	x.isAllowed = len(x.forbidden) < len(to.listens) || len(to.listens) == 0 && out.allowsAny() && in.allowsAny()
+	if x.isAllowed = len(x.forbidden) < len(to.listens); len(to.listens) == 0 {
+		x.isAllowed = out.allowsAny() && in.allowsAny()
+	}
 	isNamed := slices.ContainsFunc(out.peers(), func(p peer) bool { return !p.isEverybody() && p.matches(to.identity) }) ||
 		slices.ContainsFunc(in.peers(), func(p peer) bool { return !p.isEverybody() && p.matches(from.identity) })
-	x.isNeeded = x.isAllowed && (isNamed || from.namespace == to.namespace && len(to.listens) > 0)
+	isOwnServer := from.namespace == to.namespace && len(to.listens) > 0
+	x.isNeeded = x.isAllowed && (isNamed || isOwnServer)
 	return x
 }
 

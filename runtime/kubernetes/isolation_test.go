@@ -87,7 +87,8 @@ func TestPoliciesBecomeNetworks(t *testing.T) {
 			"stranger+staging-app"},
 	} {
 		got := talking(c.text)
-		if isRefusal := strings.Contains(c.want, "/") || strings.Contains(c.want, "admits"); got != c.want && (!isRefusal || !strings.Contains(got, c.want)) {
+		isRefusal := strings.Contains(c.want, "/") || strings.Contains(c.want, "admits")
+		if got != c.want && (!isRefusal || !strings.Contains(got, c.want)) {
 			t.Errorf("%s gives %s\nwant %s", c.name, got, c.want)
 		}
 	}

@@ -44,8 +44,8 @@ func (c *converter) otherAnnotations(n *yaml.Node, path string, converted fields
 		if c.at.kind == "Service" && key == annotationScheme && value == "https" { // see warnOfUnusedSchemes
 			return true
 		}
-		if c.at.kind == "Job" && (slices.Contains(hookKeys, key) || slices.Contains(weightKeys, key) && len(c.at.hooks(hookKeys...)) > 0) &&
-			n == c.at.annotations() { // see markHook
+		isOfHook := slices.Contains(hookKeys, key) || slices.Contains(weightKeys, key) && len(c.at.hooks(hookKeys...)) > 0
+		if c.at.kind == "Job" && isOfHook && n == c.at.annotations() { // see markHook
 			return true
 		}
 		if key == unfilled.Annotation && n == c.at.annotations() {

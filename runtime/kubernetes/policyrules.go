@@ -68,7 +68,8 @@ func (p peer) isAllOf(id identity) bool { return len(p.Pods) == 0 && p.matches(i
 
 func (r rule) covers(p port) bool {
 	return len(r.ports) == 0 || slices.ContainsFunc(r.ports, func(in portRange) bool {
-		return in.protocol == p.protocol && (in.name != "" && in.name == p.name || in.first <= p.number && p.number <= in.last)
+		hasName, hasNumber := in.name != "" && in.name == p.name, in.first <= p.number && p.number <= in.last
+		return in.protocol == p.protocol && (hasName || hasNumber)
 	})
 }
 
