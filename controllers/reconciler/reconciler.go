@@ -112,7 +112,7 @@ func decide(o *observed, limit int) decision {
 	assigned := assignSlots(p, want)
 	data := locateData(p, assigned)
 	scaled := scale(p, assigned, data)
-	result := advance(scaled)
+	result := advanceInOrder(scaled)
 	status := statusOf(p, scaled, result)
 
 	return decision{plan: p, status: status, doubtful: result.doubtful}
