@@ -136,10 +136,13 @@ func (h *hiding) hideConfigs() {
 	for _, o := range h.Objects() {
 		config, isConfig := o.(*v1.Config)
 		masked, _ := h.masked[o.Key()].(*v1.Config)
-		if isConfig && masked == nil && !h.isOfCompose(o) {
+		if !isConfig {
+			continue
+		}
+		if masked == nil && !h.isOfCompose(o) {
 			h.checkFilled(config)
 		}
-		if !isConfig || masked == nil || reflect.DeepEqual(config.Spec, masked.Spec) || !h.isOnlyForTasks(config) {
+		if masked == nil || reflect.DeepEqual(config.Spec, masked.Spec) || !h.isOnlyForTasks(config) {
 			continue
 		}
 		secret := newSecret(config)
@@ -192,7 +195,8 @@ func (h *hiding) isOnlyForTasks(config *v1.Config) (isUsed bool) {
 		}
 		isUsed = isUsed || refers
 		for v := range t.AllEnv() { // the conversion of Kubernetes copies a ConfigMap into env
-			isUsed = isUsed || v.Value != "" && slices.Contains(values, v.Value) && !h.site.keepsAsItIs(o)
+			isCopy := v.Value != "" && slices.Contains(values, v.Value)
+			isUsed = isUsed || isCopy && !h.site.keepsAsItIs(o)
 		}
 	}
 	return isUsed && !h.site.hasOtherUsers(config.Key())

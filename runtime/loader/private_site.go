@@ -70,8 +70,9 @@ func (d *deployed) keepsAsItIs(o meta.Object) bool {
 	return isJob && slices.ContainsFunc(d.list(v1.JobKind.Name), func(other meta.Object) bool {
 		t := v1.TemplateOf(other)
 		isSameImage := t.Image == job.Spec.Image || strings.HasPrefix(t.Image, job.Spec.Image+"@")
-		return isSameWorkload(job, other) && isSameImage && !hidesValues(t) && slices.Equal(t.Env, job.Spec.Env) &&
-			slices.Equal(t.Command, job.Spec.Command) && slices.Equal(t.Args, job.Spec.Args)
+		isSameCommand := slices.Equal(t.Command, job.Spec.Command) && slices.Equal(t.Args, job.Spec.Args)
+		runsTheSame := isSameImage && isSameCommand && slices.Equal(t.Env, job.Spec.Env)
+		return isSameWorkload(job, other) && runsTheSame && !hidesValues(t)
 	})
 }
 
@@ -89,9 +90,11 @@ func (d *deployed) hasOldNodes(o meta.Object) bool {
 			return c.program() != nil && v1.RefersToPrivate(*c.program())
 		})
 	}
+	sample := meta.New[v1.Service]("sample")
+	sample.Spec.Readiness = &v1.Readiness{Exec: &v1.ExecCheck{Command: []string{"$(" + v1.PrivateVariable(1) + ")"}}}
 	return slices.ContainsFunc(d.list(v1.NodeKind.Name), func(o meta.Object) bool {
 		n := o.(*v1.Node)
-		return n.Status.Version != "" && !meta.Supports(v1.EffectiveRelease(n), "Since 0.2.7.")
+		return n.Status.Version != "" && len(v1.UnsupportedFields(sample, v1.EffectiveRelease(n))) > 0
 	})
 }
 

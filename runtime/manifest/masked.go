@@ -19,7 +19,9 @@ var (
 func (x Reader) masks(doc *yaml.Node, path, name string) bool {
 	kind := Child(doc, "kind")
 	switch {
-	case x.Masked == nil || kind == nil || kind.Value == "Secret" || !x.Masked(name):
+	case x.Masked == nil || !x.Masked(name):
+		return false
+	case kind == nil, kind.Value == "Secret":
 		return false
 	case kind.Value == "Config", kind.Value == "ConfigMap":
 		return contentField().MatchString(path)

@@ -71,7 +71,7 @@ func Find(old, written meta.Object) []Use {
 	}
 	is := treeOf(written)
 	_, isOfCompose := written.Meta().Annotations[v1.AnnotationCompose] // which has filled in all but the escaped ones
-	if is == nil || isOfCompose || old != nil && isUndo(old, written) {
+	if is == nil || isOfCompose || isUndo(old, written) {
 		return nil
 	}
 	var was any
@@ -119,7 +119,7 @@ func namesIn(text string) (names []string) {
 // isUndo reports whether a service goes back to a template that it has had.
 func isUndo(old, written meta.Object) bool {
 	undone := written.Meta().Annotations[v1.AnnotationUndone]
-	return undone != "" && undone != old.Meta().Annotations[v1.AnnotationUndone]
+	return old != nil && undone != "" && undone != old.Meta().Annotations[v1.AnnotationUndone]
 }
 
 // treeOf returns a spec as plain JSON values, or nil if it has no variable.
