@@ -19,7 +19,8 @@ func bindingChanged(old, new *v1.CronJob) (nodes []string) {
 		is = new.Status.Binding
 	}
 	sameImages := old != nil && new != nil && slices.Equal(imagesOf(v1.TemplateOf(old)), imagesOf(v1.TemplateOf(new)))
-	if was.Node == is.Node && slices.Equal(was.Sources, is.Sources) && sameImages && bounds.SameRecord(old, new) {
+	sameBinding := was.Node == is.Node && slices.Equal(was.Sources, is.Sources)
+	if sameBinding && sameImages && bounds.SameRecord(old, new) {
 		return nil
 	}
 	return slices.DeleteFunc([]string{was.Node, is.Node}, func(node string) bool { return node == "" })

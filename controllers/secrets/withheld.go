@@ -64,14 +64,18 @@ func (p *delivery) isWithheldFrom(t *v1.Task) bool {
 		return isExact(t) || slices.ContainsFunc(t.Spec.Sources, p.hasChanged)
 	}
 	b, earlier := bounds.OfTask(p.tx, t), t.Spec.Earlier
-	return b.LackingFor(&t.Spec.TaskTemplate) != "" || earlier != nil && earlier.Template != nil && b.LackingFor(earlier.Template) != ""
+	mayGoBack := earlier != nil && earlier.Template != nil
+	return b.LackingFor(&t.Spec.TaskTemplate) != "" || mayGoBack && b.LackingFor(earlier.Template) != ""
 }
 
 // hasChanged reports whether a task would get another version of a source than it has.
 func (p *delivery) hasChanged(s v1.Source) bool {
 	o, ok := presentOf(p.tx, s.Key())
+	if !ok {
+		return false
+	}
 	has := v1.DeliveryFor(s, p.readable[s.Key()])
-	return ok && (has == nil || s.Version == 0 && has.Spec.Source.Version != v1.ContentVersion(o))
+	return has == nil || s.Version == 0 && has.Spec.Source.Version != v1.ContentVersion(o)
 }
 
 func (p *delivery) pin(t *v1.Task) {
@@ -117,7 +121,8 @@ func (p *delivery) deliverPinned(sources []v1.Source) error {
 		d := v1.DeliveryFor(s, p.readable[s.Key()])
 		o, exists := presentOf(p.tx, s.Key())
 		_, isKept := control.Get[v1.ContentRevision](p.tx, v1.ContentRevisionName(s))
-		return !isKept && (d == nil || d.Spec.Source != s) && (!exists || v1.ContentVersion(o) != s.Version)
+		isDelivered, isPresent := d != nil && d.Spec.Source == s, exists && v1.ContentVersion(o) == s.Version
+		return !isKept && !isDelivered && !isPresent
 	}
 	return p.deliverAll(slices.DeleteFunc(slices.Clone(sources), isGone), true)
 }

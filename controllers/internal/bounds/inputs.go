@@ -60,7 +60,8 @@ func sameProgress(a, b *v1.Service) bool {
 		return phase
 	}
 	isBound := a.Metadata.Annotations[v1.AnnotationBounds] != ""
-	return !isBound || SameRecord(a, b) && a.Status.ObservedGeneration == b.Status.ObservedGeneration && phase(a) == phase(b)
+	sameStep := a.Status.ObservedGeneration == b.Status.ObservedGeneration && phase(a) == phase(b)
+	return !isBound || sameStep && SameRecord(a, b)
 }
 
 func sameRuns(a, b *v1.CronJob) bool {

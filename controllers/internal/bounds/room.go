@@ -136,5 +136,6 @@ func (r *Room) addTasks(workload meta.Object) {
 // counts leaves out the tasks that are told to stop. A task of a service that has failed keeps the room for its successor.
 func counts(t *v1.Task) bool {
 	isRetried := t.Spec.Job == "" && t.Status.Phase != v1.TaskComplete && t.Spec.Restart.Policy != v1.RestartNever
-	return t.Metadata.Deleted.IsZero() && t.Spec.Stop == "" && (!t.Status.Phase.Terminal() || isRetried)
+	isWanted := t.Metadata.Deleted.IsZero() && t.Spec.Stop == ""
+	return isWanted && (!t.Status.Phase.Terminal() || isRetried)
 }

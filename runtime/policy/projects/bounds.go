@@ -40,7 +40,8 @@ func IsBound(o meta.Object, hasSettings bool) bool {
 		return false
 	}
 	isLimited := o.Meta().Annotations[v1.AnnotationLimited] != ""
-	return (hasSettings || isLimited) && Recorded(o) != "" && v1.TemplateOf(o) != nil
+	isWorkloadOfProject := Recorded(o) != "" && v1.TemplateOf(o) != nil
+	return isWorkloadOfProject && (hasSettings || isLimited)
 }
 
 // NextBounds returns the annotation v1.AnnotationBounds for a workload of the index. old is what it replaces, or nil.

@@ -57,7 +57,8 @@ func (c *check) isCopyOfGranted(r *Refusal) bool {
 		return false
 	}
 	origin := originOf(v)
-	return origin == c.key || origin.Kind == v1.VolumeKind.Name && (matches(c.grant("volumes"), origin.Name) || c.isReserved(origin.Name))
+	isAllowed := matches(c.grant("volumes"), origin.Name) || c.isReserved(origin.Name)
+	return origin == c.key || origin.Kind == v1.VolumeKind.Name && isAllowed
 }
 
 // boundFields is the table without the rules that need the whole cluster, or are about what complete changes.
