@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -145,11 +146,18 @@ func (w *town) restartBalancer(bypass host.Bypass, record *v1.VIPFirewall) {
 	w.set(s)
 }
 
+var sentPattern = regexp.MustCompile(`Sent \d+ bytes`)
+
 func TestFirstFirewallNeedsNoWarren(t *testing.T) {
 	isolated(t, func(t *testing.T) {
 		w := newOracleTown(t, oracleMachine{})
 		w.restartBalancer(host.BypassEarlier, &v1.VIPFirewall{})
 		w.wantAdmitted("without a firewall", everybody, oraclePorts...)
+		w.await("a client that has just passed takes no detour", func() bool {
+			copies := func() []string { return sentPattern.FindAllString(w.shell("", "tc -s filter show dev lo egress"), -1) }
+			before := copies()
+			return w.isAdmitted(neighbour, "tcp", publishedPort, true) && len(before) > 0 && slices.Equal(before, copies())
+		})
 		runNft(t, "flush ruleset\n"+runNft(t, "list ruleset"))
 		w.wantAdmitted("as nft saves the rules", everybody, oraclePorts...)
 		w.shell("", fmt.Sprintf(nftablesInput, 0))
