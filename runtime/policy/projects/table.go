@@ -56,7 +56,7 @@ var shown = map[string]struct{ yes, no string }{
 			"diskFull diskFree poolObstacle stopped hostPaths state subnet conditions kept backupFiles ingress",
 		"upgrade upgradeOrder reboot rebootOrder images imageOrders imageReports downloading identity trusts signer publicKey " +
 			"endpoints sees sealKey fullVolumes diskFault volumesFault problems cannotRestart shortages homes hostData " +
-			"settings blocked overlaps floatingAddresses"},
+			"settings blocked firewalled overlaps floatingAddresses"},
 	"BackupSeriesSpec": {"target content volume volumeUID node storedOn every keep digest sealedFrom",
 		"url epoch site bandwidth request hold sealed"},
 	"BackupSeriesStatus": {"found sealedFrom digest conditions state", "request"},
