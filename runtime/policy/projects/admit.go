@@ -197,6 +197,7 @@ func (a admission) check(w Write) error {
 	project := Recorded(w.New)
 	if a.surveys[project] == nil {
 		a.surveys[project] = a.survey(project)
+		a.surveys[project].revisions = a.cluster.Revisions
 	}
 	o := withDefaults(w.New)
 	c := &check{survey: a.surveys[project], next: a.next, key: w.Key, template: v1.TemplateOf(o), tasks: a.cluster.Task}

@@ -42,9 +42,23 @@ func (c *check) image(at, ref string) {
 		c.require(at, "images", repository, "the image "+repository+" "+problem)
 	}
 	// A node finds content by its digest, whatever the name before it.
-	if names := c.namesOfDigest(v1.ImageDigest(ref)); len(names) > 0 && !slices.ContainsFunc(names, c.mayRun) {
+	digest := v1.ImageDigest(ref)
+	if names := c.namesOfDigest(digest); len(names) > 0 && !slices.ContainsFunc(names, c.mayRun) && !c.hasRun(digest) {
 		c.refuse(at, "the digest is not that of an image of the project %s", c.project)
 	}
+}
+
+// hasRun reports whether a service of the project has had some content under a name that it may still use. After a later
+// build, no tag tells that any more.
+func (s *survey) hasRun(digest string) bool {
+	return s.revisions != nil && slices.ContainsFunc(s.revisions(), func(r *v1.Revision) bool {
+		ran := slices.Concat(r.Spec.Template.AllImages(), r.Status.Image.Containers)
+		ran = slices.DeleteFunc(ran, func(ref string) bool { return v1.ImageDigest(ref) != digest })
+		if r.Status.Image.Digest == digest {
+			ran = append(ran, r.Spec.Template.Image)
+		}
+		return r.Status.Good && s.Of(r) == s.project && slices.ContainsFunc(ran, s.mayRun)
+	})
 }
 
 func (s *survey) mayRun(ref string) bool {

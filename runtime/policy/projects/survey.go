@@ -15,6 +15,7 @@ type survey struct {
 	fields       map[string]typeRules
 	own, foreign func() *holdings
 	nodePorts    func() map[publishedPort]bool
+	revisions    func() []*v1.Revision // nil unless a write is checked
 }
 
 // holdings are the names that some objects have taken.
@@ -32,7 +33,7 @@ func (x *Index) survey(project string) *survey {
 	return &survey{x, project, fields(),
 		sync.OnceValue(func() *holdings { return x.holdings(func(p string) bool { return p == project }) }),
 		sync.OnceValue(func() *holdings { return x.holdings(func(p string) bool { return p != project }) }),
-		sync.OnceValue(x.portsOfNodes)}
+		sync.OnceValue(x.portsOfNodes), nil}
 }
 
 func (x *Index) holdings(selects func(project string) bool) *holdings {

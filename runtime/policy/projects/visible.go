@@ -37,12 +37,12 @@ func (s Scope) Visible(o meta.Object) meta.Object {
 			o.Meta().Annotate(v1.AnnotationLimited, "true")
 		}
 	}
-	s.scrubMessages(reflect.ValueOf(o.StatusOf()), false)
+	s.hideRecords(o)
+	s.scrubStatus(reflect.ValueOf(o.StatusOf()), "")
 	if t, ok := o.(*v1.Task); ok {
 		for _, name := range []string{v1.AnnotationDisplacedBy, v1.AnnotationAwaitedBy} {
 			t.Metadata.Annotate(name, s.scrubNames(t.Metadata.Annotations[name]))
 		}
-		t.Status.DisplacedBy = s.scrubNames(t.Status.DisplacedBy)
 	}
 	return o
 }
@@ -65,6 +65,9 @@ func (s Scope) reduce(whole meta.Object) meta.Object {
 			n.Status.Ingress = &v1.NodeIngress{Turn: n.Status.Ingress.Turn, Ports: n.Status.Ingress.Ports}
 		}
 	}
+	if c, ok := o.(*v1.Cluster); ok {
+		s.ownExceptions(c)
+	}
 	if series, ok := o.(*v1.BackupSeries); ok {
 		for i, c := range series.Status.Conditions { // which quote the target's address and its server's errors
 			series.Status.Conditions[i].Message = c.Reason + "; warrenctl why volume/" + series.Spec.Volume + " has the details"
@@ -75,27 +78,6 @@ func (s Scope) reduce(whole meta.Object) meta.Object {
 
 // OwnsData reports whether kept data, like shop-db-17, is that of a volume of the scope.
 func (s Scope) OwnsData(id string) bool { return s.OwnsName(VolumeOfData(id)) }
-
-// scrubMessages applies Scrub to the texts for people in a status.
-func (s Scope) scrubMessages(v reflect.Value, isText bool) {
-	switch v.Kind() {
-	case reflect.Pointer:
-		s.scrubMessages(v.Elem(), isText)
-	case reflect.Slice:
-		for i := range v.Len() {
-			s.scrubMessages(v.Index(i), isText)
-		}
-	case reflect.Struct:
-		for f, value := range v.Fields() {
-			s.scrubMessages(value, hasWord("Message Error Failure Problem Cause", f.Name))
-		}
-	case reflect.String:
-		if isText && v.CanSet() && v.Len() > 0 {
-			v.SetString(s.Scrub(v.String()))
-		}
-	default:
-	}
-}
 
 // elsewhere takes the place of the name of another's object.
 const elsewhere = "(outside your project)"

@@ -83,10 +83,10 @@ func (v View) admit(ctx context.Context, s projects.Scope, ops []store.Op) ([]st
 			return nil, err
 		}
 		if op.Verb == store.Delete && op.Final != nil {
-			writes, written = append(writes, projects.Write{Key: op.Key, Old: old, New: op.Final}), append(written, &op.Final)
+			writes, written = append(writes, projects.Write{Key: op.Key, Old: old, New: s.Unhide(old, op.Final)}), append(written, &op.Final)
 		}
 		if op.Verb != store.Check {
-			writes, written = append(writes, projects.Write{Key: op.Key, Old: old, New: op.Object}), append(written, &op.Object)
+			writes, written = append(writes, projects.Write{Key: op.Key, Old: old, New: s.Unhide(old, op.Object)}), append(written, &op.Object)
 		}
 	}
 	var failed error
