@@ -106,6 +106,7 @@ func (l Leader) Controllers() []control.Controller {
 		cronjobs.Controller{},
 		fences.Controller{},
 		projects.Controller{},
+		projects.Confinement{},
 		bounds.Controller{},
 		scheduler.Controller{Cache: &scheduler.Cache{}},
 		scheduler.Balancer{Memory: cmp.Or(l.Balancer, &scheduler.BalancerMemory{})},

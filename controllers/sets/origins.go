@@ -11,6 +11,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/rollback"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/policy/projects"
 )
 
 // These limit the size of the status.
@@ -148,7 +149,7 @@ func (r *run) cannotBegin(svc *v1.Service) bool {
 // withOutdatedTasks returns the revisions that the tasks of a service run, given the one from which the set has applied
 // it, and TemplateOf in that, which is "" if unknown.
 func (r *run) withOutdatedTasks(svc *v1.Service, current, applied string) string {
-	isManual, latest := applied != "" && applied != TemplateOf(svc), current
+	isManual, latest := applied != "" && !r.hasTemplate(svc, applied), current
 	if isManual {
 		latest = manualTitle
 	}
@@ -183,6 +184,20 @@ func (r *run) withOutdatedTasks(svc *v1.Service, current, applied string) string
 		titles[cmp.Or(title, "an earlier revision")] = true
 	}
 	return cmp.Or(strings.Join(meta.SortedKeys(titles), " and "), latest)
+}
+
+// hasTemplate reports whether a service has the template that the set has applied, or that after its confinement.
+func (r *run) hasTemplate(svc *v1.Service, applied string) bool {
+	if is := TemplateOf(svc); is == applied || !projects.IsConfined(svc) {
+		return is == applied
+	}
+	return slices.ContainsFunc(control.Where[v1.Revision](r.tx, v1.ByService, svc.Metadata.Name), func(earlier *v1.Revision) bool {
+		was := meta.CloneOf(svc)
+		earlier.Spec.Restore(was)
+		isApplied := TemplateOf(was) == applied
+		projects.Complete(was, was)
+		return isApplied && TemplateOf(was) == TemplateOf(svc)
+	})
 }
 
 // isAsApplied reports whether a task is as the set has applied its service, and is outdated only by a manual change.

@@ -178,7 +178,7 @@ func (m *member) take(a health.Assessment) {
 func (r *run) judgeService(v *verdict, m *member, in health.Input, svc *v1.Service) {
 	how := svc.Spec.EffectiveUpdate()
 	v.monitor = max(v.monitor, time.Duration(*how.Monitor))
-	if TemplateOf(svc) != r.status.Changed[m.entry] {
+	if !r.hasTemplate(svc, r.status.Changed[m.entry]) {
 		if svc.Metadata.Labels[v1.SetLabel] == r.set.Metadata.Name { // others only use a Secret or Config of the set
 			m.state, m.message = waiting, "it was changed by hand"
 		}

@@ -167,7 +167,7 @@ func TestDockerSocketInATask(t *testing.T) {
 	m.Ctl("cluster", "set", "docker-socket=shop-locked:all")
 	m.awaitOutput("blog-web-1", dockerIn(onWorker, "ps")...)
 	m.awaitOutput("listening", dockerIn(onWorker, "logs", "blog-web-1")...)
-	m.testLimitedOperatorGainsNothing(onWorker)
+	onWorker = m.testLimitedOperatorGainsNothing(onWorker)
 
 	m.Ctl("cluster", "set", "docker-socket=shop-locked")
 	follow, seen, ended := w.Command(t.Context(), artifacts.Warrenctl, dockerIn(onWorker, "logs", "-f", "shop-web-1")...), &text{}, make(chan error, 1)
@@ -190,11 +190,20 @@ func TestDockerSocketInATask(t *testing.T) {
 }
 
 // testLimitedOperatorGainsNothing has an operator of the project shop try a service that sees all projects.
-func (m *machine) testLimitedOperatorGainsNothing(task v1.Task) {
+// It returns the task that has replaced the given one, since the invitation confines the project.
+func (m *machine) testLimitedOperatorGainsNothing(task v1.Task) v1.Task {
 	o := newOffice(m)
 	o.Ctl(o.login("sam", o.token("--role", "operator", "--project", "shop"))...)
+	m.Await("the task is replaced", func() bool {
+		all := tasksOn(tasksOfService(m.readyTasks(), task.Spec.Service), task.Spec.Node)
+		isDone := len(all) == 1 && slices.Contains(all[0].Spec.Capabilities.Drop, "NET_RAW")
+		if isDone {
+			task = all[0]
+		}
+		return isDone
+	})
 	const project = `{apiVersion: warren.io/v1, kind: Project, metadata: {name: shop},
-  spec: {grants: {allow: [%s], hostPaths: [/], images: [linked], capabilities: [NET_RAW]}}}`
+  spec: {grants: {allow: [%s], hostPaths: [/], images: [linked]}}}`
 	m.Apply(fmt.Sprintf(project, ""))
 	o.checkRefusal("DockerSocket", "", o.as("sam", dockerIn(task, "ps")...)...)
 	m.Apply(fmt.Sprintf(project, v1.GrantDockerSocket))
@@ -203,6 +212,7 @@ func (m *machine) testLimitedOperatorGainsNothing(task v1.Task) {
 	if out := m.awaitOutput("shop-web-1", o.as("sam", dockerIn(task, "ps")...)...); strings.Contains(out, "blog") {
 		m.T.Errorf("the operator sees:\n%s", out)
 	}
+	return task
 }
 
 const edgeWithTraefik = `name: edge

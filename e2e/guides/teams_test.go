@@ -82,12 +82,19 @@ func TestTeams(t *testing.T) {
 	n.Ctl("user", "set-role", "ben", "operator", "--project", "blog,wiki")
 	r.write("wiki.yaml", "{name: wiki, services: {web: {image: 'wiki/web:1'}, db: {image: 'wiki/web:1'}}}")
 	must(t, r.shell(n, "warrenctl image tag "+hello+" wiki/web:1; warrenctl apply -f wiki.yaml --wait"))
-	refuses(ben, "", "exec wiki-web -- /hello -exit=0", "try: warrenctl restart service/wiki-web")
-	prints(ben, "", "compose -f wiki.yaml restart web")
-	if out := prints(ben, "", "apply -f wiki.yaml --wait"); !strings.Contains(out, "wiki-db configured") {
-		t.Errorf("the first apply of a limited user shows no change:\n%s", out)
+	prints(ben, "", "exec wiki-web -- /hello -connect db:8080 -exit=0")
+	if out := prints(ben, "", "apply -f wiki.yaml") + prints(n, "", "apply -f wiki.yaml"); strings.Contains(out, "configured") {
+		t.Errorf("the same file changes what an admin has deployed:\n%s", out)
 	}
-	r.Await("ben enters the task that he has started", func() bool { return r.shell(ben, "warrenctl exec wiki-db -- /hello -exit=0") == nil })
+
+	t.Log("a project that runs is handed over")
+	n.Ctl("image", "tag", hello, "till/web:1")
+	const till = `{apiVersion: warren.io/v1, kind: Service, metadata: {name: till-%s}, spec: {image: "till/web:1", ports: [{port: 8080}]}}`
+	prints(n, fmt.Sprintf(till, "db"), "apply --set till -f - --wait")
+	n.Ctl("user", "set-role", "ben", "operator", "--project", "blog,wiki,till")
+	prints(ben, fmt.Sprintf(till, "web"), "apply -f - --wait")
+	r.Await("ben enters the confined task", func() bool { return r.shell(ben, "warrenctl exec till-db -- /hello -exit=0") == nil })
+	prints(ben, "", "exec till-web -- /hello -connect till-db:8080 -exit=0")
 
 	n.Ctl("user", "set-role", "anna", "viewer")
 	refuses(anna, "", "restart shop-web", "who is viewer of shop only")

@@ -36,6 +36,9 @@ func TestHistory(t *testing.T) {
 	w.Join(m)
 	m.AwaitNodes(v1.NodeReady, "office", "till")
 	w.ImportImage(m)
+	// A later invitation would replace the tasks.
+	m.Apply(object("Project", "shop", "{grants: {images: [warren.io/hello]}}"))
+	token := m.Ctl("token", "create", "--role", "viewer", "--project", "shop", "--user", "sam")
 	service := func(name, spec string) string {
 		return object("Service", name, "{"+image+", placement: {constraints: [node.name == till]}, "+spec+"}")
 	}
@@ -72,7 +75,6 @@ func TestHistory(t *testing.T) {
 
 	d := newDesk(c.Add("laptop"))
 	d.Env = append(d.Env, "WARREN_SERVER=")
-	token := m.Ctl("token", "create", "--role", "viewer", "--project", "shop", "--user", "sam")
 	d.Ctl("login", m.APIAddress(), "--token", strings.TrimSpace(token), "--context", "north")
 	for _, of := range []string{"tasks", "nodes"} {
 		if out := d.Ctl("top", of, "--since", "1h", "-o", "json"); !strings.Contains(out, "shop-web") || strings.Contains(out, "cache") {

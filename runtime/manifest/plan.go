@@ -222,6 +222,7 @@ func Compare(ctx context.Context, in store.Store, objects []meta.Object, o Optio
 		return plan, err
 	}
 	plan.joinTeam(o, before)
+	plan.confine(before)
 	wrong = append(wrong, plan.checkStacks(before), plan.checkRenames(o, before), plan.checkEmptyStarts(ctx, in, objects, o))
 	if o.Check && o.Guard != GuardNone {
 		wrong = append(wrong, plan.checkPruned(o, before))

@@ -14,6 +14,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/retry"
+	"warren.io/warren/runtime/policy/projects"
 	"warren.io/warren/runtime/store"
 )
 
@@ -61,6 +62,7 @@ func (d *Issuer) CreateTokenBy(ctx context.Context, by Author, spec v1.TokenSpec
 	t.Spec.Hash, t.Spec.Expires = token.forRole(spec.Role).Hash(), now.Add(ttl).Truncate(time.Second)
 	t.Spec.Role, t.Spec.ManagerMode = v1.ParseRole(string(spec.Role))
 	t.Metadata.Created, t.Metadata.Generation = now, 1
+	projects.Invite(t)
 	var p meta.Problems
 	if t.Validate(&p); ttl < time.Minute || ttl > v1.MaxTokenTTL {
 		p.Add("ttl", "must be 1m to %s, not %s", v1.MaxTokenTTL, ttl)

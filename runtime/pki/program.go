@@ -14,6 +14,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/policy/projects"
 	"warren.io/warren/runtime/store"
 )
 
@@ -82,6 +83,7 @@ func (d *Issuer) CreateProgramToken(
 	t.Metadata.Created, t.Metadata.Generation = d.now().UTC(), 1
 	t.Spec = spec
 	t.Spec.Default()
+	projects.Invite(t)
 	t.Spec.Hash, t.Spec.Expires = token.hashed().Hash(), v1.NoExpiry()
 	if ttl != 0 {
 		t.Spec.Expires = t.Metadata.Created.Add(ttl).Truncate(time.Second)

@@ -125,13 +125,18 @@ func (w *Cluster) fail(format string, args ...any) {
 	}
 }
 
+// admit returns a store as people write it.
+func (w *Cluster) admit(s store.Store) store.Store {
+	return boundary.Confiner{Store: store.Admit(customkinds.Guard(boundary.Recorder{Store: boundary.Bounds{Store: s}}), v1.Kinds, w.Now)}
+}
+
 // User commits like a user, through admission.
 func (w *Cluster) User(ops ...store.Op) error {
 	w.check.writer = nil
 	if w.chaos {
 		scenario{w}.useSecrets(ops)
 	}
-	_, err := store.Admit(customkinds.Guard(boundary.Recorder{Store: boundary.Bounds{Store: w.store}}), v1.Kinds, w.Now).Commit(context.Background(), ops...)
+	_, err := w.admit(w.store).Commit(context.Background(), ops...)
 	for _, op := range ops {
 		delete(w.check.authors, op.Key)
 	}

@@ -10,8 +10,6 @@ import (
 	"warren.io/warren/controllers/gitops"
 	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/customkinds"
-	"warren.io/warren/runtime/internal/trust/boundary"
 	"warren.io/warren/runtime/sets"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/trial"
@@ -47,9 +45,7 @@ func (w *Cluster) findImage(_ context.Context, image, _ string) error {
 
 func (w *Cluster) sets(s store.Store) sets.Store {
 	return sets.Store{Store: s, Now: w.Now, OpenSecrets: func(context.Context, meta.Object) error { return nil },
-		Admit: func(inner store.Store) store.Store {
-			return store.Admit(customkinds.Guard(boundary.Recorder{Store: boundary.Bounds{Store: inner}}), v1.Kinds, w.Now)
-		}}
+		Admit: w.admit}
 }
 
 // workStore is the store as the slow work of a process sees it. It writes with the rights of a user.

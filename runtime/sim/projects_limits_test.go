@@ -71,7 +71,7 @@ func TestARevokedServiceRunsOnUntilItsGrantReturns(t *testing.T) {
 		if has := s.task().Spec.Sources[0].Version; has != 0 && has != present {
 			t.Errorf("with %s the task keeps version %d of %d", n.field, has, present)
 		}
-		if err := s.verdict(t); err != nil {
+		if err := s.verdict(); err != nil {
 			t.Error(err)
 		}
 	}
@@ -93,7 +93,7 @@ func TestAnUpdateMakesRoomUnderTheCeiling(t *testing.T) {
 	s.wants(3, "good:3", "raise spec.limits.memory of project/shop")
 	s.must(s.settings("shop", nil, 64))
 	s.wants(4, "good:3", "all tasks have the current template")
-	if err := s.verdict(t); err != nil {
+	if err := s.verdict(); err != nil {
 		t.Error(err)
 	}
 }

@@ -25,7 +25,7 @@ func TestProjects(t *testing.T) {
 	each(t, func(seed uint64) error {
 		s := newTeamSite(seed)
 		s.live()
-		return s.verdict(t)
+		return s.verdict()
 	})
 }
 
@@ -240,17 +240,13 @@ func (s *teamSite) checkWayForward() {
 	s.judge.violated(wayForward, "%s", waiting)
 }
 
-func (s *teamSite) verdict(t *testing.T) error {
+func (s *teamSite) verdict() error {
 	problems := []error{s.err}
 	if s.err != nil {
 		problems = append(problems, errors.New(strings.Join(s.story, "\n")))
 	}
 	for _, rule := range meta.SortedKeys(s.judge.violations) {
 		v := s.judge.violations[rule]
-		if knownViolations[rule] {
-			t.Logf("seed %d, known: %s: %s", s.Seed, rule, v.what)
-			continue
-		}
 		problems = append(problems, fmt.Errorf("seed %d: not true that %s: %s\n%s", s.Seed, rule, v.what, strings.Join(s.story[:v.told], "\n")))
 	}
 	return errors.Join(problems...)

@@ -258,6 +258,10 @@ func (c *checker) mayChange(old, new meta.Object, node string) {
 		if t, ok := old.(*v1.Task); ok && role == "leader" && p == "metadata.finalizers" && t.Spec.Node == "" {
 			continue // the scheduler adds that of the agent with the node
 		}
+		isConfinement := old.Meta().Annotations[v1.AnnotationLimited] == "" && new.Meta().Annotations[v1.AnnotationLimited] != ""
+		if role == "leader" && isConfinement && strings.HasPrefix(path, "Service.spec.") {
+			continue
+		}
 		if p != "metadata.revision" && p != "metadata.generation" && !has(rights[role], path) || role == "agent" && has(rights["leader"], path) {
 			c.w.fail("%s: %s was changed by %s", new.Key(), p, w.name)
 		}

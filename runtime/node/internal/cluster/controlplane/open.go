@@ -97,6 +97,7 @@ func (m *ControlPlane) admit(s store.Store, awaitLeft func(context.Context, stri
 	isAPI := awaitLeft != nil
 	bounded := boundary.Bounds{Store: m.recorder().Wrap(s), Refuses: isAPI, Tracker: &boundary.Tracker{Store: s}}
 	people := store.Admit(customkinds.Guard(boundary.Recorder{Store: bounded}), v1.Kinds, time.Now)
+	people = boundary.Confiner{Store: people}
 	if isAPI { // a rollback may bring back a variable, so sets check only their new revisions
 		people = unfilled.Guard{Store: people}
 	}

@@ -1,0 +1,96 @@
+package boundary
+
+import (
+	"context"
+	"slices"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/listwatch"
+	"warren.io/warren/runtime/policy/projects"
+	"warren.io/warren/runtime/store"
+)
+
+// Confiner gives the workloads of a project with limited users what View would, whoever writes them. It belongs above
+// store.Admit, which validates the result and counts its generation.
+type Confiner struct{ store.Store }
+
+// ListRaw implements store.RawLister.
+func (c Confiner) ListRaw(ctx context.Context, kinds ...string) ([]store.RawObject, store.Revision, error) {
+	return store.ListRaw(ctx, c.Store, kinds...)
+}
+
+// Commit implements store.Store.
+func (c Confiner) Commit(ctx context.Context, ops ...store.Op) (store.Revision, error) {
+	ops, err := c.confine(store.WithBarrier(ctx), ops)
+	if err != nil {
+		return 0, err
+	}
+	return c.Store.Commit(ctx, ops...)
+}
+
+// Preview implements store.Previewer.
+func (c Confiner) Preview(ctx context.Context, o meta.Object) (meta.Object, error) {
+	ops, err := c.confine(ctx, []store.Op{{Verb: store.Put, Key: o.Key(), Object: o}})
+	if err != nil {
+		return nil, err
+	}
+	return store.Preview(ctx, c.Store, ops[0].Object)
+}
+
+func (c Confiner) confine(ctx context.Context, ops []store.Op) ([]store.Op, error) {
+	matters := func(op store.Op) bool {
+		isWrite := op.Verb == store.Put && op.Object != nil && op.Object.Key() == op.Key
+		return isWrite && (v1.TemplateOf(op.Object) != nil || len(projects.LimitedBy(op.Object)) > 0)
+	}
+	if !slices.ContainsFunc(ops, matters) {
+		return ops, nil
+	}
+	teams, confined, err := c.teams(ctx, ops)
+	if err != nil || len(teams) == 0 {
+		return ops, err
+	}
+	ops = slices.Clone(ops)
+	for i, op := range ops {
+		if !matters(op) {
+			continue
+		}
+		old, err := listwatch.Find(ctx, c.Store, op.Key)
+		if err != nil {
+			return nil, err
+		}
+		o := op.Object.Clone()
+		begun := without(projects.LimitedBy(o), projects.LimitedBy(old))
+		if project := projects.OfWorkload(old, o); slices.Contains(teams, project) && projects.ConfineWrite(old, o, project) {
+			begun = []string{project}
+		}
+		if begun = without(begun, confined); len(begun) > 0 {
+			o.Meta().Annotate(projects.AnnotationConfines, projects.Joined(begun, projects.Listed(old, projects.AnnotationConfines)))
+		}
+		ops[i].Object = o
+	}
+	return ops, nil
+}
+
+// teams returns the projects with limited users, including those of a commit, and the ones that are wholly confined.
+// The Cluster alone would tell a new one only a moment after the invitation.
+func (c Confiner) teams(ctx context.Context, ops []store.Op) (teams, confined []string, err error) {
+	raw, _, err := store.ListRaw(ctx, c.Store, v1.ClusterKind.Name, v1.UserKind.Name, v1.TokenKind.Name)
+	for _, r := range raw {
+		o, unreadable := v1.Kinds.Decode(r.JSON)
+		if unreadable != nil { // and so lets nobody in
+			continue
+		}
+		if teams = append(teams, projects.LimitedBy(o)...); r.Key.Kind == v1.ClusterKind.Name {
+			teams, confined = append(teams, projects.Listed(o, projects.AnnotationTeams)...), projects.Listed(o, projects.AnnotationConfined)
+		}
+	}
+	for _, op := range ops {
+		teams = append(teams, projects.LimitedBy(op.Object)...)
+	}
+	return teams, confined, err
+}
+
+func without(names, others []string) []string {
+	return slices.DeleteFunc(names, func(name string) bool { return slices.Contains(others, name) })
+}

@@ -1,0 +1,78 @@
+package boundary
+
+import (
+	"slices"
+	"testing"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/policy/projects"
+	"warren.io/warren/runtime/store"
+)
+
+const anna = `User anna {role: project-operator, project: shop, key: "0000000000000000000000000000000000000000000000000000000000000001"}`
+
+func (s site) isConfined(kind, name string) bool {
+	s.Helper()
+	o := s.get(kind, name)
+	has := slices.Contains(v1.TemplateOf(o).Capabilities.Drop, "NET_RAW")
+	if svc, ok := o.(*v1.Service); has != projects.IsConfined(o) || ok && has != slices.Equal(svc.Spec.Networks, []string{"shop-default"}) {
+		s.Errorf("%s is confined in part: %+v", o.Key(), o)
+	}
+	return has
+}
+
+func TestAdminsWorkloadsAreConfined(t *testing.T) {
+	s := newSite(t, anna+"\nshop:Service shop-old {image: a}\nshop:Job shop-done {image: a}")
+	admin := Confiner{s.admin}
+	must(t, s.put(admin, `
+shop:Service shop-web {image: a}
+shop:Job shop-job {image: a}
+shop:CronJob shop-cron {schedule: "@daily", jobTemplate: {image: a}}
+Service shop-old {image: a, replicas: 2}
+Job shop-done {image: a}
+blog:Service blog-new {image: a}`))
+	for key, want := range map[[2]string]bool{
+		{"Service", "shop-web"}: true, {"Job", "shop-job"}: true, {"CronJob", "shop-cron"}: true,
+		{"Service", "shop-old"}: false, {"Job", "shop-done"}: false, {"Service", "blog-new"}: false,
+	} {
+		if s.isConfined(key[0], key[1]) != want {
+			t.Errorf("%v: confined = %v", key, !want)
+		}
+	}
+	must(t, s.put(admin, "Service shop-old {image: b}\nService shop-web {image: a} & annotations: {warren.io/limited: ''}\nshop:Service blog-new {image: a}"))
+	for _, name := range []string{"shop-old", "shop-web", "blog-new"} {
+		if !s.isConfined("Service", name) {
+			t.Errorf("%s is not confined", name)
+		}
+	}
+}
+
+func TestPlanOfAnAdminIsWhatIsStored(t *testing.T) {
+	s := newSite(t, anna+"\nService shop-db {image: db} & labels: {warren.io/set: shop}, annotations: {warren.io/project: shop}")
+	cluster := s.get("Cluster", v1.ClusterName).Clone()
+	cluster.Meta().Annotate(projects.AnnotationTeams, "shop")
+	_, err := s.raw.Commit(t.Context(), store.UpdateOp(cluster))
+	must(t, err)
+	compare := func(text string) manifest.Plan {
+		plan, err := manifest.Compare(t.Context(), Confiner{s.admin}, parse(t, text), manifest.Options{Set: "shop"})
+		must(t, err)
+		return plan
+	}
+	const db, web = "Service shop-db {image: db}", "\nService shop-web {image: web, aliases: [www]}"
+	if !compare(db).IsEmpty() {
+		t.Error("the files that run already change something")
+	}
+	plan := compare(db + web)
+	_, err = plan.Commit(t.Context(), Confiner{s.admin})
+	must(t, err)
+	for _, step := range plan.Steps {
+		if stored := s.get("Service", step.Key.Name); meta.SpecChanged(stored, step.To) || !s.isConfined("Service", step.Key.Name) {
+			t.Errorf("planned %+v, stored %+v", step.To, stored)
+		}
+	}
+	if !compare(db + web).IsEmpty() {
+		t.Error("the same files change something again")
+	}
+}
