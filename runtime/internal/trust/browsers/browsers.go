@@ -51,7 +51,7 @@ func (s Store) Commit(ctx context.Context, ops ...store.Op) (store.Revision, err
 	// What is left are logins since the users were read, and those for which the commit had no room.
 	for last := rev; err == nil && last != 0; {
 		if last, err = s.commitWithLogouts(context.WithoutCancel(ctx), nil); err != nil {
-			err = fmt.Errorf("%w: the page has lost its host, but browsers may still be logged in: %v", store.ErrUnknown, err)
+			err = fmt.Errorf("%w: the page has lost its host, but browsers may still be logged in: %s", store.ErrUnknown, err.Error())
 		}
 	}
 	return rev, err
