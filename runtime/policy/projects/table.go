@@ -53,10 +53,10 @@ var shown = map[string]struct{ yes, no string }{
 	"NodeSpec":      {"unschedulable drain role managerMode", ""},
 	"NodeStatus": {
 		"os arch platforms hostname kernel version fallbackVersion features role address capacity devices deviceNames locked " +
-			"diskFull diskFree poolObstacle stopped hostPaths state subnet conditions kept backupFiles ingress",
+			"diskFull diskFree poolObstacle stopped hostPaths state subnet conditions kept backupFiles ingress firewalled",
 		"upgrade upgradeOrder reboot rebootOrder images imageOrders imageReports downloading identity trusts signer publicKey " +
 			"endpoints sees sealKey fullVolumes diskFault volumesFault problems cannotRestart shortages homes hostData " +
-			"settings blocked firewalled overlaps floatingAddresses"},
+			"settings blocked overlaps floatingAddresses"},
 	"BackupSeriesSpec": {"target content volume volumeUID node storedOn every keep digest sealedFrom",
 		"url epoch site bandwidth request hold sealed"},
 	"BackupSeriesStatus": {"found sealedFrom digest conditions state", "request"},

@@ -61,6 +61,9 @@ func (s Scope) reduce(whole meta.Object) meta.Object {
 		n.Status.Images = s.ownDigests(whole.(*v1.Node).Status.Images) // image import --all waits for them
 		n.Status.Kept = slices.DeleteFunc(n.Status.Kept, func(k v1.KeptData) bool { return !s.OwnsData(k.ID) })
 		n.Status.BackupFiles = slices.DeleteFunc(n.Status.BackupFiles, func(f v1.BackupFile) bool { return !s.OwnsData(f.Data) })
+		n.Status.Firewalled = slices.DeleteFunc(n.Status.Firewalled, func(b v1.Blockage) bool {
+			return !s.OwnsName(key(v1.ServiceKind, b.Service))
+		})
 		if n.Status.Ingress != nil {
 			n.Status.Ingress = &v1.NodeIngress{Turn: n.Status.Ingress.Turn, Ports: n.Status.Ingress.Ports}
 		}
