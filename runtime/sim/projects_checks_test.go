@@ -335,18 +335,28 @@ func (j *limitsJudge) judgeWrite(team string, o meta.Object) {
 	}
 }
 
-// declared returns the sum of the limits that the services of a team ask for, but for some.
+// declared returns the sum of the limits of a team's services, but for some. Each counts with its last good revision if
+// that has more.
 func (j *limitsJudge) declared(team string, except ...string) (sum int) {
 	if team == "" {
 		return 0
 	}
+	lastGood := map[string]*v1.Revision{}
+	for _, r := range stored[*v1.Revision](j) {
+		if last := lastGood[r.Spec.Service]; r.Status.Good && (last == nil || r.Spec.Number > last.Spec.Number) {
+			lastGood[r.Spec.Service] = r
+		}
+	}
 	for _, svc := range stored[*v1.Service](j) {
-		name, memory, count := svc.Metadata.Name, memoryOf(&svc.Spec.TaskTemplate), len(j.s.nodes)
+		name, memory, count := svc.Metadata.Name, svc.Spec.Resources.Limits.Memory, len(j.s.nodes)
+		if r := lastGood[name]; r != nil {
+			memory = max(memory, r.Spec.Template.Resources.Limits.Memory)
+		}
 		if n := svc.Spec.Replicas; n != nil && (svc.Spec.Mode != v1.Global || *n == 0) {
 			count = *n
 		}
-		if teamOf(name) == team && memory != noLimit && !slices.Contains(except, name) {
-			sum += count * memory
+		if teamOf(name) == team && !slices.Contains(except, name) {
+			sum += count * int(memory/mebibyte)
 		}
 	}
 	return sum
