@@ -66,6 +66,18 @@ var mutants = []mutant{
 	{"jobs: a migration is left to finish on data that was left behind", "controllers/reconciler/observe_tasks.go",
 		"if policy.IsMigration(t) && o.losesVolume(t) {", "if false {", "PromotionStopsAMigrationOnAReadyNode$"},
 
+	// the limits of projects
+	{"limits of projects: a write that was overtaken is stored", "runtime/internal/trust/boundary/turn.go",
+		"store.TurnOp(rev)", "store.TurnOp(rev + 1<<40)", "Projects$"},
+	{"limits of projects: an admin's write takes no turn", "runtime/internal/trust/boundary/turn.go",
+		"if slices.ContainsFunc(ops, mayNarrow) {", "if slices.ContainsFunc(ops, mayNarrow) && false {", "Projects$"},
+	{"limits of projects: a service gets tasks beyond the ceiling", "controllers/reconciler/slots_fill.go",
+		"if !ok || !rs.fitsCeiling(s) {", "if !ok {", "Projects$"},
+	{"limits of projects: a job needs no grants", "controllers/jobs/jobs.go",
+		"oldManager(in.Nodes), limits.Lacking(), ", "oldManager(in.Nodes), ", "Projects$"},
+	{"limits of projects: a task follows a Secret without its grant", "controllers/secrets/withheld.go",
+		"if p.isWithheldFrom(t) {", "if p.isWithheldFrom(t) && false {", "Projects$"},
+
 	// fences
 	{"fences: a rollback restores internal", "apis/v1/revision.go", "s.Spec.Internal = internal", "_ = internal", "RollbackKeepsTheFence$"},
 	{"fences: a task that runs keeps its fence", "controllers/internal/fences/fences.go", "if has.Equal(due) {",
