@@ -81,7 +81,7 @@ func prune(all []meta.Object, wanted map[meta.Key]bool, o Options) ([]Step, erro
 		if !wanted[x.Key()] && x.Meta().Owner.Kind == v1.CustomResourceKind.Name {
 			continue // its controller has copied the labels of its owner, with which it goes
 		}
-		members++
+		members += weightOf(x.Key())
 		if !wanted[x.Key()] && !o.deletes(x) {
 			free := x.Clone()
 			setLabel(free, "")
@@ -92,14 +92,18 @@ func prune(all []meta.Object, wanted map[meta.Key]bool, o Options) ([]Step, erro
 	}
 	steps = keepDefinitions(steps, all, wanted)
 	sort.Slice(steps, func(i, j int) bool { return meta.KeyLess(steps[i].Key, steps[j].Key) })
-	gone := 0
+	gone, size := 0, 0
+	for key := range wanted {
+		size += weightOf(key)
+	}
 	for _, s := range steps {
 		if s.Action == Deleted {
-			gone++
+			gone += weightOf(s.Key)
 		}
 	}
 	tooMuch := 2*gone > members
-	if tooMuch && (o.Guard == GuardHalf || o.Guard == GuardShrink && len(wanted) < members) {
+	if tooMuch && (o.Guard == GuardHalf || o.Guard == GuardShrink && size < members) {
+		steps = slices.DeleteFunc(steps, func(s Step) bool { return weightOf(s.Key) == 0 })
 		return nil, fmt.Errorf("prune set %q: %w: %d of %d: %s", o.Set, ErrPruneTooMuch, len(steps), members, names(steps))
 	}
 	if len(steps) > 0 && len(o.EmptyFiles) > 0 {
@@ -110,6 +114,14 @@ func prune(all []meta.Object, wanted map[meta.Key]bool, o Options) ([]Step, erro
 			Enumerate(o.Skipped), names(steps))
 	}
 	return steps, nil
+}
+
+// weightOf returns how much an object counts for a Guard. The Secret with the private values of a workload is a part of that.
+func weightOf(key meta.Key) int {
+	if v1.HoldsPrivateValues(key) && !strings.HasSuffix(key.Name, ".config") {
+		return 0
+	}
+	return 1
 }
 
 // deletes reports whether pruning deletes an object. Otherwise the object leaves the set, and stays as it is.

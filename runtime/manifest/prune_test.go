@@ -103,3 +103,9 @@ func TestRefusedPruneLeavesRetain(t *testing.T) {
 		t.Errorf("%v; the volumes are %s", err, got)
 	}
 }
+
+func TestPrivateValuesDoNotCountForTheGuard(t *testing.T) {
+	st := store.Admit(memstore.New(), v1.Kinds, time.Now)
+	apply(t, st, Options{Set: "site"}, service("web"), service("db"), meta.New[v1.Secret]("db-private.env"))
+	apply(t, st, Options{Set: "site", Prune: true}, service("web"))
+}
