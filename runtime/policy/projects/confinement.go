@@ -93,7 +93,8 @@ func OfWorkload(old, o meta.Object) string {
 // deployment. Any other write leaves one alone that is not confined yet. old may be nil.
 func ConfineWrite(old, o meta.Object, project string) (deploys bool) {
 	arrives := old == nil || IsConfinable(old) && cmp.Or(Recorded(old), project) != project
-	if !arrives && !IsConfined(old) && !IsConfined(o) && sameTemplate(old, o) {
+	isUnmarked := !IsConfined(old) && !IsConfined(o)
+	if !arrives && isUnmarked && sameTemplate(old, o) {
 		return false
 	}
 	s, isService := o.(*v1.Service)

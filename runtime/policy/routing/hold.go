@@ -84,8 +84,9 @@ func withChecks(r, was v1.IngressRule) v1.IngressRule {
 	case was.Allow != nil:
 		r.Allow = commonAddresses(r.Allow, was.Allow)
 	}
-	hasNewLogin := r.BasicAuth != nil && was.BasicAuth == nil || r.ForwardAuth != nil && was.ForwardAuth == nil
-	if !hasNewLogin {
+	gainsBasic := r.BasicAuth != nil && was.BasicAuth == nil
+	gainsForward := r.ForwardAuth != nil && was.ForwardAuth == nil
+	if !gainsBasic && !gainsForward {
 		r.BasicAuth, r.ForwardAuth = cmp.Or(r.BasicAuth, was.BasicAuth), cmp.Or(r.ForwardAuth, was.ForwardAuth)
 	}
 	return r
