@@ -197,7 +197,7 @@ func (j *limitsJudge) judgeSize(t *v1.Task, what string) {
 	// The additional task of an update does not count, so a slot has as much as its largest task.
 	slots := map[teamSlot]int{}
 	for _, other := range stored[*v1.Task](j) {
-		if teamOf(other.Metadata.Name) != team || !live(other) || other.Status.Phase.Terminal() || other.Spec.Stop != "" {
+		if teamOf(other.Metadata.Name) != team || !live(other) || other.Status.Phase.Terminal() || other.Spec.Stop != "" || j.isDoomed(other) {
 			continue
 		}
 		at, has := slotOfTeam(other), memoryOf(&other.Spec.TaskTemplate)
@@ -219,6 +219,16 @@ func (j *limitsJudge) judgeSize(t *v1.Task, what string) {
 	case sum > ceiling:
 		j.violated(tasksWithinCeiling, "%s takes %s to %dMi of %dMi: %v", what, team, sum, ceiling, slots)
 	}
+}
+
+// isDoomed reports whether an object is deleted, or about to follow its owner. Such a task counts as little as one that stops.
+func (j *limitsJudge) isDoomed(o meta.Object) bool {
+	m := o.Meta()
+	if !m.Deleted.IsZero() || m.Owner.UID == 0 {
+		return !m.Deleted.IsZero()
+	}
+	owner := j.objects[meta.Key{Kind: m.Owner.Kind, Name: m.Owner.Name}]
+	return owner == nil || owner.Meta().UID != m.Owner.UID || j.isDoomed(owner)
 }
 
 func slotOfTeam(t *v1.Task) teamSlot { return teamSlot{t.Spec.Service, t.Spec.OnlyNode, t.Spec.Slot} }
