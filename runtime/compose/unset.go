@@ -6,6 +6,8 @@ import (
 	"reflect"
 	"slices"
 
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/manifest"
 )
 
@@ -38,4 +40,13 @@ func (p *Project) CheckAllSet(ctx context.Context) error {
 		return nil
 	}
 	return &manifest.Problems{List: problems}
+}
+
+// PassedWithoutValue returns the variables that a service names without a value, and that nothing sets. Its tasks lack them.
+func (p *Project) PassedWithoutValue(service meta.Key) (names []string) {
+	if service.Kind != v1.ServiceKind.Name {
+		return nil
+	}
+	env := p.project.Services[p.written[service.Name]].Environment
+	return slices.DeleteFunc(meta.SortedKeys(env), func(name string) bool { return env[name] != nil })
 }

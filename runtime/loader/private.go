@@ -28,6 +28,9 @@ func (r *Result) HideValues(ctx context.Context, site Site) error {
 		return err
 	}
 	h := &hiding{Result: r, masked: masked, site: &deployed{Site: site, ctx: ctx, read: r}, secrets: map[meta.Key]*v1.Secret{}}
+	if err := h.checkPassedOn(); err != nil {
+		return err
+	}
 	h.hideConfigs()
 	for _, d := range r.Documents {
 		h.hideWorkload(d.Object)

@@ -224,3 +224,29 @@ func TestHideValuesKeepsWhatRuns(t *testing.T) {
 		})
 	}
 }
+
+func TestPassedVariableIsNotLost(t *testing.T) {
+	deploy := func(environment, dotEnv string, stored []meta.Object) ([]meta.Object, error) {
+		r := loadPrivate(t, Options{}, map[string]string{".env": dotEnv, "compose.yaml": "services: {db: {image: db, environment: " + environment + "}}"})
+		err := r.HideValues(t.Context(), Site{Connect: func() (store.Store, error) { return memstore.New(stored...), nil }})
+		return r.Objects(), err
+	}
+	live, err := deploy("[PW, OPTIONAL]", "PW=hunter2", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		environment, dotEnv string
+		isRefused           bool
+	}{
+		{"[PW, OPTIONAL]", "", true},
+		{"{PW: }", "", true},
+		{"[PW, OPTIONAL]", "PW=other", false},
+		{"[PW, OPTIONAL]", "PW=", false},
+		{"[OPTIONAL]", "", false},
+	} {
+		if _, err := deploy(c.environment, c.dotEnv, live); (err != nil) != c.isRefused {
+			t.Errorf("%s with %q: error = %v", c.environment, c.dotEnv, err)
+		}
+	}
+}
