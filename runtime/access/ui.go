@@ -9,6 +9,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/listwatch"
+	"warren.io/warren/runtime/policy/routing"
 	"warren.io/warren/runtime/store"
 )
 
@@ -42,10 +43,7 @@ func (p person) checkUI(ctx context.Context, ops ...store.Op) error {
 			}
 		}
 	}
-	if len(pages) == 0 {
-		return nil
-	}
-	return p.checkIngressPorts(ctx, ops)
+	return p.checkIngressPorts(ctx, ops, len(pages) > 0)
 }
 
 // pages returns the Ingresses with ui.
@@ -68,7 +66,7 @@ func (p person) pages(ctx context.Context) (pages []*v1.Ingress, _ error) {
 
 // checkIngressPorts denies a service a port of the ingress of a manager, unless it has that already. The port for HTTP
 // counts too, since it is enough to get a certificate from an ACME server.
-func (p person) checkIngressPorts(ctx context.Context, ops []store.Op) error {
+func (p person) checkIngressPorts(ctx context.Context, ops []store.Op, hasPage bool) error {
 	var services []*v1.Service
 	for _, op := range ops {
 		services = append(services, publishers(op.Object)...)
@@ -76,7 +74,7 @@ func (p person) checkIngressPorts(ctx context.Context, ops []store.Op) error {
 	if len(services) == 0 {
 		return nil
 	}
-	ports, err := p.ingressPorts(ctx)
+	ports, err := p.guardedPorts(ctx, hasPage)
 	for _, port := range ports {
 		for _, s := range services {
 			if !publishesTCP(s, port) {
@@ -87,12 +85,25 @@ func (p person) checkIngressPorts(ctx context.Context, ops []store.Op) error {
 				return err
 			}
 			if was, ok := stored.(*v1.Service); !ok || !publishesTCP(was, port) {
-				return p.denied(fmt.Sprintf("to publish port %d, which leads to the page, in service/%s", port, s.Metadata.Name),
+				return p.denied(fmt.Sprintf("to publish port %d, which leads to the page or its former host, in service/%s", port, s.Metadata.Name),
 					v1.RoleAdmin)
 			}
 		}
 	}
 	return err
+}
+
+// guardedPorts returns the ports that lead to a page or to a closed host.
+func (p person) guardedPorts(ctx context.Context, hasPage bool) ([]int, error) {
+	if hasPage {
+		return p.ingressPorts(ctx)
+	}
+	o, err := listwatch.Find(ctx, p.Store, clusterKey)
+	if cluster, _ := o.(*v1.Cluster); len(routing.ClosedHosts(cluster)) == 0 {
+		return nil, err
+	}
+	ports, err := p.ingressPorts(ctx)
+	return append(ports, 80, 443), err // a manager without Ingresses reports none
 }
 
 func (p person) ingressPorts(ctx context.Context) (ports []int, _ error) {

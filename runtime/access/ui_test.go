@@ -6,6 +6,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/policy/routing"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
 )
@@ -63,6 +64,18 @@ func TestOperatorsCannotReachThePage(t *testing.T) {
 		operator := person{cluster, Caller{Name: "anna", Role: v1.RoleOperator}, func(Caller, error) {}}
 		if _, err := operator.Commit(t.Context(), c.op); !errors.Is(err, c.want) {
 			t.Errorf("%s: error = %v, want %v", name, err, c.want)
+		}
+	}
+}
+
+func TestOperatorsCannotReachAClosedHost(t *testing.T) {
+	for closed, want := range map[string]error{"": nil, "sites.test": store.ErrForbidden} {
+		cluster, web := meta.New[v1.Cluster](v1.ClusterName), meta.New[v1.Service]("web")
+		cluster.Metadata.Annotate(routing.AnnotationClosedHosts, closed)
+		web.Spec.NodePorts = []v1.NodePort{{TargetPort: 8443, HostPort: 443}}
+		operator := person{memstore.New(cluster), Caller{Name: "anna", Role: v1.RoleOperator}, func(Caller, error) {}}
+		if _, err := operator.Commit(t.Context(), store.CreateOp(web)); !errors.Is(err, want) {
+			t.Errorf("with %q closed: error = %v, want %v", closed, err, want)
 		}
 	}
 }

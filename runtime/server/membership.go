@@ -103,7 +103,7 @@ type membershipServer struct {
 
 // CreateToken implements the API.
 func (m membershipServer) CreateToken(ctx context.Context, r *rpc.CreateTokenRequest) (*rpc.CreateTokenResponse, error) {
-	t, err := m.config.Membership.CreateToken(ctx, r.Params())
+	t, err := m.config.Membership.CreateToken(atPage(ctx), r.Params())
 	return rpc.FromIssuedToken(t), err
 }
 

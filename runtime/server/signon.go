@@ -42,11 +42,16 @@ func (s signOnServer) BrowserLogin(ctx context.Context, r *rpc.LoginRequest) (*r
 	}
 	params := r.Params()
 	params.Browser = true
-	if hosts := metadata.ValueFromIncomingContext(ctx, rpc.PageHeader); len(hosts) > 0 {
-		ctx = browsers.AtHost(ctx, hosts[0])
-	}
-	l, err := s.config.Membership.Login(ctx, params)
+	l, err := s.config.Membership.Login(atPage(ctx), params)
 	return rpc.FromLoginResult(l), err
+}
+
+// atPage ties the commits of a call to the published page that it names, if any.
+func atPage(ctx context.Context) context.Context {
+	if hosts := metadata.ValueFromIncomingContext(ctx, rpc.PageHeader); len(hosts) > 0 {
+		return browsers.AtHost(ctx, hosts[0])
+	}
+	return ctx
 }
 
 // Logout implements the API.

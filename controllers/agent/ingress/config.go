@@ -10,6 +10,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/policy/routing"
 )
 
 // build returns the configuration for some Ingresses, the oldest first, and the turn up to which it has all of them completely.
@@ -65,7 +66,8 @@ func (c *Controller) build(tx *control.Tx, all, others []*v1.Ingress) (config ho
 	redirects := func(r host.Route) bool { return !allowHTTP[r.Ingress] && secure.has(r.Host) }
 	config.Routes = append(config.Routes, closedRoutes(config.Routes, others, redirects)...)
 	c.served, config.Routes = served, append(config.Routes, secure.redirects(config.Routes, allowHTTP)...)
-	config.Routes, config.UI = withoutIntruders(config.Routes, slices.Concat(all, others)), c.ui(tx, all)
+	cluster, _ := control.Get[v1.Cluster](tx, v1.ClusterName)
+	config.Routes, config.UI = withoutIntruders(config.Routes, slices.Concat(all, others), routing.ClosedHosts(cluster)), c.ui(tx, all)
 	return config, min(turn, limit)
 }
 

@@ -9,8 +9,9 @@ import (
 )
 
 // withoutIntruders removes the routes of other Ingresses from the host of each page. Admission lets them pass only if
-// they are written at the same moment as the page.
-func withoutIntruders(routes []host.Route, all []*v1.Ingress) []host.Route {
+// they are written at the same moment as the page. A closed host without a page gets a route that leads nowhere, so
+// that no wildcard takes it.
+func withoutIntruders(routes []host.Route, all []*v1.Ingress, closed []string) []host.Route {
 	owners := map[string]*v1.Ingress{}
 	for _, ing := range all {
 		name := ing.Spec.UIHost()
@@ -18,9 +19,18 @@ func withoutIntruders(routes []host.Route, all []*v1.Ingress) []host.Route {
 			owners[name] = ing
 		}
 	}
-	return slices.DeleteFunc(routes, func(r host.Route) bool {
-		return owners[r.Host] != nil && owners[r.Host].Metadata.Name != r.Ingress
+	routes = slices.DeleteFunc(routes, func(r host.Route) bool {
+		if owner := owners[r.Host]; owner != nil {
+			return owner.Metadata.Name != r.Ingress
+		}
+		return slices.Contains(closed, r.Host)
 	})
+	for _, name := range closed {
+		if owners[name] == nil {
+			routes = append(routes, host.Route{Ingress: "(closed)", Host: name, Path: "/", Steps: closedSteps()})
+		}
+	}
+	return routes
 }
 
 // ui returns what the pages among the selected Ingresses need, or nil if there are none.

@@ -18,7 +18,7 @@ func TestPageHasItsHostAlone(t *testing.T) {
 		{Ingress: "other", Host: "*.test", Path: "/"}, {Ingress: "ui", Host: "ui.test", Path: "/"},
 	}
 	var got []string
-	for _, r := range withoutIntruders(routes, []*v1.Ingress{other, page}) {
+	for _, r := range withoutIntruders(routes, []*v1.Ingress{other, page}, []string{"ui.test"}) {
 		got = append(got, r.Ingress+" "+r.Host+r.Path)
 	}
 	if want := []string{"other *.test/", "ui ui.test/"}; !slices.Equal(got, want) {
@@ -26,5 +26,16 @@ func TestPageHasItsHostAlone(t *testing.T) {
 	}
 	if v1.CompareIngresses(page, other) >= 0 {
 		t.Error("the certificate of the other Ingress would be served")
+	}
+}
+
+func TestClosedHostLeadsNowhere(t *testing.T) {
+	routes := []host.Route{{Ingress: "other", Host: "sites.test", Path: "/-/app.js"}, {Ingress: "other", Host: "*.test", Path: "/"}}
+	var got []string
+	for _, r := range withoutIntruders(routes, nil, []string{"sites.test"}) {
+		got = append(got, r.Ingress+" "+r.Host+r.Path)
+	}
+	if want := []string{"other *.test/", "(closed) sites.test/"}; !slices.Equal(got, want) {
+		t.Errorf("routes = %q, want %q", got, want)
 	}
 }

@@ -29,6 +29,7 @@ var annotations = map[string]class{
 	"warren.io/project":           origin,
 
 	// Cluster and Authority
+	"warren.io/closed-hosts":  state,
 	"warren.io/confined":      state,
 	"warren.io/overrides":     state,
 	"warren.io/removed-nodes": state,
@@ -122,6 +123,7 @@ var annotations = map[string]class{
 	// Token, User and Node
 	"warren.io/author":             state,
 	"warren.io/author-key":         state,
+	"warren.io/link-to":            state,
 	"warren.io/limited-to":         state,
 	"warren.io/technician-project": state,
 

@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"github.com/urfave/cli/v2"
+	"google.golang.org/grpc/metadata"
 
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/ingress"
@@ -21,13 +23,14 @@ func createLink(p *ctl.Program, c *cli.Context, s *client.Store, params client.T
 		return ctl.WithHint(ctl.Usagef("%s is %s, and a link cannot change that", params.User, describeRole(was.Role, was.Project)),
 			"the same command without --role and --project; or first warrenctl user set-role")
 	}
-	_, address, err := ingress.FindPage(c.Context, s, func(i *v1.Ingress) bool { return i.Spec.Rules[0].UI.Relay == "" })
+	page, address, err := ingress.FindPage(c.Context, s, func(i *v1.Ingress) bool { return i.Spec.Rules[0].UI.Relay == "" })
 	if errors.Is(err, ingress.ErrNoPage) {
 		return ctl.WithHint(fmt.Errorf("--link: %w", err), "warrenctl ui --publish HOST")
 	}
 	if err != nil {
 		return err
 	}
+	c.Context = metadata.AppendToOutgoingContext(c.Context, rpc.PageHeader, page.Spec.UIHost()) // so that it ends with the page
 	t, err := issueToken(c, s, params)
 	if err != nil {
 		return err

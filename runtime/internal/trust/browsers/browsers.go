@@ -1,5 +1,5 @@
 // Package browsers ends the logins of browsers together with the published page. A browser keeps its key for the page's
-// origin, so whatever answers there afterwards can read it.
+// origin, so whatever answers there afterwards can read it. Keys at a relay are out of reach, so their host is closed instead.
 package browsers
 
 import (
@@ -18,8 +18,11 @@ import (
 // maxAttempts are needed if users log in or out at the same time.
 const maxAttempts = 10
 
+// annotationLink on a Token has the host of the page that it is a link to.
+const annotationLink = "warren.io/link-to"
+
 // Store is a manager's store below all of its writers. The commit that takes a host from the page also removes the keys
-// of all browsers. A controller would come too late, and miss a host that is given away and taken back.
+// and links of all browsers. A controller would come too late, and miss a host that is given away and taken back.
 type Store struct{ store.Store }
 
 // ListRaw implements store.RawLister.
@@ -29,81 +32,64 @@ func (s Store) ListRaw(ctx context.Context, kinds ...string) ([]store.RawObject,
 
 type hostKey struct{}
 
-// AtHost returns the context for a login through the page at a host. Its commit needs that page, whose process may
-// have outlived it.
+// AtHost returns the context for a login through the page at a host, or for making a link to it. Its commit needs that
+// page, whose process may have outlived it.
 func AtHost(ctx context.Context, host string) context.Context {
 	return context.WithValue(ctx, hostKey{}, host)
 }
 
 // Commit implements store.Store.
 func (s Store) Commit(ctx context.Context, ops ...store.Op) (store.Revision, error) {
-	if host, isLogin := ctx.Value(hostKey{}).(string); isLogin {
-		return s.commitLogin(ctx, host, ops)
+	if host, ok := ctx.Value(hostKey{}).(string); ok {
+		return s.commitAtHost(ctx, host, ops)
 	}
-	ends, err := s.takesHost(ctx, ops)
+	all, err := s.changesOf(ctx, ops)
 	if err != nil {
 		return 0, err
 	}
-	if !ends {
+	if len(all) == 0 {
 		return s.Store.Commit(ctx, ops...)
 	}
-	rev, err := s.commitWithLogouts(ctx, ops)
-	// What is left are logins since the users were read, and those for which the commit had no room.
-	for last := rev; err == nil && last != 0; {
-		if last, err = s.commitWithLogouts(context.WithoutCancel(ctx), nil); err != nil {
-			err = fmt.Errorf("%w: the page has lost its host, but browsers may still be logged in: %s", store.ErrUnknown, err.Error())
+	endsLogins := len(all.lostHosts(clusterHost)) > 0
+	rev, err := s.commitCompleted(ctx, ops, all, endsLogins)
+	// What is left are logins and links since they were read, and those for which the commit had no room.
+	for last := rev; endsLogins && err == nil && last != 0; {
+		if last, err = s.commitCompleted(context.WithoutCancel(ctx), nil, nil, true); err != nil {
+			err = fmt.Errorf("%w: the page has lost its host, but browsers may still be logged in: %v", store.ErrUnknown, err)
 		}
 	}
 	return rev, err
 }
 
-func (s Store) commitLogin(ctx context.Context, host string, ops []store.Op) (store.Revision, error) {
+func (s Store) commitAtHost(ctx context.Context, host string, ops []store.Op) (store.Revision, error) {
 	all, _, err := listwatch.List[*v1.Ingress](ctx, s.Store, v1.IngressKind.Name)
 	if err != nil {
 		return 0, err
 	}
-	i := slices.IndexFunc(all, func(i *v1.Ingress) bool { return pageHost(i) == host })
-	if i < 0 {
+	i := slices.IndexFunc(all, func(i *v1.Ingress) bool { return clusterHost(i) == host })
+	if i < 0 || host == "" {
 		return 0, fmt.Errorf("%w: the page is no longer published at this address", store.ErrForbidden)
 	}
-	return s.Store.Commit(ctx, append(slices.Clip(ops), store.Op{Verb: store.Check, Key: all[i].Key(), Guard: all[i].Metadata.Revision})...)
-}
-
-// pageHost returns the host at which an object, which may be nil, serves the page of this cluster, or "".
-func pageHost(o meta.Object) string {
-	i, ok := o.(*v1.Ingress)
-	if !ok || i.Spec.UIHost() == "" || !i.Metadata.Deleted.IsZero() {
-		return ""
-	}
-	if slices.ContainsFunc(i.Spec.Rules, func(r v1.IngressRule) bool { return r.UI != nil && r.UI.Relay != "" }) {
-		return ""
-	}
-	return i.Spec.UIHost()
-}
-
-// takesHost reports whether a host that has the page would not have it after a commit.
-func (s Store) takesHost(ctx context.Context, ops []store.Op) (bool, error) {
-	for _, op := range ops {
-		if op.Key.Kind != v1.IngressKind.Name || op.Verb == store.Check || op.Guard == store.Absent {
-			continue
-		}
-		old, err := listwatch.Find(ctx, s.Store, op.Key)
-		if err != nil {
-			return false, err
-		}
-		host := pageHost(old)
-		keeps := func(op store.Op) bool { return op.Verb == store.Put && pageHost(op.Object) == host }
-		if host != "" && !slices.ContainsFunc(ops, keeps) {
-			return true, nil
+	ops = slices.Clone(ops)
+	for i, op := range ops {
+		if op.Key.Kind == v1.TokenKind.Name && op.Verb == store.Put && op.Guard == store.Absent {
+			ops[i].Object = op.Object.Clone()
+			ops[i].Object.Meta().Annotate(annotationLink, host)
 		}
 	}
-	return false, nil
+	return s.Store.Commit(ctx, append(ops, store.Op{Verb: store.Check, Key: all[i].Key(), Guard: all[i].Metadata.Revision})...)
 }
 
-// commitWithLogouts adds as many logouts as fit. It returns 0 if there is nothing to commit.
-func (s Store) commitWithLogouts(ctx context.Context, ops []store.Op) (store.Revision, error) {
+// commitCompleted adds the closed hosts, and as many logouts as fit. It returns 0 if there is nothing to commit.
+func (s Store) commitCompleted(ctx context.Context, ops []store.Op, changed changes, endsLogins bool) (store.Revision, error) {
 	for attempt := 1; ; attempt++ {
-		all, err := s.withLogouts(ctx, ops)
+		all, err := s.withClosedHosts(ctx, ops, changed)
+		if err == nil && endsLogins {
+			all, err = s.withLogouts(ctx, all)
+		}
+		if err == nil && endsLogins {
+			all, err = s.withoutLinks(ctx, all)
+		}
 		if err != nil || len(all) == 0 {
 			return 0, err
 		}
@@ -114,6 +100,20 @@ func (s Store) commitWithLogouts(ctx context.Context, ops []store.Op) (store.Rev
 			return rev, err
 		}
 	}
+}
+
+// withoutLinks deletes the links that can still be used, since a click would hand their tokens to whatever answers.
+func (s Store) withoutLinks(ctx context.Context, ops []store.Op) ([]store.Op, error) {
+	tokens, _, err := listwatch.List[*v1.Token](ctx, s.Store, v1.TokenKind.Name)
+	all := slices.Clone(ops)
+	for _, t := range tokens {
+		isUsable := t.Metadata.Annotations[annotationLink] != "" && !v1.TokenUsedUp(t)
+		isWritten := slices.ContainsFunc(ops, func(op store.Op) bool { return op.Key == t.Key() })
+		if isUsable && !isWritten && len(all) < store.MaxUserOps {
+			all = append(all, store.DeleteOp(t))
+		}
+	}
+	return all, err
 }
 
 func (s Store) withLogouts(ctx context.Context, ops []store.Op) ([]store.Op, error) {

@@ -51,7 +51,7 @@ func commit(t *testing.T, s Store, ops ...store.Op) {
 // published has the page at the host a, the Ingress shop, and anna.
 func published(t *testing.T) Store {
 	s := Store{memstore.New()}
-	commit(t, s, page("ui", "a"), ingress("shop", v1.IngressRule{Host: "shop"}), user("anna"))
+	commit(t, s, put(meta.New[v1.Cluster](v1.ClusterName)), page("ui", "a"), ingress("shop", v1.IngressRule{Host: "shop"}), user("anna"))
 	return s
 }
 
@@ -127,5 +127,33 @@ func TestNoLoginAtAFormerHost(t *testing.T) {
 		if _, err := s.Commit(AtHost(t.Context(), host), user("anna")); !errors.Is(err, want) {
 			t.Errorf("at %s: error = %v, want %v", host, err, want)
 		}
+	}
+}
+
+func TestUnusedLinksEndWithThePage(t *testing.T) {
+	s := published(t)
+	create := func(host, name string, used int) error {
+		ctx, token := t.Context(), meta.New[v1.Token](name)
+		token.Spec, token.Status.Used = v1.TokenSpec{Role: v1.RoleViewer, User: "anna", Uses: 1}, used
+		if host != "" {
+			ctx = AtHost(ctx, host)
+		}
+		_, err := s.Commit(ctx, store.CreateOp(token))
+		return err
+	}
+	if err := errors.Join(create("a", "link", 0), create("a", "used", 1), create("", "plain", 0)); err != nil {
+		t.Fatal(err)
+	}
+	rev, err := s.Commit(t.Context(), remove("ui"))
+	if _, last, _ := s.List(t.Context()); err != nil || last != rev {
+		t.Errorf("it is not one commit: revision %d of %d, %v", rev, last, err)
+	}
+	for name, want := range map[string]error{"link": store.ErrNotFound, "used": nil, "plain": nil} {
+		if _, err := s.Get(t.Context(), meta.Key{Kind: v1.TokenKind.Name, Name: name}); !errors.Is(err, want) {
+			t.Errorf("token %s: error = %v, want %v", name, err, want)
+		}
+	}
+	if err := create("a", "late", 0); !errors.Is(err, store.ErrForbidden) {
+		t.Errorf("a link to the deleted page: error = %v", err)
 	}
 }
