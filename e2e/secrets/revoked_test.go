@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	shopGrants = `{apiVersion: warren.io/v1, kind: Project, metadata: {name: shop}, spec: {grants: {secrets: [%s]}}}`
+	shopGrants = `{apiVersion: warren.io/v1, kind: Project, metadata: {name: shop}, spec: {grants: {images: [warren.io/hello], secrets: [%s]}}}`
 	smtp       = `{apiVersion: warren.io/v1, kind: Secret, metadata: {name: smtp}, spec: {stringData: {password: %s}}}`
 	mailer     = `{apiVersion: warren.io/v1, kind: Service, metadata: {name: %[1]s-%[2]s, annotations: {warren.io/project: %[1]s}},
   spec: {image: "warren.io/hello:1", placement: {constraints: [node.name == a]}, update: {minHealthyTime: 1s},

@@ -181,8 +181,10 @@ func (j *Judge) isCounted(s *v1.Service) bool {
 // IsObserved reports whether the status belongs to the latest spec.
 func (j *Judge) IsObserved(s *v1.Service) bool {
 	old, restarted := j.oldTemplates[s.Key()]
-	return s.Status.ObservedGeneration >= s.Metadata.Generation && (!restarted || v1.WantedTemplate(s) != old) &&
-		v1.ObservesSources(s, j.expect.source)
+	// A service that can make no task gets no new template either, and its status says why.
+	isBlocked := s.Status.Desired > 0 && s.Status.Conditions.Find(v1.ConditionUpdated).Reason == v1.ReasonSourceMissing
+	seesRestart := !restarted || isBlocked || v1.WantedTemplate(s) != old
+	return s.Status.ObservedGeneration >= s.Metadata.Generation && seesRestart && v1.ObservesSources(s, j.expect.source)
 }
 
 // refName returns a name like service/web.
