@@ -138,16 +138,16 @@ func (k *keeper) skipUpgradeHooks(all []meta.Object) {
 
 func precedesInstallation(j *v1.Job) bool { return isHookFor(j, "pre-install", "PreSync") }
 
-// isOfInstallation reports whether none of the services that would wait for a hook exists, or whether its job has
-// started together with them, and has not failed.
+// isOfInstallation reports whether none of the services and CronJobs that would wait for a hook exists, or whether
+// its job has started together with them, and has not failed.
 func (k *keeper) isOfInstallation(j *v1.Job, all []meta.Object) bool {
 	stored, hasRun := k.get(v1.JobKind.Name, j.Metadata.Name).(*v1.Job)
 	hasRun = hasRun && stored.Status.FailedRun == ""
 	return !slices.ContainsFunc(all, func(o meta.Object) bool {
-		if o.Key().Kind != v1.ServiceKind.Name || !waitsFor(o, j) {
+		if o.Key().Kind == v1.JobKind.Name || !waitsFor(o, j) {
 			return false
 		}
-		running := k.get(v1.ServiceKind.Name, o.Key().Name)
+		running := k.get(o.Key().Kind, o.Key().Name)
 		return running != nil && (!hasRun || waitsFor(running, j))
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/policy/projects"
 	"warren.io/warren/runtime/store"
 )
 
@@ -205,6 +206,7 @@ func hasSameConfigs(stored, j *v1.Job) bool {
 // runsTheSame reports whether a job differs from a stored one only in what may change.
 func runsTheSame(stored, j *v1.Job) bool {
 	wanted := j.Clone()
+	projects.Complete(stored, wanted)
 	wanted.SetDefaults()
 	var changes meta.Problems
 	v1.JobKind.CheckImmutable(&v1.Job{Spec: stored.Spec}, wanted, &changes)

@@ -8,6 +8,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/kubernetes"
+	"warren.io/warren/runtime/policy/projects"
 	"warren.io/warren/runtime/store"
 )
 
@@ -195,6 +196,32 @@ func TestUnchangedWorkloadsKeepRunning(t *testing.T) {
 		}
 		if got := v1.TemplateOf(o).DNS.Searches; len(got) != step.searches || (names == "prod-report prod-web") != (step.searches == 1) {
 			t.Errorf("%s gives %s, and web searches %v", step.text, names, got)
+		}
+	}
+}
+
+func TestHookOfATeamRunsOnce(t *testing.T) {
+	objects, _, err := convert(hook("pre-upgrade", "1"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	objects[0].Meta().Annotate(v1.AnnotationProject, "prod")
+	projects.Confine(objects[0], "prod")
+	c := newCluster(t)
+	if _, err := c.Commit(t.Context(), store.CreateOp(objects[0])); err != nil {
+		t.Fatal(err)
+	}
+	c.finish(v1.ConditionComplete)
+	c.expect(hook("pre-upgrade", "1"), "prod-report")
+}
+
+func TestCronJobWaitsForUpgradeHook(t *testing.T) {
+	cron := "---\n{apiVersion: batch/v1, kind: CronJob, metadata: {name: cron, namespace: prod}, spec: {schedule: '@daily', " +
+		"jobTemplate: {spec: {template: {spec: {restartPolicy: Never, containers: [{name: c, image: a}]}}}}}}\n"
+	c := newCluster(t)
+	for _, step := range [][2]string{{"1", "report: cron:"}, {"2", "report: cron:report"}} {
+		if got := c.waits(hook("pre-upgrade", step[0]) + cron); got != step[1] {
+			t.Errorf("release %s gives %s, want %s", step[0], got, step[1])
 		}
 	}
 }
