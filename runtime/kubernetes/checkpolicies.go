@@ -10,11 +10,14 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/listwatch"
+	"warren.io/warren/runtime/policy/projects"
 	"warren.io/warren/runtime/store"
 )
 
-// annotationPolicies is the policyRecord of a workload, as JSON.
-const annotationPolicies = "kubernetes.warren.io/network-policies"
+// annotationPolicies is the policyRecord of a workload, as JSON. One without a policy has it if those of others have
+// given it networks.
+const annotationPolicies = projects.AnnotationNetworkPolicies
 
 // policyRecord is what a workload keeps of the NetworkPolicies that select it.
 type policyRecord struct {
@@ -24,10 +27,12 @@ type policyRecord struct {
 	LimitsEgress  bool   `json:"limitsEgress,omitempty"`
 	From          []peer `json:"from,omitempty"`
 	To            []peer `json:"to,omitempty"`
+	IsNetwork     bool   `json:"asNetwork,omitempty"` // see annotationAsNetwork
 }
 
 func (m *member) record() {
 	r := policyRecord{Selectors: map[string]labelSelector{}, LimitsIngress: !m.admitsAll(), LimitsEgress: !m.reachesAll()}
+	r.IsNetwork = m.isNetwork()
 	for _, p := range m.policies {
 		r.Selectors[p.name] = p.selector
 	}
@@ -85,6 +90,10 @@ func CheckPolicies(ctx context.Context, in store.Store, objects []meta.Object, p
 		}
 	}
 	slices.SortFunc(others, func(a, b *party) int { return cmp.Compare(refName(a), refName(b)) })
+	starting, err := withoutStoredJobs(ctx, in, wanted)
+	if err != nil {
+		return err
+	}
 	var refusals []error
 	for _, p := range wanted {
 		if p.namespace() == "" {
@@ -93,7 +102,10 @@ func CheckPolicies(ctx context.Context, in store.Store, objects []meta.Object, p
 		if was := stored[p.Key()]; was != nil && !isDeclared(was) {
 			refusals = append(refusals, checkLifted(was, p))
 		}
-		refusals = append(refusals, checkSelected(p, others), checkParted(p, slices.Concat(wanted, others), stored))
+		refusals = append(refusals, checkSelected(p, others))
+		if slices.Contains(starting, p) {
+			refusals = append(refusals, checkParted(p, starting, others, stored))
+		}
 	}
 	return errors.Join(refusals...)
 }
@@ -113,6 +125,21 @@ func storedParties(ctx context.Context, in store.Store) (map[meta.Key]*party, er
 		parties[raw.Key] = partyOf(o)
 	}
 	return parties, nil
+}
+
+// withoutStoredJobs leaves out the jobs that exist. They were checked when they were new.
+func withoutStoredJobs(ctx context.Context, in store.Store, all []*party) (rest []*party, _ error) {
+	for _, p := range all {
+		if p.Key().Kind == v1.JobKind.Name {
+			if stored, err := listwatch.Find(ctx, in, p.Key()); err != nil {
+				return nil, err
+			} else if stored != nil {
+				continue
+			}
+		}
+		rest = append(rest, p)
+	}
+	return rest, nil
 }
 
 // checkLifted refuses a workload that would lose a limit because it is applied without its policy.
@@ -167,27 +194,54 @@ func (p *party) missedPolicy(other *party) string {
 	return ""
 }
 
-// checkParted refuses to take a connection from running workloads that their policies allow.
-func checkParted(p *party, all []*party, stored map[meta.Key]*party) error {
-	was := stored[p.Key()]
-	if was == nil || !p.isLimited() {
-		return nil
-	}
-	for _, other := range all {
-		before, t := stored[other.Key()], v1.TemplateOf(other.Object)
-		isParted := before != nil && hasAny(was.networks, before.networks) && !hasAny(p.networks, other.networks)
-		if !isParted || t.HostNetwork || t.NetworkOf != "" {
-			continue
-		}
+// checkParted refuses a workload that would lack a connection which the policies allow.
+func checkParted(p *party, wanted, others []*party, stored map[meta.Key]*party) error {
+	for i, other := range slices.Concat(wanted, others) {
 		for _, pair := range [][2]*party{{p, other}, {other, p}} {
-			if from, to := pair[0], pair[1]; from.mayConnectTo(to) {
-				return fmt.Errorf("%s would no longer reach %s, although the NetworkPolicies of %s allow that, since networks have "+
-					"no direction; allow both directions in the same files, or forbid both: warrenctl help kubectl",
-					refName(from), refName(to), refName(p))
+			from, to := pair[0], pair[1]
+			// A rule of another namespace must not keep anybody from deploying.
+			names := func(owner *party, peers []peer, named *party) bool {
+				return owner.namespace() == p.namespace() && slices.ContainsFunc(peers, named.identity.isNamedBy)
+			}
+			isNamedAcrossFiles := i >= len(wanted) && (names(from, from.To, to) || names(to, to.From, from))
+			switch lost := lostConnection(from, to, stored); {
+			case lost == "":
+			case isNamedAcrossFiles:
+				return fmt.Errorf("%s, although a rule of a NetworkPolicy allows that, since they are in different files; "+
+					"apply them together, or narrow the rule", lost)
+			case p.isLimited() && !p.IsNetwork:
+				return fmt.Errorf("%s, although the NetworkPolicies allow that, since networks have no direction; to accept "+
+					"that, give NetworkPolicy/%s %s; see warrenctl help kubectl", lost, meta.SortedKeys(p.Selectors)[0], asNetwork)
 			}
 		}
 	}
 	return nil
+}
+
+// lostConnection describes one that is allowed and has no network, or returns "". What is like that already does not
+// count, or a newcomer would have the unchanged files of others refused.
+func lostConnection(from, to *party, stored map[meta.Key]*party) string {
+	if !from.isKeptFrom(to) {
+		return ""
+	}
+	verb := "would not reach"
+	if a, b := stored[from.Key()], stored[to.Key()]; a != nil && b != nil {
+		if a.isKeptFrom(b) {
+			return ""
+		} else if hasAny(a.networks, b.networks) {
+			verb = "would no longer reach"
+		}
+	}
+	return fmt.Sprintf("%s %s %s", refName(from), verb, refName(to))
+}
+
+func (p *party) isKeptFrom(to *party) bool {
+	return p.hasOwnNetwork() && to.hasOwnNetwork() && !hasAny(p.networks, to.networks) && p.mayConnectTo(to)
+}
+
+func (p *party) hasOwnNetwork() bool {
+	t := v1.TemplateOf(p.Object)
+	return !t.HostNetwork && t.NetworkOf == ""
 }
 
 func (p *party) mayConnectTo(to *party) bool {

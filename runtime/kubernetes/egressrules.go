@@ -21,7 +21,7 @@ const (
 
 // egressRule adds a rule to its policy. What cannot be converted is left out, so the result never allows more.
 func (c *converter) egressRule(p *networkPolicy, n *yaml.Node, path string) {
-	r, ports := c.rule(n, path, "to")
+	r, ports := c.rule(p, n, path, "to")
 	if !isForDNS(r, ports) { // tasks always reach their DNS server
 		p.out.rules = append(p.out.rules, r)
 	}

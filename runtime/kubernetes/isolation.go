@@ -2,7 +2,6 @@ package kubernetes
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -24,7 +23,7 @@ type member struct {
 }
 
 // separatePods gives the workloads networks, so that those share one that the policies let talk. A network has neither
-// a direction nor ports, so the files are refused where it would open a direction or a declared port that they close.
+// a direction nor ports, so the files are refused where it would open a direction or a port that they close.
 func (c *converter) separatePods() {
 	if len(c.policies) == 0 {
 		return
@@ -54,18 +53,19 @@ func (c *converter) separatePods() {
 	}
 	for _, m := range all {
 		if len(m.policies)+len(m.networks) > 0 {
+			c.checkPorts(m)
 			c.checkDoors(m)
 			c.separate(m)
 		}
 	}
-	c.warnOfRest(all)
+	c.warnOfLookups(all)
 }
 
-// warnOfRest says once what no network and no fence limits.
-func (c *converter) warnOfRest(all []*member) {
-	if i := slices.IndexFunc(all, func(m *member) bool { return m.in.allowsAny() && !m.in.allowsAllPorts() || !m.reachesAll() }); i >= 0 {
+// warnOfLookups says once what no network and no fence limits.
+func (c *converter) warnOfLookups(all []*member) {
+	if i := slices.IndexFunc(all, func(m *member) bool { return !m.reachesAll() }); i >= 0 {
 		c.at = all[i].policies[0].document
-		c.warn(c.at.node, "spec", "tasks that may talk also reach the ports that their pods do not declare, and all can look up names")
+		c.warn(c.at.node, "spec", "tasks can look up names, whatever their egress rules")
 	}
 }
 
@@ -97,6 +97,10 @@ func (m *member) port(number int, protocol v1.Protocol) port {
 func (m *member) admitsAll() bool  { return m.in.with(peer.isEverybody).allowsEach(m.listens) }
 func (m *member) reachesAll() bool { return m.out.with(peer.isEverybody).allowsAllPorts() }
 
+func (m *member) isNetwork() bool {
+	return slices.ContainsFunc(m.policies, func(p *networkPolicy) bool { return p.isNetwork })
+}
+
 // isOpen reports whether a workload may talk with any other both ways, and so belongs in the network default.
 func (m *member) isOpen() bool { return m.admitsAll() && m.reachesAll() }
 
@@ -104,75 +108,6 @@ func (m *member) isOpen() bool { return m.admitsAll() && m.reachesAll() }
 func (m *member) isOpenInNamespace() bool {
 	isAll := func(p peer) bool { return p.isAllOf(m.identity) }
 	return m.in.with(isAll).allowsEach(m.listens) && m.out.with(isAll).allowsAllPorts()
-}
-
-// passage is what the policies say about connections from one workload to another.
-type passage struct {
-	from, to  *member
-	isAllowed bool // at some port
-	isNeeded  bool // the files are taken to rely on it
-	forbidden []port
-}
-
-func (x passage) isComplete() bool { return x.isAllowed && len(x.forbidden) == 0 }
-
-func passageOf(from, to *member) passage {
-	out := from.out.with(func(p peer) bool { return p.matches(to.identity) })
-	in := to.in.with(func(p peer) bool { return p.matches(from.identity) })
-	x := passage{from: from, to: to}
-	x.forbidden = slices.DeleteFunc(slices.Clone(to.listens), func(p port) bool { return out.allows(p) && in.allows(p) })
-	if x.isAllowed = len(x.forbidden) < len(to.listens); len(to.listens) == 0 {
-		x.isAllowed = out.allowsAny() && in.allowsAny()
-	}
-	isNamed := slices.ContainsFunc(out.peers(), func(p peer) bool { return !p.isEverybody() && p.matches(to.identity) }) ||
-		slices.ContainsFunc(in.peers(), func(p peer) bool { return !p.isEverybody() && p.matches(from.identity) })
-	isOwnServer := from.namespace == to.namespace && len(to.listens) > 0
-	x.isNeeded = x.isAllowed && (isNamed || isOwnServer)
-	return x
-}
-
-// links returns for each two workloads whether they may share a network.
-func (c *converter) links(all []*member) [][]bool {
-	linked := make([][]bool, len(all))
-	for i, a := range all {
-		linked[i] = make([]bool, len(all))
-		for j, b := range all[:i] {
-			linked[i][j] = c.link(passageOf(a, b), passageOf(b, a))
-			linked[j][i] = linked[i][j]
-		}
-	}
-	return linked
-}
-
-func (c *converter) link(there, back passage) bool {
-	if !there.isNeeded {
-		there, back = back, there
-	}
-	closed := there
-	if there.isComplete() {
-		closed = back
-	}
-	if closed.isComplete() {
-		return true
-	}
-	if there.isNeeded {
-		c.refuseUneven(there, closed)
-	}
-	return false
-}
-
-// refuseUneven refuses the policy that closes a passage which the network for another would open.
-func (c *converter) refuseUneven(needed, closed passage) {
-	limited, target := closed.from, closed.to.String()
-	in := closed.to.in.with(func(p peer) bool { return p.matches(closed.from.identity) })
-	if !in.allowsEach(closed.to.listens) {
-		limited = closed.to
-	}
-	if closed.isAllowed {
-		target = fmt.Sprintf("port %d of %s", closed.forbidden[0].number, target)
-	}
-	c.refuseFor(limited, "%s may connect to %s, but %s not to %s; tasks in one network reach each other both ways and at all "+
-		"ports, so allow both or neither: warrenctl help kubectl", needed.from, needed.to, closed.from, target)
 }
 
 // refuseFor refuses the first policy of a workload.
@@ -260,13 +195,13 @@ func (c *converter) separate(m *member) {
 	if !slices.Equal(m.networks, []string{v1.DefaultNetwork}) {
 		*networksOf(m.object) = m.networks
 	}
-	if len(m.policies) == 0 {
-		return
+	if len(m.policies)+len(*networksOf(m.object)) > 0 {
+		m.record()
 	}
-	m.record()
-	if c.at = m.document; !m.isOpen() && (m.in.allowsAny() || m.out.allowsAny()) {
-		c.warn(m.node, "spec", "by its NetworkPolicies, it talks only with the tasks of its networks, also where they allow more "+
-			"in one direction, or with workloads of other files: warrenctl network ls")
+	allowsAny := m.in.allowsAny() || m.out.allowsAny()
+	if c.at = m.document; !m.isOpen() && !m.isNetwork() && allowsAny {
+		c.warn(m.node, "spec", "by its NetworkPolicies, it talks only with the tasks of its networks, whatever other files "+
+			"add later: warrenctl network ls")
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/kubernetes"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/policy/projects"
 )
 
 const closedBothWays = "policyTypes: [Ingress, Egress]"
@@ -19,6 +20,10 @@ const closedBothWays = "policyTypes: [Ingress, Egress]"
 func server(namespace, name string) string {
 	return workload("Deployment", namespace, name, "", "", "ports: [{name: http, containerPort: 80}],") +
 		object("Service", namespace, name, "spec: {selector: {app: "+name+"}, ports: [{port: 80}]}")
+}
+
+func asNetwork(policy string) string {
+	return strings.Replace(policy, "metadata: {", "metadata: {annotations: {warren.io/as-network: 'true'}, ", 1)
 }
 
 func shareNetwork(a, b *v1.Service) bool {
@@ -62,7 +67,20 @@ func TestPoliciesBecomeNetworks(t *testing.T) {
 	)
 	published := strings.Replace(server("prod", "web"), "spec: {selector", "spec: {type: NodePort, selector", 1)
 	chart := policy("prod", "p", ofDB+closedBothWays+", egress: [{}], ingress: [{ports: [{port: http}]}]")
+	toDB := policy("prod", "q", ofDB+"ingress: [{from: "+webPods+", ports: [{port: 80}]}]")
+	undeclared := strings.Replace(toDB, "port: 80", "port: 81", 1)
+	metrics := strings.Replace(site, "containerPort: 80}", "containerPort: 80}, {containerPort: 81}", 2)
 	for _, c := range []struct{ name, text, want string }{
+		{"one direction as a network", site + server("prod", "x") + policy("prod", "p", closedBothWays+", egress: [{}]") + asNetwork(toDB),
+			"prod-web+prod-db stranger+staging-app"},
+		{"a server that no rule names", site + server("prod", "x") + asNetwork(toDB), "stranger+prod-web prod-web+prod-db " +
+			"stranger+staging-app prod-web+staging-app stranger+prod-x prod-web+prod-x staging-app+prod-x"},
+		{"a port for everybody opens no other", metrics + asNetwork(policy("prod", "q", ofDB+"ingress: [{ports: [{port: 81}]}]")),
+			"stranger+prod-web stranger+staging-app prod-web+staging-app"},
+		{"all declared ports", site + toDB, "NetworkPolicy/q: spec: allows prod/Deployment/db only some ports"},
+		{"an undeclared port", site + undeclared, "NetworkPolicy/q: spec: lets prod/Deployment/web connect to"},
+		{"an undeclared port as a network", server("prod", "web") + server("prod", "db") + asNetwork(undeclared),
+			"stranger+prod-web prod-web+prod-db"},
 		{"deny all", site + policy("prod", "p", closedBothWays), "stranger+staging-app"},
 		{"deny all ingress", site + policy("prod", "p", ""), "stranger+staging-app"},
 		{"within the namespace", site + policy("prod", "p", "ingress: [{from: [{podSelector: {}}]}]"), "prod-web+prod-db stranger+staging-app"},
@@ -71,11 +89,12 @@ func TestPoliciesBecomeNetworks(t *testing.T) {
 		{"a namespace by its label", site + "---\n{apiVersion: v1, kind: Namespace, metadata: {name: staging, labels: {a: b}}}\n" +
 			policy("prod", "p", "ingress: [{from: [{namespaceSelector: {matchLabels: {a: b}}}]}]"),
 			"stranger+staging-app prod-web+staging-app prod-db+staging-app"},
-		{"the default of charts", server("prod", "db") + chart, "stranger+prod-db"},
+		{"the default of charts", server("prod", "db") + chart, "allows prod/Deployment/db only some ports"},
+		{"that as a network", server("prod", "db") + asNetwork(chart), "stranger+prod-db"},
 		{"DNS is no peer", server("prod", "db") + web("", "") +
 			policy("prod", "p", denyAll+", egress: [{to: [{namespaceSelector: {}}], ports: [{port: 53}]}]"), "stranger+web"},
 		{"one direction", site + policy("prod", "p", "") + policy("prod", "q", ofDB+"ingress: [{from: "+webPods+"}]"),
-			"in.yaml:14: NetworkPolicy/p: spec: prod/Deployment/web may connect to prod/Deployment/db, but prod/Deployment/db not to"},
+			"in.yaml:16: NetworkPolicy/q: spec: prod/Deployment/web may connect to prod/Deployment/db, but prod/Deployment/db not to"},
 		{"no declared port", server("prod", "web") + workload("Deployment", "prod", "db", "", "", "") + policy("prod", "p", ofDB),
 			"but prod/Deployment/web not to prod/Deployment/db"},
 		{"one of two ports", strings.Replace(site, "containerPort: 80}", "containerPort: 80}, {containerPort: 81}", 1) +
@@ -133,7 +152,17 @@ func TestNetworksMatchRandomPolicies(t *testing.T) {
 func TestPoliciesInACluster(t *testing.T) {
 	db, app, closed := server("prod", "db"), server("prod", "app"), policy("prod", "p", closedBothWays)
 	open := policy("prod", "p", closedBothWays+", ingress: [{}], egress: [{}]")
+	staging, oneWay := server("staging", "app"), policy("prod", "p", "")
+	forApp := asNetwork(policy("prod", "p", "podSelector: {matchLabels: {app: db}}, ingress: [{from: [{podSelector: {matchLabels: {app: app}}}]}]"))
 	for _, c := range []struct{ name, before, text, pruned, want string }{
+		{"a new workload", staging, db + oneWay, "", "service/prod-db would not reach service/staging-app"},
+		{"two new ones", web("", ""), staging + db + oneWay, "", "give NetworkPolicy/p the annotation warren.io/as-network"},
+		{"a new job", staging, hook("pre-install", "1") + oneWay, "", "would not reach service/staging-app"},
+		{"as a network", db + staging, db + asNetwork(oneWay), "", ""},
+		{"apart already", db + staging + hook("pre-install", "1") + oneWay, db + hook("pre-install", "1") + oneWay, "", ""},
+		{"a peer in other files", app, db + forApp, "", "service/prod-app would not reach service/prod-db"},
+		{"a peer that comes later", db + forApp, app, "", "apply them together"},
+		{"a peer in the same files", db + forApp, app + db + forApp, "", ""},
 		{"again", db + closed, db + closed, "", ""},
 		{"without its policy", db + closed, db, "", "would lose the limits"},
 		{"its policy is pruned", db + closed, db, "site", ""},
@@ -160,5 +189,19 @@ func TestPoliciesInACluster(t *testing.T) {
 		if (err == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%s gives %v, want %q", c.name, err, c.want)
 		}
+	}
+}
+
+func TestClientOfAPolicyStaysInItsProject(t *testing.T) {
+	objects, _, err := convert(server("prod", "web") + server("prod", "db") +
+		policy("prod", "p", "podSelector: {matchLabels: {app: db}}, ingress: [{from: [{podSelector: {matchLabels: {app: web}}}]}]"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	client, db := objects[0].(*v1.Service), objects[1].(*v1.Service)
+	projects.Confine(client, "prod")
+	projects.Confine(db, "prod")
+	if want := append([]string{"prod-default"}, db.Spec.Networks...); !slices.Equal(client.Spec.Networks, want) {
+		t.Errorf("the client has the networks %v, want %v", client.Spec.Networks, want)
 	}
 }

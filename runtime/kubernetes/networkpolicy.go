@@ -26,6 +26,8 @@ type networkPolicy struct {
 	allow     []v1.Destination // outside the cluster
 	allowsAll bool             // of those
 	isUsed    bool             // it selects a workload
+	isNetwork bool             // see annotationAsNetwork
+	isRefused bool
 }
 
 // Kubernetes adds these labels to pods. The values of generatedLabels are not known from the files.
@@ -41,7 +43,7 @@ func (c *converter) networkPolicy(d document) {
 		return
 	}
 	p, spec := &networkPolicy{document: d}, manifest.Child(d.node, "spec")
-	c.top(new(map[string]string), fields{"spec": c.exactly(fields{
+	c.top(new(map[string]string), fields{"metadata": c.policyMetadata(p), "spec": c.exactly(fields{
 		"podSelector": c.labelSelector(&p.selector), "policyTypes": readAfter, "ingress": readAfter, "egress": readAfter,
 	})})
 	p.in.isLimited, p.out.isLimited = c.policyTypes(spec)
@@ -58,6 +60,20 @@ func (c *converter) networkPolicy(d document) {
 	rules("ingress", "Ingress", &p.in, c.ingressRule)
 	rules("egress", "Egress", &p.out, c.egressRule)
 	c.policies[d.namespace] = append(c.policies[d.namespace], p)
+}
+
+func (c *converter) policyMetadata(p *networkPolicy) handler {
+	ours := fields{annotationAsNetwork: func(n *yaml.Node, path string) {
+		if p.isNetwork = n.Value == "true"; !p.isNetwork && n.Value != "false" {
+			c.refuse(n, path, "is neither true nor false")
+		}
+	}}
+	known := c.metadataFields(new(map[string]string))
+	known["annotations"] = func(n *yaml.Node, path string) {
+		readFirst(n, path, annotationAsNetwork, ours[annotationAsNetwork])
+		c.otherAnnotations(n, path, ours)
+	}
+	return c.nested(known)
 }
 
 // checkLabels refuses a selector that needs a label whose value is not known from the files.

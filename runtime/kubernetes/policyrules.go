@@ -28,6 +28,7 @@ type direction struct {
 
 // rule allows connections with some peers, at some ports.
 type rule struct {
+	policy   *networkPolicy
 	peers    []peer
 	ranges   []v1.Destination // outside the cluster
 	isForAll bool             // it names no peer, so peers and ranges stand for everybody
@@ -62,6 +63,8 @@ func (p peer) isEverybody() bool { return len(p.Namespaces)+len(p.Pods) == 0 }
 func (p peer) matches(id identity) bool {
 	return p.Namespaces.matches(id.ofNamespace) && p.Pods.matches(id.labels)
 }
+
+func (id identity) isNamedBy(p peer) bool { return !p.isEverybody() && p.matches(id) }
 
 // isAllOf reports whether a peer selects all pods of a namespace, also those of other files.
 func (p peer) isAllOf(id identity) bool { return len(p.Pods) == 0 && p.matches(id) }
@@ -107,12 +110,13 @@ func (d direction) peers() (all []peer) {
 }
 
 func (c *converter) ingressRule(p *networkPolicy, n *yaml.Node, path string) {
-	r, _ := c.rule(n, path, "from")
+	r, _ := c.rule(p, n, path, "from")
 	p.in.rules = append(p.in.rules, r)
 }
 
 // rule reads a rule whose peers are in a field. It also returns the entries of its ports.
-func (c *converter) rule(n *yaml.Node, path, field string) (r rule, ports []*yaml.Node) {
+func (c *converter) rule(p *networkPolicy, n *yaml.Node, path, field string) (r rule, ports []*yaml.Node) {
+	r.policy = p
 	c.exactly(fields{field: readAfter, "ports": readAfter})(n, path)
 	peers := c.items(n, path, field)
 	if r.isForAll = len(peers) == 0; r.isForAll {

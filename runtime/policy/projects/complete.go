@@ -11,6 +11,10 @@ import (
 // rawSockets lets a task forge its address, by which networks tell tasks apart.
 const rawSockets = "NET_RAW"
 
+// AnnotationNetworkPolicies marks a workload whose networks were made from NetworkPolicies of Kubernetes. Nobody has
+// asked for default among those: it stands for the network that the workload would have without them.
+const AnnotationNetworkPolicies = "kubernetes.warren.io/network-policies"
+
 // Complete gives a manifest what the server has added to the stored object for a limited user. Otherwise each apply
 // would show a change, and that of an admin would take the workload out of its project's network.
 func Complete(stored, manifest meta.Object) {
@@ -38,6 +42,8 @@ func complete(o meta.Object, project string) {
 	}
 	if networks := fieldsOf(o).networks; len(*networks) == 0 {
 		*networks = []string{project + "-default"}
+	} else if i := slices.Index(*networks, v1.DefaultNetwork); i >= 0 && o.Meta().Annotations[AnnotationNetworkPolicies] != "" {
+		*networks = slices.Concat((*networks)[:i], []string{project + "-default"}, (*networks)[i+1:])
 	}
 	if len(t.DNS.Searches) == 0 { // so that the tasks find the aliases
 		t.DNS.Searches = []string{project + ".warren"}

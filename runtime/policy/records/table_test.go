@@ -13,7 +13,7 @@ var nameInSource = regexp.MustCompile(`"((?:[a-z]+\.)*warren\.io/[a-z][a-z0-9-]*
 
 // otherNames look like records, but are in the metadata of no object.
 // Most are annotations in the files of Kubernetes, which become fields.
-var otherNames = strings.Fields(`warren.io/v1 custom.warren.io/v1 warren.io/warren warren.io/rules
+var otherNames = strings.Fields(`warren.io/v1 custom.warren.io/v1 warren.io/warren warren.io/rules warren.io/as-network
 	warren.io/cpu-shares warren.io/cpuset warren.io/env-templates warren.io/eviction warren.io/ipc-of warren.io/issuer
 	warren.io/lan-address warren.io/lan-gateway warren.io/lan-mac warren.io/lan-parent warren.io/pid-of warren.io/update-lock`)
 
