@@ -1,9 +1,12 @@
 package testbed
 
 import (
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
+	"sync"
 	"syscall"
 	"testing"
 )
@@ -14,8 +17,7 @@ export PYTHONPATH=$root/usr/lib/python3/dist-packages DBUS_SYSTEM_BUS_ADDRESS=un
 `
 
 // firewalldMain runs as the first process of its namespaces. The bus is ready when it has forked.
-const firewalldMain = `[ -z "$(ip -o route)" ] # only a new network namespace has no routes
-mount --make-rprivate / && mount -t tmpfs none /run
+const firewalldMain = `mount --make-rprivate / && mount -t tmpfs none /run
 cp -r "$root/etc/firewalld" "$dir/etc"
 echo "<busconfig><listen>$DBUS_SYSTEM_BUS_ADDRESS</listen><policy context='default'>
 	<allow own='*'/><allow send_destination='*'/><allow receive_sender='*'/></policy></busconfig>" >"$dir/bus.conf"
@@ -24,12 +26,15 @@ exec "$root/usr/sbin/firewalld" --nofork --nopid --log-target console --system-c
 `
 
 // Firewalld runs Debian's firewalld until the test ends, and returns a directory with its firewall-cmd. The process has
-// to be in a new network namespace, which has no routes yet. The first command waits for the start.
+// to be in a new network namespace, which has no addresses yet. The first command waits for the start.
 func Firewalld(t testing.TB, root string) (bin string) {
 	t.Helper()
+	if addresses, err := net.InterfaceAddrs(); err != nil || len(addresses) > 0 {
+		t.Fatalf("this network namespace is not new: it has %v, %v", addresses, err)
+	}
 	bin = t.TempDir()
 	head := "#!/bin/sh -e\nroot='" + root + "' dir='" + bin + "'\n" + firewalldEnv
-	command := head + `[ -e "$dir/started" ] || for i in $(seq 600); do
+	command := head + `[ -e "$dir/started" ] || for i in $(seq 100); do
 	"$root/usr/bin/firewall-cmd" -q --state 2>/dev/null && touch "$dir/started" && break
 	sleep 0.1
 done
@@ -41,10 +46,14 @@ exec "$root/usr/bin/firewall-cmd" "$@"
 	daemon := exec.CommandContext(t.Context(), "sh", "-ec", head+firewalldMain)
 	daemon.Stdout, daemon.Stderr = t.Output(), t.Output()
 	daemon.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNS | syscall.CLONE_NEWPID, Pdeathsig: syscall.SIGKILL}
-	if err := daemon.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = daemon.Wait() }) // it is killed
+	var running sync.WaitGroup
+	running.Go(func() {
+		runtime.LockOSThread() // the process dies with this thread, which another goroutine could take and end
+		if err := daemon.Run(); t.Context().Err() == nil {
+			t.Errorf("firewalld has ended: %v", err)
+		}
+	})
+	t.Cleanup(running.Wait)
 	return bin
 }
 
