@@ -17,6 +17,7 @@ import (
 	"warren.io/warren/e2e/testbed"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/firewall"
+	"warren.io/warren/runtime/host/nftables/nft"
 )
 
 // The clients of these tests. Nothing of Warren runs while the rules change.
@@ -174,6 +175,19 @@ func TestFirstFirewallNeedsNoWarren(t *testing.T) {
 		w.wantAdmitted("with a rule", everybody, oraclePorts...)
 		w.shell("", "nft insert rule inet filter input th dport 7000-9000 drop")
 		w.wantAdmitted("at once after a ban", nil, oraclePorts...)
+	})
+}
+
+// Before Linux 5.10.60 a copy stays untracked, so that it cannot be redirected. The rule does the same.
+func TestOldKernelWithoutFirewallRefusesNobody(t *testing.T) {
+	isolated(t, func(t *testing.T) {
+		w := newOracleTown(t, oracleMachine{})
+		w.restartBalancer(host.BypassNone, nil)
+		runNft(t, fmt.Sprintf("add table ip old; add chain ip old raw { type filter hook prerouting priority raw; }; "+
+			"add rule ip old raw meta priority %x:%x notrack", nft.AdmittedAtAny>>16, nft.AdmittedAtAny&0xffff))
+		if !w.isAdmitted(neighbour, "tcp", publishedPort, true) {
+			t.Error("the first connection fails")
+		}
 	})
 }
 

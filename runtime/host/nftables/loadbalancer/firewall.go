@@ -105,20 +105,21 @@ func (g *gate) rules(how asking) [][]expr.Any {
 	}[how]
 }
 
-// admitChain sees the tagged packets that all input chains have accepted.
+// admitChain sees the tagged packets that all input chains have accepted. It also drops a copy that was not redirected,
+// as when its link is too new or the kernel too old. The machine would refuse that client, which now tries again.
 func (p networkConfig) admitChain() chain {
 	admit := regularChain("admit",
-		join(nft.Interface(expr.MetaKeyIIFNAME, "lo", equal), dropVerdict()), // its link is too new; the client tries again
+		join(nft.Interface(expr.MetaKeyIIFNAME, "lo", equal), dropVerdict()),
 		join(isDNAT(), returnVerdict()))
-	if p.asking == askNever || p.asking == cannotAsk {
-		return admit
-	}
 	if p.asking == askRarely {
 		admit.rules = append(admit.rules, join(loadPassage(), addToSet(passedSet)))
 	}
-	for _, g := range gates {
-		admit.rules = append(admit.rules, join(g.asking.Match(equal), isAlive(), g.admitted.Set(), copyToLoopback(), dropVerdict()))
+	if p.asking == askRarely || p.asking == askAlways {
+		for _, g := range gates {
+			admit.rules = append(admit.rules, join(g.asking.Match(equal), isAlive(), g.admitted.Set(), copyToLoopback(), dropVerdict()))
+		}
 	}
+	admit.rules = append(admit.rules, dropVerdict())
 	return admit
 }
 
