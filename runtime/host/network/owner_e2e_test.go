@@ -55,7 +55,7 @@ func TestOwnersBansHold(t *testing.T) {
 		"goto":      {bans("X -A FORWARD") + "X -N L; X -N M; X -A M -j REJECT; X -A L; X -A L -j M; X -A FORWARD -g L"},
 		"upgrade":   {strict + bans("X -A FORWARD") + released},
 		"leftovers": {bans("X -A FORWARD") + released},
-		"ufw":       {"ufw default reject routed; ufw --force enable", ufwBans},
+		"ufw":       {"ufw default reject routed; ufw allow 8000/tcp; ufw --force enable", ufwBans},
 	} {
 		for _, program := range []string{"iptables-nft", "iptables-legacy"} {
 			if name == "ufw" && program == "iptables-legacy" {
