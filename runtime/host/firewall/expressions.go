@@ -209,9 +209,12 @@ func (p *packet) payload(base expr.PayloadBase, offset, length int) value {
 	return header[offset : offset+length]
 }
 
-// state returns the state of the packet's connection, in the bits of both nftables and iptables.
+// state returns the state of the packet's connection, in the bits of nftables. Those of iptables differ only for untracked.
 func (p *packet) state() uint32 {
-	if p.established {
+	switch {
+	case p.untracked:
+		return expr.CtStateBitUNTRACKED
+	case p.established:
 		return expr.CtStateBitESTABLISHED
 	}
 	return expr.CtStateBitNEW
@@ -247,8 +250,11 @@ func (p *packet) extension(m *expr.Match) truth {
 		}
 		return out
 	case *xt.ConntrackMtinfo3:
-		const stateDNAT = 1 << 7
+		const stateDNAT, stateUntracked = 1 << 7, 1 << 8
 		state := p.state()
+		if p.untracked {
+			state = stateUntracked
+		}
 		if p.dnat {
 			state |= stateDNAT
 		}

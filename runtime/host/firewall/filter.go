@@ -25,6 +25,7 @@ type packet struct {
 	protocol          byte
 	port              int // of the destination
 	established, dnat bool
+	untracked         bool
 }
 
 // sourcePort is an ephemeral port, unless the packet answers a port that may be any.

@@ -62,7 +62,7 @@ func (n Node) examineMachine(published host.Published) (blocked, closed []v1.Blo
 	filters, done, err := readFilters()
 	defer done()
 	blocked = append(n.examine(filters, uplinks), portForwards{filters, links}.blockages(published.All)...)
-	return blocked, publishedPorts{filters, links}.blockages(published.Obeying), err
+	return blocked, publishedPorts{filters, links, netif.Floating()}.blockages(published.Obeying), err
 }
 
 // readFilters returns the filters of both kinds, which can be used until done is called. With ErrLegacy it returns the others.

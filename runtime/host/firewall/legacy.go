@@ -101,6 +101,9 @@ func (p *packet) option(name, arg string) truth {
 	case "--dport", "--dports":
 		return inPorts(p.port, list)
 	case "--state", "--ctstate":
+		if p.untracked {
+			return truthOf(slices.Contains(list, "UNTRACKED"))
+		}
 		return truthOf(slices.Contains(list, map[bool]string{false: "NEW", true: "ESTABLISHED"}[p.established]) || p.dnat && slices.Contains(list, "DNAT"))
 	}
 	return maybe

@@ -23,8 +23,9 @@ func Exists() bool {
 
 // publishedPorts finds the published ports that the machine's firewall closes.
 type publishedPorts struct {
-	filters []*filter
-	uplinks map[string][]netip.Addr
+	filters  []*filter
+	uplinks  map[string][]netip.Addr
+	floating []netip.Addr // that the machine holds
 }
 
 func (p publishedPorts) blockages(byService map[string][]v1.PortRange) (out []v1.Blockage) {
@@ -53,8 +54,9 @@ func (p publishedPorts) find(r v1.PortRange) (*filter, v1.PortRange, string) {
 	}
 	f.to, _ = netip.ParseAddr(r.HostIP)
 	var links []string
+	mayUseAnyLink := r.HostIP == "" || slices.Contains(p.floating, f.to)
 	for name, addresses := range p.uplinks {
-		if len(addresses) > 0 && (r.HostIP == "" || slices.Contains(addresses, f.to)) {
+		if len(addresses) > 0 && (mayUseAnyLink || slices.Contains(addresses, f.to)) {
 			links = append(links, name)
 		}
 	}
@@ -64,9 +66,9 @@ func (p publishedPorts) find(r v1.PortRange) (*filter, v1.PortRange, string) {
 	for _, chain := range p.filters {
 		switch f.hook = chain.hook; chain.hook {
 		case input:
-			f.in, f.out = anyUplink, ""
-		case output: // which an admitted packet passes in order to reenter
-			f.in, f.out = "", "lo"
+			f.in, f.out, f.untracked = anyUplink, "", false
+		case output: // which the copy of an admitted packet passes in order to reenter
+			f.in, f.out, f.untracked = "", "lo", true
 		case forward, prerouting:
 			continue
 		}

@@ -11,6 +11,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/netif"
 	"warren.io/warren/runtime/host/network/netns"
 )
 
@@ -30,6 +31,13 @@ func TestClosedPorts(t *testing.T) {
 		{rules: fmt.Sprintf(workstation, ""), want: "to TCP ports 444 to 450, UDP port 53 of 192.0.2.1 of service db", exists: true},
 		{rules: "iptables-legacy -A INPUT -p tcp --dport 9100 -j DROP", want: "INPUT drops connections to TCP port 9100 of", exists: true},
 		{rules: "iptables -A OUTPUT -p udp -j DROP", want: "OUTPUT drops connections to UDP port 53 of"},
+		{rules: "iptables -P OUTPUT DROP; iptables -A OUTPUT -m conntrack --ctstate NEW,ESTABLISHED -j ACCEPT", want: "OUTPUT drops"},
+		{rules: "iptables -P OUTPUT DROP; iptables -A OUTPUT -m conntrack --ctstate UNTRACKED -j ACCEPT"},
+		{rules: "iptables-legacy -P OUTPUT DROP; iptables-legacy -A OUTPUT -m state --state NEW -j ACCEPT", want: "OUTPUT drops"},
+		{rules: "nft 'add table ip t; add chain ip t out { type filter hook output priority 0; policy drop; }; " +
+			"add rule ip t out ct state new accept'", want: "out drops"},
+		{rules: "ip link set eth0 name float; ip address add 192.0.2.99/32 dev float label " + netif.FloatingLabel + "a; " +
+			"iptables -A INPUT -p udp --dport 54 -j DROP", want: "UDP port 54 of 192.0.2.99", exists: true},
 	} {
 		shell := func(script string) {
 			if out, err := exec.Command("sh", "-ec", script).CombinedOutput(); err != nil {
