@@ -14,7 +14,9 @@ const ReasonFirewalled = "Firewalled"
 
 // Firewalled returns where the firewalls of nodes close ports of a service, and whether that is wherever it has them.
 func (v *Input) Firewalled(svc *v1.Service) (closed []NodeBlockage, isEverywhere bool) {
-	published := svc.Spec.Published()
+	published := slices.DeleteFunc(svc.Spec.Published(), func(p v1.NodePort) bool {
+		return !p.Range().At(1).IsExposed() // the number may not be chosen yet
+	})
 	if len(published) == 0 || svc.Status.Desired == 0 {
 		return nil, false
 	}
@@ -33,7 +35,9 @@ func (v *Input) Firewalled(svc *v1.Service) (closed []NodeBlockage, isEverywhere
 		}
 	}
 	slices.SortFunc(closed, func(a, b NodeBlockage) int { return strings.Compare(a.Node, b.Node) })
-	return closed, len(closed) > 0 && !isOpen
+	// Only the node with the address has a port at one address, so the silence of the others means nothing.
+	atAllAddresses := slices.ContainsFunc(published, func(p v1.NodePort) bool { return p.HostIP == "" })
+	return closed, len(closed) > 0 && (!isOpen || !atAllAddresses)
 }
 
 // assessFirewalls accepts ports that are open on some nodes only, since an owner may want that.

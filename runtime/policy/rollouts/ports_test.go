@@ -58,13 +58,20 @@ func TestHeldPortIsNoSuccess(t *testing.T) {
 
 func TestFirewalledPortFailsOnlyIfClosedEverywhere(t *testing.T) {
 	const rule = "ufw allow 80/tcp"
-	for closed, wantsFailure := range map[int]bool{1: false, 2: true} {
+	for _, c := range []struct {
+		hostIP       string
+		closed       int
+		wantsFailure bool
+	}{{"", 1, false}, {"", 2, true}, {"192.0.2.2", 1, true}} {
 		web, task := runningService()
-		web.Spec.NodePorts = []v1.NodePort{{HostPort: 80, TargetPort: 80, Count: 1, Protocol: v1.TCP, Publish: v1.PublishCluster}}
+		web.Spec.NodePorts = []v1.NodePort{
+			{HostIP: c.hostIP, HostPort: 80, TargetPort: 80, Count: 1, Protocol: v1.TCP, Publish: v1.PublishCluster},
+			{HostIP: "127.0.0.1", HostPort: 81, TargetPort: 80, Count: 1, Protocol: v1.TCP, Publish: v1.PublishCluster},
+		}
 		objects := []meta.Object{web, task}
 		for i, name := range []string{"n2", "n3"} {
 			node := meta.New[v1.Node](name)
-			if node.Status.State = v1.NodeReady; i < closed {
+			if node.Status.State = v1.NodeReady; i < c.closed {
 				node.Status.Firewalled = []v1.Blockage{{Traffic: v1.TrafficPort, Service: "web", Message: "ufw drops it", Remedy: rule}}
 			}
 			objects = append(objects, node)
@@ -76,8 +83,8 @@ func TestFirewalledPortFailsOnlyIfClosedEverywhere(t *testing.T) {
 		for _, f := range verdict.Failures {
 			said = append(said, f.Message)
 		}
-		if verdict.IsDone == wantsFailure || len(said) != 1 || !strings.HasSuffix(said[0], rule) {
-			t.Errorf("closed on %d of 2 nodes: done = %t, and the wait says %q", closed, verdict.IsDone, said)
+		if verdict.IsDone == c.wantsFailure || len(said) != 1 || !strings.HasSuffix(said[0], rule) {
+			t.Errorf("%+v of 2 nodes: done = %t, and the wait says %q", c, verdict.IsDone, said)
 		}
 	}
 }
