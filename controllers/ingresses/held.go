@@ -42,12 +42,19 @@ func reportHeld(tx *control.Tx, all meta.Conditions, held []routing.Held) meta.C
 	}
 	c := meta.Condition{Type: routing.ConditionChecksKept, Status: meta.True, Reason: routing.ReasonUpdating,
 		Message: fmt.Sprintf("%s keeps its former checks until service %s is updated", held[0].Route, held[0].Service)}
-	for _, h := range held {
-		if svc, _ := control.Get[v1.Service](tx, h.Service); routing.IsBack(svc) {
-			c.Reason, c.Message = routing.ReasonVersionIsBack, fmt.Sprintf("%s keeps its former checks, since service %s runs a version "+
-				"that was deployed behind them; put them back, or deploy another version; see warrenctl help ingress", h.Route, h.Service)
-			break
-		}
+	if h := firstBack(tx, held); h != nil {
+		c.Reason, c.Message = routing.ReasonVersionIsBack, fmt.Sprintf("%s keeps its former checks, since service %s runs a version "+
+			"that was deployed behind them; put them back, or deploy another version; see warrenctl help ingress", h.Route, h.Service)
 	}
 	return all.With(c, tx.Now())
+}
+
+// firstBack returns a route whose service has returned to an earlier version, or nil.
+func firstBack(tx *control.Tx, held []routing.Held) *routing.Held {
+	for _, h := range held {
+		if svc, _ := control.Get[v1.Service](tx, h.Service); routing.IsBack(svc) {
+			return &h
+		}
+	}
+	return nil
 }

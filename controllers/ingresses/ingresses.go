@@ -100,7 +100,7 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	st.ObservedGeneration, st.ObservedSecrets = ing.Metadata.Generation, certs.secrets
 	st.Certificates, st.Challenges = certs.served, v1.IngressChallenges(ing)
 	withChecks, held := asServed(tx, ing)
-	passwords := pinPasswords(tx, ing, withChecks, &st)
+	passwords := pinPasswords(tx, ing, withChecks, firstBack(tx, held) != nil, &st)
 	st.Addresses = nodes.addresses(tx)
 	if inputs := digest(&st, services.reachable, nodes.chosen, held); inputs != st.Inputs {
 		st.Inputs, st.Turn = inputs, max(int64(tx.Revision())+1, st.Turn+1)

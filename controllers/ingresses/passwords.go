@@ -9,8 +9,9 @@ import (
 )
 
 // pinPasswords puts the present versions of the Secrets of basicAuth into a status. Unlike a certificate, an earlier
-// version is never kept: it may have a user who was removed. served is the Ingress with the checks that it keeps.
-func pinPasswords(tx *control.Tx, ing, served *v1.Ingress, st *v1.IngressStatus) (fault problem) {
+// version is never kept: it may have a user who was removed. served is the Ingress with the checks that it keeps,
+// and isLasting says that no update is about to end those.
+func pinPasswords(tx *control.Tx, ing, served *v1.Ingress, isLasting bool, st *v1.IngressStatus) (fault problem) {
 	st.Passwords = nil
 	for _, name := range served.Spec.PasswordSecrets() {
 		secret, ok := control.Get[v1.Secret](tx, name)
@@ -18,8 +19,11 @@ func pinPasswords(tx *control.Tx, ing, served *v1.Ingress, st *v1.IngressStatus)
 			// It was pruned with its check. Nodes still have the last version, without which the route answers 503.
 			if i := slices.IndexFunc(ing.Status.Passwords, func(s v1.Source) bool { return s.Name == name }); i >= 0 {
 				st.Passwords = append(st.Passwords, ing.Status.Passwords[i])
+				continue
 			}
-			continue
+			if !isLasting {
+				continue
+			}
 		}
 		if !ok {
 			missing := problemf(v1.IngressPasswordsUnusable, "secret %s does not exist, so its rules answer 503", name)

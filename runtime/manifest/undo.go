@@ -12,6 +12,7 @@ import (
 	"warren.io/warren/runtime/policy/fence"
 	"warren.io/warren/runtime/policy/projects"
 	"warren.io/warren/runtime/policy/provenance"
+	"warren.io/warren/runtime/policy/routing"
 	"warren.io/warren/runtime/store"
 )
 
@@ -80,12 +81,28 @@ func RestoreRevision(svc *v1.Service, r *v1.Revision, withSources bool,
 		p.Add("spec", "its fence would not hold with the %s of revision %d; if you mean that, apply the earlier manifest", field, r.Spec.Number)
 		return "", &store.InvalidError{Key: svc.Key(), Problems: p}
 	}
+	if err := checkRoutePasswords(svc, r, get); err != nil {
+		return "", err
+	}
 	warning := laterData(svc, r, get)
 	note, err = restoreRevision(svc, r, withSources, get)
 	if err != nil || warning == "" {
 		return note, err
 	}
 	return strings.TrimPrefix(note+"; "+warning, "; "), nil
+}
+
+// checkRoutePasswords refuses an undo after which a route would answer 503, since its earlier login is gone.
+func checkRoutePasswords(svc *v1.Service, r *v1.Revision, get func(meta.Key) meta.Object) error {
+	for _, name := range routing.PasswordsFor(svc, r.Spec.Hash) {
+		if get(meta.Key{Kind: v1.SecretKind.Name, Name: name}) == nil {
+			p := meta.Problems{}
+			p.Add("spec", "revision %d was deployed behind the passwords of secret/%s, which is gone; create it again, "+
+				"or do without the checks of earlier versions: warrenctl annotate %s %s-", r.Spec.Number, name, refName(svc.Key()), routing.Annotation)
+			return &store.InvalidError{Key: svc.Key(), Problems: p}
+		}
+	}
+	return nil
 }
 
 // CheckUndoOnData refuses an undo to a revision that nobody has chosen, if its image would start on the data of a later

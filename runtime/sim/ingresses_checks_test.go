@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -117,6 +118,37 @@ func TestFailedVersionOpensNoRoute(t *testing.T) {
 	}
 }
 
+func (s guardedSite) find(key meta.Key) meta.Object {
+	if o, err := s.store.Get(s.t.Context(), key); err == nil {
+		return o
+	}
+	return nil
+}
+
+func TestEarlierVersionWithoutItsPasswords(t *testing.T) {
+	s := newGuardedSite(t, byApply)
+	s.deploy(app{name: "till", version: 2}, manifestOf("Ingress", "door", withoutChecks))
+	s.guard(v1.DefaultMonitor + time.Minute)
+	svc := meta.CloneOf(s.check.services["till"])
+	to, err := manifest.UndoTarget(svc, manifest.RevisionsOf("till", s.allObjects("Revision")), 0)
+	must(t, err, s.routes("till:2", false))
+	if _, err := manifest.RestoreRevision(svc, to, false, s.find); err == nil || !strings.Contains(err.Error(), "secret/staff, which is gone") {
+		t.Errorf("undo: %v, want a refusal that names the Secret", err)
+	}
+	isReady := func(want string) {
+		t.Helper()
+		s.guard(time.Minute)
+		if c := (front{s.Cluster, t}).ingress("door").Status.Conditions.Find(v1.ConditionReady); c.Reason != want {
+			t.Errorf("the Ingress reports %+v, want %s", c, want)
+		}
+	}
+	to.Spec.Restore(svc) // as the earlier manifest does
+	must(t, s.User(store.UpdateOp(svc)))
+	isReady(v1.IngressPasswordsUnusable)
+	must(t, s.User(store.CreateOp(front{t: t}.parse(manifestOf("Secret", "staff", staff))[0])))
+	isReady(v1.IngressServing)
+}
+
 func TestUndoOpensNoRoute(t *testing.T) {
 	s := newGuardedSite(t, byApply)
 	s.deploy(app{name: "till", version: 2}, manifestOf("Ingress", "renamed", withoutChecks)+manifestOf("Secret", "staff", staff))
@@ -131,7 +163,7 @@ func TestUndoOpensNoRoute(t *testing.T) {
 		func(svc *v1.Service) {
 			to, err := manifest.UndoTarget(svc, manifest.RevisionsOf("till", s.allObjects("Revision")), 0)
 			must(t, err)
-			_, err = manifest.RestoreRevision(svc, to, false, func(meta.Key) meta.Object { return nil })
+			_, err = manifest.RestoreRevision(svc, to, false, s.find)
 			must(t, err)
 		},
 		func(svc *v1.Service) { svc.Metadata.Annotate(v1.AnnotationRestartedAt, "now") },

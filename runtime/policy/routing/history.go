@@ -55,6 +55,20 @@ func InForce(s *v1.Service) (h History) {
 	return h
 }
 
+// PasswordsFor returns the Secrets of basicAuth that a service does not need now, but would with the template of a hash.
+func PasswordsFor(s *v1.Service, hash string) (names []string) {
+	var inForce, needed v1.IngressSpec
+	for _, p := range InForce(s) {
+		inForce.Rules = append(inForce.Rules, p.Rules...)
+	}
+	for _, p := range HistoryOf(s) {
+		if p.Versions[hash] != "" {
+			needed.Rules = append(needed.Rules, p.Rules...)
+		}
+	}
+	return slices.DeleteFunc(needed.PasswordSecrets(), func(name string) bool { return slices.Contains(inForce.PasswordSecrets(), name) })
+}
+
 // IsBack reports whether a rollback or an undo has returned a service to a version that needs former checks.
 func IsBack(s *v1.Service) bool {
 	waits := s.Status.ObservedGeneration < s.Metadata.Generation || v1.AwaitedUpdates(s) != ""
