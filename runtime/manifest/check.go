@@ -124,6 +124,7 @@ func check(plan Plan, o Options, before State) ([]Finding, error) {
 	c.unusedSeeds()
 	c.oldAddresses()
 	c.changedNetworks()
+	c.confinedOthers(plan)
 	c.unboundFences()
 	c.closedRanges()
 	c.widerAccess()

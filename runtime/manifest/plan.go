@@ -121,6 +121,7 @@ type Plan struct {
 	Findings []Finding
 	notes    []store.Op
 	kept     []store.Op // for volumes that are deleted with their owners, see keepData
+	confined []string   // the workloads outside the plan that the leader confines after it
 }
 
 // ops returns the operations of the steps, and those that they need.
@@ -222,7 +223,7 @@ func Compare(ctx context.Context, in store.Store, objects []meta.Object, o Optio
 		return plan, err
 	}
 	plan.joinTeam(o, before)
-	plan.confine(before)
+	wrong = append(wrong, plan.confine(before))
 	wrong = append(wrong, plan.checkStacks(before), plan.checkRenames(o, before), plan.checkEmptyStarts(ctx, in, objects, o))
 	if o.Check && o.Guard != GuardNone {
 		wrong = append(wrong, plan.checkPruned(o, before))

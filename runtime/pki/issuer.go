@@ -14,7 +14,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/retry"
-	"warren.io/warren/runtime/policy/projects"
 	"warren.io/warren/runtime/store"
 )
 
@@ -62,7 +61,6 @@ func (d *Issuer) CreateTokenBy(ctx context.Context, by Author, spec v1.TokenSpec
 	t.Spec.Hash, t.Spec.Expires = token.forRole(spec.Role).Hash(), now.Add(ttl).Truncate(time.Second)
 	t.Spec.Role, t.Spec.ManagerMode = v1.ParseRole(string(spec.Role))
 	t.Metadata.Created, t.Metadata.Generation = now, 1
-	projects.Invite(t)
 	var p meta.Problems
 	if t.Validate(&p); ttl < time.Minute || ttl > v1.MaxTokenTTL {
 		p.Add("ttl", "must be 1m to %s, not %s", v1.MaxTokenTTL, ttl)
@@ -73,7 +71,7 @@ func (d *Issuer) CreateTokenBy(ctx context.Context, by Author, spec v1.TokenSpec
 	if err := p.Err(); err != nil {
 		return "", nil, fmt.Errorf("create token: %w", err)
 	}
-	if _, err := d.store.Commit(ctx, store.CreateOp(t)); err != nil {
+	if err := d.invite(ctx, t); err != nil {
 		return "", nil, fmt.Errorf("create token: %w", err)
 	}
 	return token.String(), t, nil

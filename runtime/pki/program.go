@@ -14,7 +14,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/policy/projects"
 	"warren.io/warren/runtime/store"
 )
 
@@ -83,7 +82,6 @@ func (d *Issuer) CreateProgramToken(
 	t.Metadata.Created, t.Metadata.Generation = d.now().UTC(), 1
 	t.Spec = spec
 	t.Spec.Default()
-	projects.Invite(t)
 	t.Spec.Hash, t.Spec.Expires = token.hashed().Hash(), v1.NoExpiry()
 	if ttl != 0 {
 		t.Spec.Expires = t.Metadata.Created.Add(ttl).Truncate(time.Second)
@@ -100,7 +98,7 @@ func (d *Issuer) CreateProgramToken(
 	if err := p.Err(); err != nil {
 		return "", nil, fmt.Errorf("create credential: %w", err)
 	}
-	_, err := d.store.Commit(ctx, store.CreateOp(t))
+	err := d.invite(ctx, t)
 	if errors.Is(err, store.ErrConflict) {
 		return "", nil, fmt.Errorf("%w: there is already a token %s\ntry: another name, or first warrenctl token revoke %[2]s",
 			store.ErrConflict, name)

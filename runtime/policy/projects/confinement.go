@@ -18,6 +18,7 @@ const (
 	// since before an upgrade, and stay so until somebody is invited to them or deploys into them.
 	AnnotationConfined = "warren.io/confined"
 	// AnnotationConfines has the projects for which the write of its object was that invitation or deployment.
+	// An admin sets it on a workload to accept what CheckCuts refuses.
 	AnnotationConfines = "warren.io/confines"
 )
 
@@ -56,9 +57,6 @@ func limitedTo(role v1.Role, projects string) []string {
 	}
 	return v1.SplitProjects(projects)
 }
-
-// Invite notes in a new Token that its projects are to be confined.
-func Invite(t *v1.Token) { t.Metadata.Annotate(AnnotationConfines, Joined(LimitedBy(t))) }
 
 // IsConfined reports whether a workload has what Warren adds within a project, and keeps it.
 func IsConfined(o meta.Object) bool {

@@ -2,6 +2,7 @@ package boundary
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"warren.io/warren/apis/meta"
@@ -51,6 +52,7 @@ func (c Confiner) confine(ctx context.Context, ops []store.Op) ([]store.Op, erro
 		return ops, err
 	}
 	ops = slices.Clone(ops)
+	var allBegun []string
 	for i, op := range ops {
 		if !matters(op) {
 			continue
@@ -67,9 +69,31 @@ func (c Confiner) confine(ctx context.Context, ops []store.Op) ([]store.Op, erro
 		if begun = without(begun, confined); len(begun) > 0 {
 			o.Meta().Annotate(projects.AnnotationConfines, projects.Joined(begun, projects.Listed(old, projects.AnnotationConfines)))
 		}
-		ops[i].Object = o
+		ops[i].Object, allBegun = o, append(allBegun, begun...)
 	}
-	return ops, nil
+	return ops, c.checkCuts(ctx, allBegun, ops)
+}
+
+func (c Confiner) checkCuts(ctx context.Context, begun []string, ops []store.Op) error {
+	if len(begun) == 0 {
+		return nil
+	}
+	stored, _, err := listwatch.List[meta.Object](ctx, c.Store, projects.CutKinds...)
+	if err != nil {
+		return err
+	}
+	written := map[meta.Key]meta.Object{}
+	for _, op := range ops {
+		if op.Verb == store.Delete {
+			written[op.Key] = nil
+		} else if op.Verb == store.Put && op.Object != nil && op.Object.Key() == op.Key {
+			written[op.Key] = op.Object
+		}
+	}
+	if err := projects.CheckCuts(begun, stored, written); err != nil {
+		return fmt.Errorf("%w: %w", store.ErrForbidden, err)
+	}
+	return nil
 }
 
 // teams returns the projects with limited users, including those of a commit, and the ones that are wholly confined.

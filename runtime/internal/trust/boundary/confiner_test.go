@@ -2,6 +2,7 @@ package boundary
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"warren.io/warren/apis/meta"
@@ -23,15 +24,67 @@ func (s site) isConfined(kind, name string) bool {
 	return has
 }
 
+// annotate lists the project shop in an annotation of an object.
+func (s site) annotate(kind, name, annotation string) {
+	s.Helper()
+	o := s.get(kind, name).Clone()
+	o.Meta().Annotate(annotation, "shop")
+	_, err := Confiner{s.admin}.Commit(s.Context(), store.UpdateOp(o))
+	must(s.T, err)
+}
+
+func TestConfinementCutsNothingUnasked(t *testing.T) {
+	const db, web = "\nshop:Service shop-db {image: a}", "shop:Service shop-web {image: a}"
+	for stored, want := range map[string]string{
+		db + "\nService till {image: a}":                                            `add "default" to spec.grants.networks of project/shop`,
+		db + "\nshop:Service shop-api {image: a, networks: [default]}":              "meets service/shop-api",
+		db + "\nshop:Job shop-import {image: a}":                                    "wait until that job has ended",
+		"\nshop:Service shop-db {image: a, networks: [shop-floor], aliases: [sql]}": "lose the name sql, by which service/central",
+
+		db + "\nshop:Service shop-api {image: a, aliases: [api]}":                                       "",
+		db + "\nService till {image: a, hostNetwork: true}":                                             "",
+		db + "\nService till {image: a, networks: [default, shop-default]}":                             "",
+		"\nshop:Service shop-db {image: a, networks: [shop-default, default]}\nService till {image: a}": "",
+	} {
+		for users, write := range map[string]string{"": anna, anna: web} { // an invitation, and a deployment after an upgrade
+			s := newSite(t, strings.TrimSpace(users+stored))
+			if want != "" {
+				s.refuses(s.put(Confiner{s.admin}, write), want)
+				s.annotate("Service", "shop-db", projects.AnnotationConfines)
+			}
+			must(t, s.put(Confiner{s.admin}, write))
+		}
+	}
+}
+
+func TestPlanShowsWhatElseItConfines(t *testing.T) {
+	s := newSite(t, anna+"\nshop:Service shop-db {image: db}\nService till {image: a}")
+	s.annotate("Cluster", v1.ClusterName, projects.AnnotationTeams)
+	compare := func() (manifest.Plan, error) {
+		return manifest.Compare(t.Context(), s.admin, parse(t, "Service shop-web {image: web}"), manifest.Options{Set: "shop", Check: true})
+	}
+	_, err := compare()
+	s.refuses(err, "service/shop-db would leave the network default, where it meets service/till")
+	s.annotate("Service", "shop-db", projects.AnnotationConfines)
+	plan, err := compare()
+	must(t, err)
+	namesIt := func(f manifest.Finding) bool {
+		return f.Reason == manifest.ProjectConfined && strings.Contains(f.Message, "service/shop-db")
+	}
+	if !slices.ContainsFunc(plan.Findings, namesIt) {
+		t.Errorf("findings: %v", plan.Findings)
+	}
+}
+
 func TestAdminsWorkloadsAreConfined(t *testing.T) {
-	s := newSite(t, anna+"\nshop:Service shop-old {image: a}\nshop:Job shop-done {image: a}")
+	s := newSite(t, anna+"\nshop:Service shop-old {image: a}\nshop:Job shop-done {image: a, networks: [shop-batch]}")
 	admin := Confiner{s.admin}
 	must(t, s.put(admin, `
 shop:Service shop-web {image: a}
 shop:Job shop-job {image: a}
 shop:CronJob shop-cron {schedule: "@daily", jobTemplate: {image: a}}
 Service shop-old {image: a, replicas: 2}
-Job shop-done {image: a}
+Job shop-done {image: a, networks: [shop-batch]}
 blog:Service blog-new {image: a}`))
 	for key, want := range map[[2]string]bool{
 		{"Service", "shop-web"}: true, {"Job", "shop-job"}: true, {"CronJob", "shop-cron"}: true,
@@ -51,10 +104,7 @@ blog:Service blog-new {image: a}`))
 
 func TestPlanOfAnAdminIsWhatIsStored(t *testing.T) {
 	s := newSite(t, anna+"\nService shop-db {image: db} & labels: {warren.io/set: shop}, annotations: {warren.io/project: shop}")
-	cluster := s.get("Cluster", v1.ClusterName).Clone()
-	cluster.Meta().Annotate(projects.AnnotationTeams, "shop")
-	_, err := s.raw.Commit(t.Context(), store.UpdateOp(cluster))
-	must(t, err)
+	s.annotate("Cluster", v1.ClusterName, projects.AnnotationTeams)
 	compare := func(text string) manifest.Plan {
 		plan, err := manifest.Compare(t.Context(), Confiner{s.admin}, parse(t, text), manifest.Options{Set: "shop"})
 		must(t, err)
@@ -65,7 +115,7 @@ func TestPlanOfAnAdminIsWhatIsStored(t *testing.T) {
 		t.Error("the files that run already change something")
 	}
 	plan := compare(db + web)
-	_, err = plan.Commit(t.Context(), Confiner{s.admin})
+	_, err := plan.Commit(t.Context(), Confiner{s.admin})
 	must(t, err)
 	for _, step := range plan.Steps {
 		if stored := s.get("Service", step.Key.Name); meta.SpecChanged(stored, step.To) || !s.isConfined("Service", step.Key.Name) {
