@@ -54,6 +54,16 @@ type mover struct {
 // setByNode are the variables that a node needs in order to start a program, and sets itself unless it sees them.
 var setByNode = []string{"PATH", "HOME", "TERM"}
 
+// HideVariables moves some variables of a workload to a Secret, and returns that. It returns nil if none has a value.
+func HideVariables(o meta.Object, names []string) *v1.Secret {
+	m := &mover{template: v1.TemplateOf(o), masked: v1.TemplateOf(o.Clone()), secret: newSecret(o)}
+	m.masked.Env = slices.DeleteFunc(m.masked.Env, func(v v1.EnvVar) bool { return slices.Contains(names, v.Name) })
+	if m.moveContainers(); len(m.keys) == 0 {
+		return nil
+	}
+	return m.secret
+}
+
 // private returns what is private in a container: variables by their index, and words.
 func (m *mover) private(c container) (variables []int, words []*string) {
 	masked := containersOf(&v1.TaskTemplate{})[0]

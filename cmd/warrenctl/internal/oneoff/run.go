@@ -67,6 +67,7 @@ func run(p *ctl.Program, c *cli.Context) error {
 		}
 		job.Metadata.Name = projectPrefix(c.Context, s) + job.Metadata.Name
 	}
+	w.Values = taskflags.HideEnvFiles(job)
 	hint := "another name, or warrenctl delete job/" + job.Metadata.Name
 	attaches := !c.Bool("detach") && (!c.IsSet("image") || c.Bool("interactive") || c.Bool("rm") || c.Bool("attach"))
 	switch {
@@ -77,7 +78,7 @@ func run(p *ctl.Program, c *cli.Context) error {
 	case c.IsSet("output"):
 		return ctl.Usagef("the output is that of the program; --output needs --dry-run or --detach")
 	}
-	x := &session{p: p, job: job, remove: c.Bool("rm"), quiet: c.Bool("quiet"), timeout: c.Duration("timeout")}
+	x := &session{p: p, job: job, values: w.Values, remove: c.Bool("rm"), quiet: c.Bool("quiet"), timeout: c.Duration("timeout")}
 	return x.start(c.Context, w, hint)
 }
 

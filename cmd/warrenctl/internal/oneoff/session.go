@@ -35,6 +35,7 @@ const cleanupTimeout = 15 * time.Second
 type session struct {
 	p                         *ctl.Program
 	job                       *v1.Job
+	values                    *v1.Secret // of --env-file, or nil
 	stdin, tty, remove, quiet bool
 	timeout                   time.Duration
 }
@@ -175,7 +176,11 @@ func (x *session) delete(ctx context.Context) error {
 		} else if err != nil {
 			return err
 		}
-		switch _, err := x.p.Conn.Commit(ctx, store.DeleteOp(o)); {
+		ops := []store.Op{store.DeleteOp(o)}
+		if x.values != nil {
+			ops = append(ops, resource.DeleteOp(x.values.Key()))
+		}
+		switch _, err := x.p.Conn.Commit(ctx, ops...); {
 		case err == nil:
 			w := resource.DeletionWaiter{Keys: []meta.Key{key}, UIDs: map[meta.Key]int64{key: o.Meta().UID}, Remaining: map[meta.Key]bool{}}
 			return w.Wait(ctx, x.p, x.p.Conn, cleanupTimeout)

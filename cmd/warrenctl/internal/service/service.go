@@ -84,6 +84,7 @@ func runCreate(p *ctl.Program, c *cli.Context) error {
 	if err := taskflags.Create.Apply(p, c, svc); err != nil {
 		return err
 	}
+	w.Values = taskflags.HideEnvFiles(svc)
 	if err := w.Create(svc, "warrenctl service update "+name+" FLAGS"); err != nil {
 		return err
 	}

@@ -6,11 +6,31 @@ import (
 	"os"
 	"strings"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/textfile"
 )
 
-func addEnv(t target, s string) error {
+// fromFile marks a variable of --env-file, in place of the Secret whose name is not known yet.
+const fromFile = "-"
+
+// HideEnvFiles moves the values that a new workload has from --env-file to a Secret, since every viewer can read the
+// workload. It returns that Secret, or nil. It has to follow each Apply of a verb with that flag.
+func HideEnvFiles(o meta.Object) *v1.Secret {
+	var names []string
+	env := v1.TemplateOf(o).Env
+	for i := range env {
+		if env[i].Secret == fromFile {
+			names, env[i].Secret = append(names, env[i].Name), ""
+		}
+	}
+	return loader.HideVariables(o, names)
+}
+
+func addEnv(t target, s string) error { return setEnv(t, s, "") }
+
+func setEnv(t target, s, secret string) error {
 	name, value, given := strings.Cut(s, "=")
 	if !given {
 		if value = t.getenv(name); value == "" {
@@ -23,7 +43,7 @@ func addEnv(t target, s string) error {
 	if t.ExpandEnv {
 		value = strings.ReplaceAll(value, "$", "$$") // Docker expands nothing
 	}
-	t.Env = replace(t.Env, v1.EnvVar{Name: name, Value: value}, func(v v1.EnvVar) bool { return v.Name == name })
+	t.Env = replace(t.Env, v1.EnvVar{Name: name, Value: value, Secret: secret}, func(v v1.EnvVar) bool { return v.Name == name })
 	return nil
 }
 
@@ -47,7 +67,7 @@ func addEnvFile(t target, path string) error {
 		if line = strings.TrimLeft(strings.TrimSuffix(line, "\r"), " \t"); line == "" || line[0] == '#' {
 			continue
 		}
-		if name, _, _ := strings.Cut(line, "="); strings.ContainsAny(name, " \t") || addEnv(t, line) != nil {
+		if name, _, _ := strings.Cut(line, "="); strings.ContainsAny(name, " \t") || setEnv(t, line, fromFile) != nil {
 			return fmt.Errorf("%s: line %d is not NAME=value", path, i+1)
 		}
 	}

@@ -40,6 +40,8 @@ type Writer struct {
 	DryRun bool
 	// Silent prints no result, except in a dry run.
 	Silent bool
+	// Values, if set, is the Secret with the private values of the workload that Create makes, and is written with it.
+	Values *v1.Secret
 
 	p         *ctl.Program
 	c         *cli.Context
@@ -65,6 +67,11 @@ func (w *Writer) Create(o meta.Object, hint string) error {
 		return err
 	}
 	w.plan.Steps = []manifest.Step{{Key: o.Key(), Action: manifest.Created, To: o}}
+	ops := []store.Op{store.CreateOp(o)}
+	if w.Values != nil { // an earlier workload of that name may have left one
+		w.plan.Steps = append(creations([]meta.Object{w.Values}), w.plan.Steps...)
+		ops = append(ops, store.Op{Verb: store.Put, Key: w.Values.Key(), Object: w.Values, Guard: store.Any})
+	}
 	if w.DryRun && !w.askServer {
 		volumes := newVolumes(w.plan.Steps)
 		if w.plan.Steps = append(creations(volumes), w.plan.Steps...); len(volumes) > 0 {
@@ -82,7 +89,7 @@ func (w *Writer) Create(o meta.Object, hint string) error {
 		return exists
 	}
 	var conflict *store.ConflictError
-	if err := w.commit(w.c.Context, s, store.CreateOp(o)); errors.As(err, &conflict) && conflict.Key == o.Key() {
+	if err := w.commit(w.c.Context, s, ops...); errors.As(err, &conflict) && conflict.Key == o.Key() {
 		return exists
 	} else if err != nil {
 		return err
