@@ -28,7 +28,7 @@ var committers = struct {
 		"runtime/server/compat_releases.go", "runtime/gitops/webhook.go", "runtime/pki/issuer.go", "runtime/pki/login.go",
 		"runtime/node/imagecopies/records.go", "runtime/pki/keylogin.go", "runtime/internal/sites/fleet/revocation.go",
 		"runtime/internal/trust/former/store.go", "runtime/manifest/override.go", "runtime/server/http_write.go",
-		"runtime/pki/program.go", "runtime/pki/signon.go", "runtime/pki/browser.go", "runtime/membership/removal.go",
+		"runtime/pki/invite.go", "runtime/pki/signon.go", "runtime/pki/browser.go", "runtime/membership/removal.go",
 		"runtime/server/http_apply.go", "runtime/server/http_restart.go",
 		"runtime/node/internal/sites/enrollment/finish.go", // the one apply of site approve, which follows it from afar
 	},

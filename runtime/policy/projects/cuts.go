@@ -61,10 +61,11 @@ func (p peer) checkCuts(peers []peer) error {
 	}
 	for _, other := range peers {
 		isOutside := OfWorkload(other.was, other.is) != p.project
-		switch meets := shareNetwork(p.is, other.is); {
-		case leaves && isInDefault(other.was) && !meets && other.was.Key().Kind == v1.JobKind.Name:
+		meets := shareNetwork(p.is, other.is)
+		switch parts := leaves && isInDefault(other.was) && !meets; {
+		case parts && other.was.Key().Kind == v1.JobKind.Name:
 			return p.refusal("leave the network default, where it meets "+refOf(other.was), "wait until that job has ended")
-		case leaves && isInDefault(other.was) && !meets:
+		case parts:
 			return p.refusal("leave the network default, where it meets "+refOf(other.was), fmt.Sprintf(
 				`add "default" to spec.grants.networks of project/%s, and first give %s only the change networks: [%[1]s-default, default]`,
 				p.project, refOf(p.was)))
@@ -78,7 +79,7 @@ func (p peer) checkCuts(peers []peer) error {
 func (p peer) refusal(loss, remedy string) error {
 	return fmt.Errorf("this confines the project %s to what its limited users may have, so %s would %s\n"+
 		"try: if they need each other, %s; see warrenctl help teams\n"+
-		"try: if none needs what it would lose, as an admin: warrenctl annotate %[2]s %[5]s=%[1]s",
+		"if none needs what it would lose, as an admin: warrenctl annotate %[2]s %[5]s=%[1]s",
 		p.project, refOf(p.was), loss, remedy, AnnotationConfines)
 }
 
@@ -104,7 +105,10 @@ func networksOf(o meta.Object) []string {
 	t := v1.LiveTemplateOf(o)
 	j, isJob := o.(*v1.Job)
 	isDebug := isJob && j.Spec.Debug != nil
-	if t == nil || t.HostNetwork || t.NetworkOf != "" || isDebug || !o.Meta().Deleted.IsZero() {
+	if t == nil || !o.Meta().Deleted.IsZero() {
+		return nil
+	}
+	if t.HostNetwork || t.NetworkOf != "" || isDebug {
 		return nil
 	}
 	if networks := *fieldsOf(o).networks; len(networks) > 0 {
