@@ -1,8 +1,6 @@
 package vip
 
 import (
-	"slices"
-
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
 )
@@ -10,29 +8,17 @@ import (
 // ReasonBypassesFirewall is the reason of the event that names the ports which an upgrade has left open.
 const ReasonBypassesFirewall = "BypassesFirewall"
 
-// firewall returns spec.firewall of a VIP. Ports that were published without that record stay open for as long as they are
-// published, since their clients may have no rule in any firewall.
+// firewall returns spec.firewall of a VIP. Ports that were published without that record stay open, since their clients may
+// have no rule in any firewall. The record keeps a port that the service gives up, which a rollback may bring back.
 func firewall(tx *control.Tx, had, want *v1.VIPSpec) *v1.VIPFirewall {
-	ports := exposed(want)
-	if len(ports) == 0 || had.Firewall == nil && v1.ManagerLacking(control.List[v1.Node](tx), v1.FeatureFirewalls) != nil {
-		return nil
+	if had.Firewall != nil {
+		return had.Firewall
 	}
 	earlier := exposed(had)
-	if had.Firewall != nil {
-		earlier = had.Firewall.Earlier
+	if len(earlier)+len(exposed(want)) == 0 || v1.ManagerLacking(control.List[v1.Node](tx), v1.FeatureFirewalls) != nil {
+		return nil
 	}
-	out := &v1.VIPFirewall{}
-	for _, p := range ports {
-		for _, old := range earlier {
-			both := p
-			both.First, both.Last = max(p.First, old.First), min(p.Last, old.Last)
-			isListed := slices.ContainsFunc(out.Earlier, func(r v1.PortRange) bool { return r.Covers(both) })
-			if both.First <= both.Last && old.Covers(both) && !isListed {
-				out.Earlier = append(out.Earlier, both)
-			}
-		}
-	}
-	return out
+	return &v1.VIPFirewall{Earlier: earlier}
 }
 
 func exposed(v *v1.VIPSpec) (all []v1.PortRange) {
