@@ -225,3 +225,19 @@ func readCluster(ctx context.Context, in store.Store, applied []meta.Object) (cl
 	}
 	return c, nil
 }
+
+// hasOldNodes reports whether a workload has to run on nodes that fill in neither checks nor the name of a program, or had to
+// when its files were last applied.
+func (d *deployed) hasOldNodes(o meta.Object) bool {
+	if t := d.before(o); t != nil {
+		return !t.HasPrivateChecks() && !slices.ContainsFunc(containersOf(t), func(c container) bool {
+			return c.program() != nil && v1.RefersToPrivate(*c.program())
+		})
+	}
+	sample := meta.New[v1.Service]("sample")
+	sample.Spec.Readiness = &v1.Readiness{Exec: &v1.ExecCheck{Command: []string{"$(" + v1.PrivateVariable(1) + ")"}}}
+	return slices.ContainsFunc(d.list(v1.NodeKind.Name), func(o meta.Object) bool {
+		n := o.(*v1.Node)
+		return n.Status.Version != "" && len(v1.UnsupportedFields(sample, v1.EffectiveRelease(n))) > 0
+	})
+}
