@@ -115,6 +115,7 @@ func TestLoginWithLink(t *testing.T) {
 	t.Log("keys end with the page, and do not come back with it")
 	d.enter(m, "bob")
 	token = d.eval("localStorage.getItem('token')")
+	unused := strings.TrimSpace(m.Ctl("token", "create", "--link", "--user", "bob"))
 	m.Ctl("delete", "ingress", "ui")
 	publish(m)
 	d.open(pageURL + "/cluster/services")
@@ -122,8 +123,20 @@ func TestLoginWithLink(t *testing.T) {
 	if got := d.statusWith(token); got != "401" {
 		t.Errorf("a token from before gets the status %s", got)
 	}
+	d.open(unused)
+	d.click("#login-link")
+	d.sees("#login-notice", "it was revoked")
 	d.checkConsole()
 	phone.checkConsole()
+
+	t.Log("the host of a page for sites stays closed until an admin frees it")
+	m.Apply(object("Ingress", "sites", "{rules: [{host: sites.test, ui: {relay: warrensso1.none}}], tls: [{issuer: Internal}]}"))
+	m.Ctl("delete", "ingress", "sites")
+	m.Apply(object("Ingress", "shop", "{rules: [{host: shop.test, service: shop-web, port: 80}]}"))
+	move := []string{"patch", "ingress/shop", "-p", `{"spec":{"rules":[{"host":"sites.test","service":"shop-web","port":80}]}}`}
+	expectOutput(m, "warrenctl annotate cluster warren --overwrite warren.io/closed-hosts=", move...)
+	m.Ctl("annotate", "cluster", "warren", "--overwrite", "warren.io/closed-hosts=")
+	m.Ctl(move...)
 }
 
 func TestLoginWithoutMajority(t *testing.T) {
