@@ -2,6 +2,7 @@ package edit
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -10,6 +11,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/runtime/policy/projects"
+	"warren.io/warren/runtime/policy/routing"
 )
 
 // LabelCommand returns the verb label.
@@ -63,10 +66,12 @@ type metadataChange struct {
 	remove     bool
 }
 
-// isReserved reports whether only Warren and its commands write a key. A retry and a move to another project
-// have no command of their own.
+// isReserved reports whether only Warren and its commands write a key. A retry, a move to another project,
+// a confinement, and opening a route or a host have no command of their own.
 func isReserved(verb, key string) bool {
-	isRequest := verb == "annotate" && (key == v1.AnnotationJobRetry || key == v1.AnnotationProject)
+	requests := []string{v1.AnnotationJobRetry, v1.AnnotationProject, projects.AnnotationConfines,
+		routing.Annotation, routing.AnnotationClosedHosts}
+	isRequest := verb == "annotate" && slices.Contains(requests, key)
 	return strings.HasPrefix(key, "warren.io/") && !isRequest
 }
 
