@@ -44,6 +44,7 @@ func TestLoginWithLink(t *testing.T) {
 	m.Ctl("image", "tag", "warren.io/hello:1", "shop/web:1")
 	m.Apply(object("Service", "shop-web", "{image: shop/web:1}"), "--set", "shop", "--wait")
 	m.Apply(object("Service", "till-db", "{"+image+"}"), "--set", "till")
+	m.Ctl("annotate", "service/shop-web", "warren.io/confines=shop") // which parts it from till-db
 	expectOutput(m, "no published page.*\ntry: warrenctl ui --publish", "token", "create", "--link", "--user", "anna", "--role", "viewer")
 	publish(m)
 	expectOutput(m, "needs --user", "token", "create", "--link", "--role", "viewer")
