@@ -34,6 +34,6 @@ func exposed(v *v1.VIPSpec) (all []v1.PortRange) {
 func announceEarlierPorts(tx *control.Tx, svc *v1.Service, had, want *v1.VIPSpec) {
 	if had.Firewall == nil && want.Firewall != nil && len(want.Firewall.Earlier) > 0 {
 		tx.Warn(svc, ReasonBypassesFirewall, "open as before the upgrade, whatever the firewalls of the nodes say: %s; "+
-			"to end that, set bypass-firewall: none on the nodes", v1.DescribePorts(want.Firewall.Earlier))
+			"to end that, write bypass-firewall: none in /etc/warren/config.yaml of each node", v1.DescribePorts(want.Firewall.Earlier))
 	}
 }

@@ -81,7 +81,7 @@ func RestoreRevision(svc *v1.Service, r *v1.Revision, withSources bool,
 		p.Add("spec", "its fence would not hold with the %s of revision %d; if you mean that, apply the earlier manifest", field, r.Spec.Number)
 		return "", &store.InvalidError{Key: svc.Key(), Problems: p}
 	}
-	if err := checkRoutePasswords(svc, r, get); err != nil {
+	if err := cmp.Or(checkRoutePasswords(svc, r, get), checkPrivateValues(svc, r)); err != nil {
 		return "", err
 	}
 	warning := laterData(svc, r, get)
@@ -99,6 +99,26 @@ func checkRoutePasswords(svc *v1.Service, r *v1.Revision, get func(meta.Key) met
 			p := meta.Problems{}
 			p.Add("spec", "revision %d was deployed behind the passwords of secret/%s, which is gone; create it again, "+
 				"or do without the checks of earlier versions: warrenctl annotate %s %s-", r.Spec.Number, name, refName(svc.Key()), routing.Annotation)
+			return &store.InvalidError{Key: svc.Key(), Problems: p}
+		}
+	}
+	return nil
+}
+
+// checkPrivateValues refuses an undo that would show viewers a variable which has moved to a Secret since.
+func checkPrivateValues(svc *v1.Service, r *v1.Revision) error {
+	isPrivate := map[string]bool{}
+	for v := range svc.Spec.AllEnv() {
+		isPrivate[v.Name] = isPrivate[v.Name] || v1.HoldsPrivateValues(meta.Key{Kind: v1.SecretKind.Name, Name: v.Secret})
+	}
+	for v := range svc.Spec.AllEnv() { // another container may have a plain one of that name
+		isPrivate[v.Name] = isPrivate[v.Name] && v.Value == ""
+	}
+	for v := range r.Spec.Template.AllEnv() {
+		if v.Value != "" && isPrivate[v.Name] {
+			p := meta.Problems{}
+			p.Add("spec", "revision %d has %s as plain text, which every viewer could read; apply the earlier files instead",
+				r.Spec.Number, v.Name)
 			return &store.InvalidError{Key: svc.Key(), Problems: p}
 		}
 	}

@@ -73,3 +73,15 @@ func TestUndoStaysWithinTheFence(t *testing.T) {
 		}
 	}
 }
+
+func TestUndoBringsNoPrivateValueBackAsText(t *testing.T) {
+	svc, r := meta.New[v1.Service]("db"), meta.New[v1.Revision]("db-1")
+	svc.Spec.Env = v1.Env{{Name: "PASSWORD", Secret: "db" + v1.PrivateInfix + "env", Key: "PASSWORD"}}
+	for name, isRefused := range map[string]bool{"PASSWORD": true, "MODE": false} {
+		r.Spec.Template.Env = v1.Env{{Name: name, Value: "s3cret"}}
+		_, err := RestoreRevision(meta.CloneOf(svc), r, false, func(meta.Key) meta.Object { return nil })
+		if isRefused != (err != nil) || err != nil && strings.Contains(err.Error(), "s3cret") {
+			t.Errorf("%s: error = %v, want one = %t", name, err, isRefused)
+		}
+	}
+}

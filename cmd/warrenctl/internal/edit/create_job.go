@@ -64,5 +64,7 @@ func jobFromCronJob(p *ctl.Program, c *cli.Context, from, name string) (*v1.Job,
 	if err != nil {
 		return nil, ctl.ObjectError(key, err)
 	}
-	return v1.JobFromCronJob(o.(*v1.CronJob), name), nil
+	j := v1.JobFromCronJob(o.(*v1.CronJob), name)
+	j.Metadata.Annotate(v1.AnnotationProject, o.Meta().Annotations[v1.AnnotationProject]) // whose grants then bind it
+	return j, nil
 }
