@@ -70,6 +70,8 @@ func TestNoFurtherAnnotationStandsInForAField(t *testing.T) {
 		"kubernetes.warren.io/hook", "kubernetes.warren.io/volume-name", "manifests.warren.io/unreadable",
 		// It is a record, not a setting. Without it a hook counts as unchanged, as it does for the older client.
 		"kubernetes.warren.io/hook-configs",
+		// They belong to the conversion of a Kubernetes file, which an older client replaces as a whole with its own.
+		"kubernetes.warren.io/network-policies", v1.AnnotationOrderedReady,
 		// It matters only to the write that has it. Afterwards the stored value has its variable, which is allowed to stay.
 		"manifests.warren.io/literal",
 	}
