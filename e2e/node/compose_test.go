@@ -35,6 +35,9 @@ func TestCompose(t *testing.T) {
 	for name := range applications {
 		unpackProject(t, "../../runtime/compose/testdata/"+name+".txtar", filepath.Join(dirs, name))
 	}
+	if err := os.WriteFile(filepath.Join(dirs, "visits", ".env"), []byte("BASE_URL=http://visits.example\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	apply()
 	w.awaitAllTasks()
 	for name, port := range applications {
