@@ -62,6 +62,9 @@ func (c Confiner) confine(ctx context.Context, ops []store.Op) ([]store.Op, erro
 			return nil, err
 		}
 		o := op.Object.Clone()
+		if err := checkOutsider(old, o, teams); err != nil {
+			return nil, err
+		}
 		begun := without(projects.LimitedBy(o), projects.LimitedBy(old))
 		if project := projects.OfWorkload(old, o); slices.Contains(teams, project) && projects.ConfineWrite(old, o, project) {
 			begun = []string{project}
@@ -72,6 +75,23 @@ func (c Confiner) confine(ctx context.Context, ops []store.Op) ([]store.Op, erro
 		ops[i].Object, allBegun = o, append(allBegun, begun...)
 	}
 	return ops, c.checkCuts(ctx, allBegun, ops)
+}
+
+// checkOutsider refuses a new workload that has the name of a team, but would be in no project and so not be confined.
+// Taking it in by its name would hand the team whatever it has.
+func checkOutsider(old, o meta.Object, teams []string) error {
+	j, isJob := o.(*v1.Job)
+	isNewWorkload := old == nil && v1.TemplateOf(o) != nil && (!isJob || j.Spec.Debug == nil)
+	if !isNewWorkload || projects.OfWorkload(nil, o) != "" {
+		return nil
+	}
+	for _, team := range teams {
+		if projects.IsNamedAfter(o.Key().Name, team) {
+			return fmt.Errorf("%s: %w: it has a name of the project %s, but is not in it; apply it with --set %[3]s or the "+
+				"annotation %s: %[3]s, or choose another name", o.Key(), store.ErrForbidden, team, v1.AnnotationProject)
+		}
+	}
+	return nil
 }
 
 func (c Confiner) checkCuts(ctx context.Context, begun []string, ops []store.Op) error {

@@ -57,6 +57,14 @@ func TestConfinementCutsNothingUnasked(t *testing.T) {
 	}
 }
 
+func TestNoNewWorkloadOnlyLooksLikeATeams(t *testing.T) {
+	s := newSite(t, anna+"\nService shop-old {image: a}")
+	s.refuses(s.put(Confiner{s.admin}, "Service shop-tool {image: a}"), "--set shop")
+	for _, text := range []string{"Service shop-old {image: b}", "Service shopping {image: a}", "shop:Service shop-tool {image: a}"} {
+		must(t, s.put(Confiner{s.admin}, text))
+	}
+}
+
 func TestPlanShowsWhatElseItConfines(t *testing.T) {
 	s := newSite(t, anna+"\nshop:Service shop-db {image: db}\nService till {image: a}")
 	s.annotate("Cluster", v1.ClusterName, projects.AnnotationTeams)
