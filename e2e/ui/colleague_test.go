@@ -87,7 +87,7 @@ func (c colleague) checkKeepsBothDeployments() {
 	c.click("#deploy-prune input")
 	c.click("#deploy-preview")
 	c.sees("#deploy-losses", "^Deletes from the cluster: .*service/shop-tools.* Replaces .*: compose.yaml, web.env, service-shop-tools.yaml$")
-	c.sees("#deploy-confirm", "^Apply and delete 3$")
+	c.sees("#deploy-confirm", "^Apply and delete 4$")
 	c.look("deploy-deletes")
 	c.click("#deploy [data-close]")
 }
