@@ -77,9 +77,14 @@ func (c *checker) checkSources(n *node, want host.Task) {
 	exact := func(s v1.Source) bool {
 		return s.Version > 0 && t.Metadata.Annotations[v1.AnnotationExactSources] != ""
 	}
+	// The leader pins a source that a task follows to the latest delivery. The node may know of neither yet.
+	predatesPin := func(has host.Source, pinned v1.Source) bool {
+		_, fixed := t.Spec.TaskTemplate.Sources()
+		return exact(pinned) && !slices.Contains(fixed, pinned.Key()) && has.Version < pinned.Version
+	}
 	for _, s := range t.Spec.Sources {
 		i := slices.IndexFunc(want.Sources, func(x host.Source) bool {
-			return x.Key() == s.Key() && (x.Version == s.Version || x.Version > s.Version && !exact(s))
+			return x.Key() == s.Key() && (x.Version == s.Version || x.Version > s.Version && !exact(s) || predatesPin(x, s))
 		})
 		if i < 0 {
 			c.w.fail("%s starts without %s of version %d: %+v", t.Key(), s.Key(), s.Version, want.Sources)

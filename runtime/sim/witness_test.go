@@ -247,7 +247,10 @@ func (w *witness) receive(a v1.Alert) {
 	r.posted = append(r.posted, a.About.Name)
 	r.failures++
 	r.keepsCrashing = a.Reason == policy.ReasonCrashing
-	if r.serves && w.knowableFor(r) > noticeTime && !w.isBrokenTwin(a.About.Name) {
+	task, _, _ := strings.Cut(a.Message, " ")
+	if b := w.tasks[task]; r.serves && r.keepsCrashing && b != nil && b.bug != "" { // that is posted while another replica serves
+		r.twinFailed = w.now
+	} else if r.serves && w.knowableFor(r) > noticeTime && !w.isBrokenTwin(a.About.Name) {
 		r.alarmed = w.now
 	}
 }
@@ -291,7 +294,11 @@ func (w *witness) checkServing(name string, r *serviceRecord) {
 		damping = min(4*damping, time.Hour)
 	}
 	if r.keepsCrashing && len(r.stops) > 0 { // that ends after as long as the last three crashes took, or five minutes
-		damping += max(r.since.Sub(r.stops[0]), 5*time.Minute)
+		first := r.stops[0]
+		if len(r.stops) < 3 && r.last.released.Before(first) { // so it has also crashed before it served
+			first = r.last.released
+		}
+		damping += max(r.since.Sub(first), 5*time.Minute)
 	}
 	isStale := slices.ContainsFunc(r.posted, func(service string) bool {
 		return !w.isBrokenTwin(service) && !w.scarcity.mayRelapse(service, w.now)
