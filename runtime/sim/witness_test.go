@@ -39,6 +39,7 @@ type witness struct {
 	*appSite
 	records    map[string]*serviceRecord // of the services that have served
 	homes      map[string]string         // the node with the data of each application
+	stopped    map[string]time.Time      // when warren was last stopped, by node
 	read       int                       // the number of messages that the office has read
 	lastAlert  time.Time                 // when the office got it
 	ledSince   time.Time                 // since when one leader has had a majority
@@ -308,6 +309,15 @@ func (w *witness) checkServing(name string, r *serviceRecord) {
 	}
 }
 
+// isHiddenByStop reports whether an outage has begun in the minute for which a node may be silent after warren was
+// stopped there, as help nodes says, and the delay of a message has not passed since that minute.
+func (w *witness) isHiddenByStop(name string, r *serviceRecord) bool {
+	return slices.ContainsFunc(w.tasksOf(name), func(t *v1.Task) bool {
+		stopped := w.stopped[t.Spec.Node]
+		return r.since.After(stopped) && w.now.Sub(stopped) <= time.Minute+alertDelay+drainTime
+	})
+}
+
 // checkDown checks that what has not served for a minute is called healthy nowhere, and has been posted.
 func (w *witness) checkDown(name string, r *serviceRecord) {
 	report := func(invariant string) {
@@ -336,7 +346,8 @@ func (w *witness) checkDown(name string, r *serviceRecord) {
 	}
 	// A service that has passed a check meanwhile may have missed a message, and the next one comes a delay later.
 	awaitsNextMessage := sinceReturn < noticeTime && w.now.Sub(w.lastAlert) <= alertDelay
-	if len(r.posted) == 0 && !awaitsNextMessage && !slices.ContainsFunc(w.servicesOf(name), isRenamed) {
+	mayWait := awaitsNextMessage || w.isHiddenByStop(name, r)
+	if len(r.posted) == 0 && !mayWait && !slices.ContainsFunc(w.servicesOf(name), isRenamed) {
 		report("outage not posted")
 	}
 	in := w.input()
