@@ -49,6 +49,7 @@ func withTwoProjects(t *testing.T, role v1.Role, registry *fake.Registry) (*clus
 	for _, project := range []string{"shop", "blog"} {
 		s, task := serviceOf(project, project+"-web"), aTask(project+"-web-1-1", "")
 		s.Spec.Image, task.Spec.Service = project+"/web:1", project+"-web"
+		s.Spec.Networks = []string{project + "-default"}
 		if project == "blog" {
 			s.Spec.Image = "hello:1"
 		}
