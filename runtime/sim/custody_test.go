@@ -15,16 +15,10 @@ import (
 
 // custodyStories take a database through all that can happen to its data. Each calls arm once its cluster exists.
 var custodyStories = map[string]func(t *testing.T, arm func(*Cluster)){
-	"moves": func(t *testing.T, arm func(*Cluster)) {
-		k := newCustodyRun(t, arm)
-		home := k.volume().Status.Node
-		for _, to := range []string{k.otherThan(home), home} {
-			k.move("db", to)
-			k.rest(func(v *v1.Volume) bool { return v.Status.Node == to })
-		}
-	},
+	// Only in some orders of events is a copy sealed when the power fails.
+	"moves": thereAndBack(1), "moves in another order": thereAndBack(5), "moves in a third order": thereAndBack(7),
 	"steps": func(t *testing.T, arm func(*Cluster)) {
-		k := newCustodyRun(t, arm)
+		k := newCustodyRun(t, 1, arm)
 		v := k.volume()
 		n := k.w.byName[v.Status.Node]
 		k.backups["restore.db-1"] = -1
@@ -61,6 +55,17 @@ var custodyStories = map[string]func(t *testing.T, arm func(*Cluster)){
 			s.fatalf("the volume is on node %d after %d losses, want node %d and one", now, s.losses, standby)
 		}
 	},
+}
+
+func thereAndBack(seed uint64) func(*testing.T, func(*Cluster)) {
+	return func(t *testing.T, arm func(*Cluster)) {
+		k := newCustodyRun(t, seed, arm)
+		home := k.volume().Status.Node
+		for _, to := range []string{k.otherThan(home), home} {
+			k.move("db", to)
+			k.rest(func(v *v1.Volume) bool { return v.Status.Node == to })
+		}
+	}
 }
 
 // TestCustodyPowerCuts cuts the power after each action of the custody. No acknowledged write is lost, no volume has
@@ -133,9 +138,9 @@ type custodyRun struct {
 	t *testing.T
 }
 
-func newCustodyRun(t *testing.T, arm func(*Cluster)) custodyRun {
+func newCustodyRun(t *testing.T, seed uint64, arm func(*Cluster)) custodyRun {
 	t.Helper()
-	k := custodyRun{watchKept(New(Config{Seed: 1, Nodes: 2, Lag: 50 * time.Millisecond, StepTime: 200 * time.Millisecond})), t}
+	k := custodyRun{watchKept(New(Config{Seed: seed, Nodes: 2, Lag: 50 * time.Millisecond, StepTime: 200 * time.Millisecond})), t}
 	arm(k.w)
 	k.apply()
 	k.rest(func(*v1.Volume) bool { return true })
