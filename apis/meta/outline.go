@@ -68,7 +68,7 @@ type TypeSchema struct {
 // TypeSchemer is a type with its own JSON form.
 type TypeSchemer interface{ TypeSchema() TypeSchema }
 
-// FirstRelease is the release of fields whose comment names none, like "Since 0.2.".
+// FirstRelease is the release of fields whose comment names none, and of versions without a number.
 const FirstRelease = "0.1"
 
 // Docs are the comments of the Go source, by "v1.ServiceSpec" for types, "v1.ServiceSpec.replicas" for fields and
@@ -131,7 +131,7 @@ func (x *outliner) typeComment(t reflect.Type, name string) (doc, since string) 
 	return sinceOf(x.docs[pkg+"."+name])
 }
 
-// sinceOf cuts "Since 0.2." off a comment.
+// sinceOf cuts "Since 1.4." off a comment.
 func sinceOf(doc string) (text, since string) {
 	at := strings.LastIndex(doc, "Since ")
 	if at < 0 || !strings.HasSuffix(doc, ".") || strings.Contains(doc[at+6:], " ") {

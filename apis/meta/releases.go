@@ -8,21 +8,25 @@ import (
 	"strings"
 )
 
-// Release is the current release. The comments of the fields that it introduces end with "Since 0.2.7.".
-//
-// It begins with 0.2 because nodes of that release take any other for 0.1, and beside a manager of 0.1 they withdraw their devices and
-// their keys for secrets. From 0.2.1 on, numbers are compared by order.
-const Release = "0.2.7"
+// The current release, and the one before it. The comment of a field that LastRelease lacks ends with "Since" and the
+// number of Release. Nodes and clients of the two work together, and a cluster can go from one to the other and back.
+const (
+	Release     = "0.2.7"
+	LastRelease = "0.2.6"
+)
 
 var versionPattern = Pattern(`^v?([0-9]+\.[0-9]+(?:\.[1-9][0-9]*)?)([-+.]|$)`)
 
-// ReleaseOf returns the release of a version like 0.2+f186aae or v0.2.0. Versions without a number belong to the first release.
+// ReleaseOf returns the release of a version like 1.4+f186aae or v1.4.0. Versions without a number belong to the first release.
 func ReleaseOf(version string) string {
 	if m := versionPattern().FindStringSubmatch(version); m != nil {
 		return m[1]
 	}
 	return FirstRelease
 }
+
+// IsOlder reports whether version a belongs to an earlier release than version b.
+func IsOlder(a, b string) bool { return a != b && isNewer(ReleaseOf(b), ReleaseOf(a)) }
 
 // isNewer reports whether release a came after b: 0.10 after 0.9.
 func isNewer(a, b string) bool {
@@ -49,7 +53,7 @@ func Supports(release, doc string) bool {
 	return !isNewer(since, release)
 }
 
-// NewerFields are the fields of a type that came after the first release, and the fields that contain such.
+// NewerFields are the fields of a type whose comments name a release, and the fields that contain such.
 type NewerFields []newerField
 
 type newerField struct {

@@ -31,7 +31,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// BackupObjects is served by all nodes, for each other. Managers authorize calls, and pass them on. Since 0.2.2.
+// BackupObjects is served by all nodes, for each other. Managers authorize calls, and pass them on.
 type BackupObjectsClient interface {
 	// Put stores an object, completely or not at all.
 	Put(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[BackupObjectRequest, BackupObjectResponse], error)
@@ -116,7 +116,7 @@ func (c *backupObjectsClient) Delete(ctx context.Context, in *BackupObjectReques
 // All implementations must embed UnimplementedBackupObjectsServer
 // for forward compatibility.
 //
-// BackupObjects is served by all nodes, for each other. Managers authorize calls, and pass them on. Since 0.2.2.
+// BackupObjects is served by all nodes, for each other. Managers authorize calls, and pass them on.
 type BackupObjectsServer interface {
 	// Put stores an object, completely or not at all.
 	Put(grpc.ClientStreamingServer[BackupObjectRequest, BackupObjectResponse]) error

@@ -251,7 +251,7 @@ type PutBackupStart struct {
 	File          string                 `protobuf:"bytes,4,opt,name=file,proto3" json:"file,omitempty"`
 	Key           []byte                 `protobuf:"bytes,5,opt,name=key,proto3" json:"key,omitempty"`             // restore it, in place of keeping a file
 	Keep          int32                  `protobuf:"varint,6,opt,name=keep,proto3" json:"keep,omitempty"`          // how many of the volume's newest files to keep there; 0: all
-	Ancestors     []string               `protobuf:"bytes,7,rep,name=ancestors,proto3" json:"ancestors,omitempty"` // with key: the volumes that the data descends from, as CLUSTER/ID. Since 0.2.1.
+	Ancestors     []string               `protobuf:"bytes,7,rep,name=ancestors,proto3" json:"ancestors,omitempty"` // with key: the volumes that the data descends from, as CLUSTER/ID.
 	Set           string                 `protobuf:"bytes,8,opt,name=set,proto3" json:"set,omitempty"`             // the same for the scheduled backups of several volumes that are of one moment. Since 0.2.7.
 	With          []string               `protobuf:"bytes,9,rep,name=with,proto3" json:"with,omitempty"`           // the data of the other volumes in that set; nothing is pruned until all are there. Since 0.2.7.
 	unknownFields protoimpl.UnknownFields

@@ -29,8 +29,8 @@ type CreateTokenRequest struct {
 	TtlNanos int64                  `protobuf:"varint,2,opt,name=ttl_nanos,json=ttlNanos,proto3" json:"ttl_nanos,omitempty"`
 	Uses     int64                  `protobuf:"varint,3,opt,name=uses,proto3" json:"uses,omitempty"`
 	User     string                 `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`       // who logs in with it
-	Project  string                 `protobuf:"bytes,5,opt,name=project,proto3" json:"project,omitempty"` // to which a technician is limited. Since 0.2.3.
-	// program asks for a credential of this name, without uses and user. A ttl of 0 means no expiry. Since 0.2.5.
+	Project  string                 `protobuf:"bytes,5,opt,name=project,proto3" json:"project,omitempty"` // to which a technician is limited.
+	// program asks for a credential of this name, without uses and user. A ttl of 0 means no expiry.
 	Program       string `protobuf:"bytes,6,opt,name=program,proto3" json:"program,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

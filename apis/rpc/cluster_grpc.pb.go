@@ -608,7 +608,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// SignOn is served by managers. Since 0.2.6.
+// SignOn is served by managers.
 type SignOnClient interface {
 	// IdentityProvider says where people get an ID token for Membership.Login. It needs no certificate.
 	IdentityProvider(ctx context.Context, in *IdentityProviderRequest, opts ...grpc.CallOption) (*IdentityProviderResponse, error)
@@ -682,7 +682,7 @@ func (c *signOnClient) Logout(ctx context.Context, in *LogoutRequest, opts ...gr
 // All implementations must embed UnimplementedSignOnServer
 // for forward compatibility.
 //
-// SignOn is served by managers. Since 0.2.6.
+// SignOn is served by managers.
 type SignOnServer interface {
 	// IdentityProvider says where people get an ID token for Membership.Login. It needs no certificate.
 	IdentityProvider(context.Context, *IdentityProviderRequest) (*IdentityProviderResponse, error)

@@ -28,7 +28,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Docker is served by managers. Since 0.2.6.
+// Docker is served by managers.
 type DockerClient interface {
 	// Connect carries a connection of HTTP/1.1 to the reading part of Docker's Engine API, with the rights of the caller.
 	// The response headers are sent as soon as the call is accepted.
@@ -60,7 +60,7 @@ type Docker_ConnectClient = grpc.BidiStreamingClient[ReachPiece, ReachPiece]
 // All implementations must embed UnimplementedDockerServer
 // for forward compatibility.
 //
-// Docker is served by managers. Since 0.2.6.
+// Docker is served by managers.
 type DockerServer interface {
 	// Connect carries a connection of HTTP/1.1 to the reading part of Docker's Engine API, with the rights of the caller.
 	// The response headers are sent as soon as the call is accepted.

@@ -154,7 +154,7 @@ func FromStatus(err error) (error, bool) {
 // rebuild returns the error itself if it is a known one, else an error with the same text and identity.
 func (d *ErrorDetail) rebuild() error {
 	r := &remoteError{text: d.GetText()}
-	for _, name := range d.allReasons() {
+	for _, name := range d.GetReasons() {
 		for _, c := range errorClasses {
 			if c.name == name && (c.err != store.ErrConflict || d.GetConflict() == nil) { //nolint:errorlint // which of the classes it is
 				isWrapped := func(general error) bool { return errors.Is(c.err, general) }

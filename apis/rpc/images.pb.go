@@ -252,7 +252,7 @@ type LocateImageResponse struct {
 	Addresses []string `protobuf:"bytes,1,rep,name=addresses,proto3" json:"addresses,omitempty"`
 	// What the caller shows to these nodes.
 	Permit string `protobuf:"bytes,2,opt,name=permit,proto3" json:"permit,omitempty"`
-	// Replaces addresses. Since 0.2.1.
+	// Replaces addresses.
 	Peers         []*ImagePeer `protobuf:"bytes,3,rep,name=peers,proto3" json:"peers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -136,7 +136,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// ImageRelay is for nodes only. Since 0.2.1.
+// ImageRelay is for nodes only.
 type ImageRelayClient interface {
 	// Connect carries a connection to the image server of the node that the call is for, where the mesh does not reach it. The two nodes
 	// use TLS and permits as in the mesh. The first answer is empty, and says that the connection is open.
@@ -168,7 +168,7 @@ type ImageRelay_ConnectClient = grpc.BidiStreamingClient[ReachPiece, ReachPiece]
 // All implementations must embed UnimplementedImageRelayServer
 // for forward compatibility.
 //
-// ImageRelay is for nodes only. Since 0.2.1.
+// ImageRelay is for nodes only.
 type ImageRelayServer interface {
 	// Connect carries a connection to the image server of the node that the call is for, where the mesh does not reach it. The two nodes
 	// use TLS and permits as in the mesh. The first answer is empty, and says that the connection is open.
@@ -243,9 +243,9 @@ const (
 //
 // Tags finds out what the tags of images mean.
 type TagsClient interface {
-	// ResolveImage makes a node ask the registry what a tag means. Since 0.2.1.
+	// ResolveImage makes a node ask the registry what a tag means.
 	ResolveImage(ctx context.Context, in *ResolveImageRequest, opts ...grpc.CallOption) (*ResolveImageResponse, error)
-	// ResolveElsewhere has other nodes ask the registry what a tag means. A worker may ask for the images of its tasks. Since 0.2.1.
+	// ResolveElsewhere has other nodes ask the registry what a tag means. A worker may ask for the images of its tasks.
 	ResolveElsewhere(ctx context.Context, in *ResolveElsewhereRequest, opts ...grpc.CallOption) (*ResolveElsewhereResponse, error)
 }
 
@@ -283,9 +283,9 @@ func (c *tagsClient) ResolveElsewhere(ctx context.Context, in *ResolveElsewhereR
 //
 // Tags finds out what the tags of images mean.
 type TagsServer interface {
-	// ResolveImage makes a node ask the registry what a tag means. Since 0.2.1.
+	// ResolveImage makes a node ask the registry what a tag means.
 	ResolveImage(context.Context, *ResolveImageRequest) (*ResolveImageResponse, error)
-	// ResolveElsewhere has other nodes ask the registry what a tag means. A worker may ask for the images of its tasks. Since 0.2.1.
+	// ResolveElsewhere has other nodes ask the registry what a tag means. A worker may ask for the images of its tasks.
 	ResolveElsewhere(context.Context, *ResolveElsewhereRequest) (*ResolveElsewhereResponse, error)
 	mustEmbedUnimplementedTagsServer()
 }

@@ -15,8 +15,12 @@ const MachineHeader = "warren-machine"
 const StaleTrailer = "warren-stale"
 
 // MajorityHeader is the metadata of a call that wants an error in place of an answer that may be outdated. Its value
-// is "true". Nodes before 0.2.6 ignore it.
+// is "true".
 const MajorityHeader = "warren-majority"
+
+// ReleaseHeader is the metadata of a call with the release whose fields the caller knows. When the caller writes, the
+// server keeps the fields of later releases.
+const ReleaseHeader = "warren-release"
 
 // TokenParams are the parameters of a new token.
 type TokenParams struct {
@@ -44,7 +48,7 @@ type JoinParams struct {
 	CSR         []byte // PKCS #10, DER
 	Address     string // HOST:PORT at which managers reach it; required to become one
 	Locks       bool   // it keeps the unlock key off its disk where managers start locked, as all nodes of this release do
-	// Release is set by the server, from ReleaseHeader. Machines before 0.2.6 do not send that, and count as 0.2.
+	// Release is set by the server, from ReleaseHeader.
 	Release string
 }
 
@@ -74,7 +78,7 @@ type AddMemberParams struct {
 // StoreID tells apart the stores of a cluster: a recovered one is a new store, with a higher revision than any before. Of two that meet, the older
 // one gives way.
 type StoreID struct {
-	ID       string // "" of managers of an earlier release
+	ID       string
 	Revision int64
 }
 
@@ -108,7 +112,7 @@ func ToRelay(applied map[string]int64) *RelayRequest {
 	return r
 }
 
-// ByNode is the inverse of ToRelay. Managers of an earlier release send no revisions.
+// ByNode is the inverse of ToRelay.
 func (r *RelayRequest) ByNode() map[string]int64 {
 	out := map[string]int64{}
 	for i, node := range r.GetNodes() {

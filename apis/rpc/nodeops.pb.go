@@ -78,9 +78,9 @@ type NodeProcess struct {
 	Locked      bool                   `protobuf:"varint,7,opt,name=locked,proto3" json:"locked,omitempty"`                             // a manager that waits for the unlock key
 	Problems    []string               `protobuf:"bytes,8,rep,name=problems,proto3" json:"problems,omitempty"`                          // the checks of /readyz that fail
 	LockHolders []string               `protobuf:"bytes,9,rep,name=lock_holders,json=lockHolders,proto3" json:"lock_holders,omitempty"` // the tasks for whose update locks a reboot waits
-	// credential_uses has how many nanoseconds ago this process last accepted each credential. Since 0.2.5.
+	// credential_uses has how many nanoseconds ago this process last accepted each credential.
 	CredentialUses map[string]int64 `protobuf:"bytes,10,rep,name=credential_uses,json=credentialUses,proto3" json:"credential_uses,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	UptimeNanos    int64            `protobuf:"varint,11,opt,name=uptime_nanos,json=uptimeNanos,proto3" json:"uptime_nanos,omitempty"` // how far back credential_uses goes. Since 0.2.5.
+	UptimeNanos    int64            `protobuf:"varint,11,opt,name=uptime_nanos,json=uptimeNanos,proto3" json:"uptime_nanos,omitempty"` // how far back credential_uses goes.
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }

@@ -30,7 +30,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// VolumeRestores is served by all nodes. Since 0.2.2.
+// VolumeRestores is served by all nodes.
 type VolumeRestoresClient interface {
 	// Room says whether restored data fits on the node, and removes the volume's current data for it on request.
 	Room(ctx context.Context, in *RestoreRoomRequest, opts ...grpc.CallOption) (*RestoreRoomResponse, error)
@@ -91,7 +91,7 @@ type VolumeRestores_StageClient = grpc.ServerStreamingClient[StageRestoreRespons
 // All implementations must embed UnimplementedVolumeRestoresServer
 // for forward compatibility.
 //
-// VolumeRestores is served by all nodes. Since 0.2.2.
+// VolumeRestores is served by all nodes.
 type VolumeRestoresServer interface {
 	// Room says whether restored data fits on the node, and removes the volume's current data for it on request.
 	Room(context.Context, *RestoreRoomRequest) (*RestoreRoomResponse, error)

@@ -28,7 +28,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Retirement is served by every node for itself, and by managers for all nodes. It needs no majority. Since 0.2.6.
+// Retirement is served by every node for itself, and by managers for all nodes. It needs no majority.
 type RetirementClient interface {
 	// Retire takes one step on some nodes. Each step can be repeated.
 	Retire(ctx context.Context, in *RetireRequest, opts ...grpc.CallOption) (*RetireResponse, error)
@@ -56,7 +56,7 @@ func (c *retirementClient) Retire(ctx context.Context, in *RetireRequest, opts .
 // All implementations must embed UnimplementedRetirementServer
 // for forward compatibility.
 //
-// Retirement is served by every node for itself, and by managers for all nodes. It needs no majority. Since 0.2.6.
+// Retirement is served by every node for itself, and by managers for all nodes. It needs no majority.
 type RetirementServer interface {
 	// Retire takes one step on some nodes. Each step can be repeated.
 	Retire(context.Context, *RetireRequest) (*RetireResponse, error)

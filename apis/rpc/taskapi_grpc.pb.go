@@ -28,7 +28,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// TaskAPI is for nodes only. Since 0.2.4.
+// TaskAPI is for nodes only.
 type TaskAPIClient interface {
 	// Connect carries a connection to the API socket of a task of the caller, which the header warren-task names.
 	// Calls on that connection have the rights of the task's service.
@@ -60,7 +60,7 @@ type TaskAPI_ConnectClient = grpc.BidiStreamingClient[ReachPiece, ReachPiece]
 // All implementations must embed UnimplementedTaskAPIServer
 // for forward compatibility.
 //
-// TaskAPI is for nodes only. Since 0.2.4.
+// TaskAPI is for nodes only.
 type TaskAPIServer interface {
 	// Connect carries a connection to the API socket of a task of the caller, which the header warren-task names.
 	// Calls on that connection have the rights of the task's service.

@@ -267,9 +267,9 @@ const (
 // VolumeData works with data by its ID, also when it has no volume. It is a service of its own because a new method would break programs
 // that implement the Go interface VolumesClient.
 type VolumeDataClient interface {
-	// HasData says whether the data of a volume is on a node now. Since 0.2.1.
+	// HasData says whether the data of a volume is on a node now.
 	HasData(ctx context.Context, in *DataRequest, opts ...grpc.CallOption) (*HasDataResponse, error)
-	// RemoveKept removes kept data of a node, with its snapshots, for good. Since 0.2.1.
+	// RemoveKept removes kept data of a node, with its snapshots, for good.
 	RemoveKept(ctx context.Context, in *DataRequest, opts ...grpc.CallOption) (*RemoveKeptResponse, error)
 }
 
@@ -308,9 +308,9 @@ func (c *volumeDataClient) RemoveKept(ctx context.Context, in *DataRequest, opts
 // VolumeData works with data by its ID, also when it has no volume. It is a service of its own because a new method would break programs
 // that implement the Go interface VolumesClient.
 type VolumeDataServer interface {
-	// HasData says whether the data of a volume is on a node now. Since 0.2.1.
+	// HasData says whether the data of a volume is on a node now.
 	HasData(context.Context, *DataRequest) (*HasDataResponse, error)
-	// RemoveKept removes kept data of a node, with its snapshots, for good. Since 0.2.1.
+	// RemoveKept removes kept data of a node, with its snapshots, for good.
 	RemoveKept(context.Context, *DataRequest) (*RemoveKeptResponse, error)
 	mustEmbedUnimplementedVolumeDataServer()
 }

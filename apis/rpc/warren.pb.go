@@ -178,9 +178,9 @@ type Object struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Key   *Key                   `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
 	Json  []byte                 `protobuf:"bytes,2,opt,name=json,proto3" json:"json,omitempty"`
-	// delta replaces json in a watch that has asked for deltas. Its base is the watcher's version. Since 0.2.2.
+	// delta replaces json in a watch that has asked for deltas. Its base is the watcher's version.
 	Delta []byte `protobuf:"bytes,3,opt,name=delta,proto3" json:"delta,omitempty"`
-	// similar means that the base is the last object of this kind on the stream, if any. Since 0.2.2.
+	// similar means that the base is the last object of this kind on the stream, if any.
 	Similar       bool `protobuf:"varint,4,opt,name=similar,proto3" json:"similar,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -397,7 +397,7 @@ func (x *GetResponse) GetObject() *Object {
 type ListRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Filter *Filter                `protobuf:"bytes,1,opt,name=filter,proto3" json:"filter,omitempty"`
-	// digests are those of the objects that a worker has, 16 bytes each. With a filter they are ignored. Since 0.2.4.
+	// digests are those of the objects that a worker has, 16 bytes each. With a filter they are ignored.
 	Digests       []byte `protobuf:"bytes,2,opt,name=digests,proto3" json:"digests,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -452,7 +452,7 @@ type ListResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Revision int64                  `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
 	Objects  []*Object              `protobuf:"bytes,2,rep,name=objects,proto3" json:"objects,omitempty"`
-	// unchanged are further objects of the list, which the worker has. Since 0.2.4.
+	// unchanged are further objects of the list, which the worker has.
 	Unchanged     []*UnchangedObject `protobuf:"bytes,3,rep,name=unchanged,proto3" json:"unchanged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -574,7 +574,7 @@ type WatchRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	After  int64                  `protobuf:"varint,1,opt,name=after,proto3" json:"after,omitempty"`
 	Filter *Filter                `protobuf:"bytes,2,opt,name=filter,proto3" json:"filter,omitempty"`
-	// deltas is set by a worker that has all its objects at that revision. With a filter it is ignored. Since 0.2.2.
+	// deltas is set by a worker that has all its objects at that revision. With a filter it is ignored.
 	Deltas        bool `protobuf:"varint,3,opt,name=deltas,proto3" json:"deltas,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -638,7 +638,7 @@ type WatchResponse struct {
 	Changes  []*Object              `protobuf:"bytes,2,rep,name=changes,proto3" json:"changes,omitempty"`
 	More     bool                   `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
 	// unhurried, in a watch with deltas, means that no task waits for nodes to apply VIPs. Until a message without it, the
-	// worker may leave that report to its next regular heartbeat. Since 0.2.2.
+	// worker may leave that report to its next regular heartbeat.
 	Unhurried     bool `protobuf:"varint,4,opt,name=unhurried,proto3" json:"unhurried,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -709,9 +709,9 @@ type Op struct {
 	Json  []byte                 `protobuf:"bytes,3,opt,name=json,proto3" json:"json,omitempty"` // of PUT
 	// guard is the revision that the object must have; 0: it must not exist; -1: any.
 	Guard int64 `protobuf:"varint,4,opt,name=guard,proto3" json:"guard,omitempty"`
-	// delta replaces json in the PUT of a worker. Its base is the version that the guard names. Since 0.2.2.
+	// delta replaces json in the PUT of a worker. Its base is the version that the guard names.
 	Delta []byte `protobuf:"bytes,5,opt,name=delta,proto3" json:"delta,omitempty"`
-	// similar names another object of this kind, which is the base instead. Since 0.2.2.
+	// similar names another object of this kind, which is the base instead.
 	Similar       string `protobuf:"bytes,6,opt,name=similar,proto3" json:"similar,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1250,7 +1250,7 @@ type ImportImageRequest struct {
 	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
 	Pin           bool                   `protobuf:"varint,2,opt,name=pin,proto3" json:"pin,omitempty"`  // in the first request only
 	Name          string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"` // in the first request only: for the only image in the archive, in place of its own name
-	Blob          string                 `protobuf:"bytes,4,opt,name=blob,proto3" json:"blob,omitempty"` // in place of data: the digest of what Blobs.Upload has stored. Since 0.2.3.
+	Blob          string                 `protobuf:"bytes,4,opt,name=blob,proto3" json:"blob,omitempty"` // in place of data: the digest of what Blobs.Upload has stored.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1707,7 +1707,7 @@ type PullImageRequest struct {
 	Digest string                 `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"` // what the name refers to; empty: what it refers to on other nodes
 	// source is where to get it. A manager that passes the call on adds it, since a worker cannot find out. From others it is ignored.
 	Source *ImageSource `protobuf:"bytes,3,opt,name=source,proto3" json:"source,omitempty"`
-	// registry fetches from the registry what no other node has. It needs the digest that ResolveImage has returned. Since 0.2.1.
+	// registry fetches from the registry what no other node has. It needs the digest that ResolveImage has returned.
 	Registry      bool `protobuf:"varint,4,opt,name=registry,proto3" json:"registry,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1776,7 +1776,7 @@ type ImageSource struct {
 	Image         string                 `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`         // that the permit is for
 	Addresses     []string               `protobuf:"bytes,2,rep,name=addresses,proto3" json:"addresses,omitempty"` // in the mesh, of nodes that have it
 	Permit        string                 `protobuf:"bytes,3,opt,name=permit,proto3" json:"permit,omitempty"`
-	Peers         []*ImagePeer           `protobuf:"bytes,4,rep,name=peers,proto3" json:"peers,omitempty"` // replaces addresses. Since 0.2.1.
+	Peers         []*ImagePeer           `protobuf:"bytes,4,rep,name=peers,proto3" json:"peers,omitempty"` // replaces addresses.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1839,14 +1839,14 @@ func (x *ImageSource) GetPeers() []*ImagePeer {
 	return nil
 }
 
-// ImagePeer is a route to a node that has an image, or is fetching it. Since 0.2.1.
+// ImagePeer is a route to a node that has an image, or is fetching it.
 type ImagePeer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	Address       string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"` // in the mesh; empty for the route through ImageRelay.Connect
 	Rank          ImagePeer_Rank         `protobuf:"varint,3,opt,name=rank,proto3,enum=warren.v1.ImagePeer_Rank" json:"rank,omitempty"`
-	Remote        bool                   `protobuf:"varint,4,opt,name=remote,proto3" json:"remote,omitempty"`     // it is beyond the link of the asker's site, and a registry has the image, too. Since 0.2.5.
-	Compress      bool                   `protobuf:"varint,5,opt,name=compress,proto3" json:"compress,omitempty"` // the route crosses the link of a site, so plain layers should be compressed. Since 0.2.6.
+	Remote        bool                   `protobuf:"varint,4,opt,name=remote,proto3" json:"remote,omitempty"`     // it is beyond the link of the asker's site, and a registry has the image, too.
+	Compress      bool                   `protobuf:"varint,5,opt,name=compress,proto3" json:"compress,omitempty"` // the route crosses the link of a site, so plain layers should be compressed.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3904,8 +3904,8 @@ type Pull struct {
 	Total         int64                  `protobuf:"varint,5,opt,name=total,proto3" json:"total,omitempty"`                                   // as far as known
 	Rate          int64                  `protobuf:"varint,6,opt,name=rate,proto3" json:"rate,omitempty"`                                     // bytes per second
 	StartedNanos  int64                  `protobuf:"varint,7,opt,name=started_nanos,json=startedNanos,proto3" json:"started_nanos,omitempty"` // Unix time
-	Downloaded    int64                  `protobuf:"varint,8,opt,name=downloaded,proto3" json:"downloaded,omitempty"`                         // bytes that have come over the network in this attempt. Since 0.2.5.
-	Saved         int64                  `protobuf:"varint,9,opt,name=saved,proto3" json:"saved,omitempty"`                                   // bytes that deltas and the parts of other layers have spared. Since 0.2.5.
+	Downloaded    int64                  `protobuf:"varint,8,opt,name=downloaded,proto3" json:"downloaded,omitempty"`                         // bytes that have come over the network in this attempt.
+	Saved         int64                  `protobuf:"varint,9,opt,name=saved,proto3" json:"saved,omitempty"`                                   // bytes that deltas and the parts of other layers have spared.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -11,7 +11,7 @@ import (
 // APISocketPath is where a task with spec.apiSocket reaches the API. It is also the default of warrenctl.
 const APISocketPath = "/run/warren/warren.sock"
 
-// APIGrant lets a service use the API. Since 0.2.4.
+// APIGrant lets a service use the API.
 type APIGrant struct {
 	// Service is the name of the service.
 	Service string `json:"service"`

@@ -36,19 +36,19 @@ type AuthoritySpec struct {
 	Endorsement string `json:"endorsement,omitempty"`
 	// DataKey encrypts all secrets of the cluster. It is itself encrypted with the unlock key, and not shown.
 	DataKey string `json:"dataKey,omitempty"`
-	// DataKeyNumber counts the rotations of DataKey. Since 0.2.
+	// DataKeyNumber counts the rotations of DataKey.
 	DataKeyNumber int `json:"dataKeyNumber,omitempty"`
-	// FormerKeys decrypt secrets that were encrypted with earlier data keys. They are stored encrypted, and not shown. Since 0.2.
+	// FormerKeys decrypt secrets that were encrypted with earlier data keys. They are stored encrypted, and not shown.
 	FormerKeys meta.Secret `json:"formerKeys,omitzero"`
-	// Autolock makes managers start locked: the unlock key is not on their disks, and an administrator must enter it. Since 0.2.
+	// Autolock makes managers start locked: the unlock key is not on their disks, and an administrator must enter it.
 	Autolock bool `json:"autolock,omitempty"`
 }
 
 // AuthorityStatus is written by the managers.
 type AuthorityStatus struct {
-	// FormerNodes says what the machines knew that have left the cluster, oldest first. Since 0.2.4.
+	// FormerNodes says what the machines knew that have left the cluster, oldest first.
 	FormerNodes *[]FormerNode `json:"formerNodes,omitempty"`
-	// UnlockKeyNumber counts the changes of the unlock key since the first of them left. Since 0.2.4.
+	// UnlockKeyNumber counts the changes of the unlock key since the first of them left.
 	UnlockKeyNumber int `json:"unlockKeyNumber,omitempty"`
 }
 

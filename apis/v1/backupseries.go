@@ -10,7 +10,7 @@ import (
 )
 
 // BackupSeries is the backups of one volume, of the cluster's state or of its images on one BackupTarget. The leader
-// creates it, and one node makes the backups. Deleting it deletes no backup. Since 0.2.2.
+// creates it, and one node makes the backups. Deleting it deletes no backup.
 type BackupSeries = meta.Resource[BackupSeriesSpec, BackupSeriesStatus]
 
 // BackupSeriesSpec is all that the node needs, even while it is disconnected.

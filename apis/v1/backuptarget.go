@@ -13,7 +13,7 @@ import (
 )
 
 // BackupTarget makes a site back itself up to one place: the cluster's state, its local volumes, and the images that no
-// registry has. Backups are incremental and encrypted. Since 0.2.2.
+// registry has. Backups are incremental and encrypted.
 type BackupTarget = meta.Resource[BackupTargetSpec, BackupTargetStatus]
 
 // BackupTargetSpec says where backups go, how often, and how many are kept.
@@ -34,7 +34,7 @@ type BackupTargetSpec struct {
 	// Keep says which backups are kept. Default: the last 3, and one for each of 24 hours, 7 days and 4 weeks.
 	Keep BackupRetention `json:"keep,omitzero"`
 	// AppendOnly is for credentials that cannot delete backups. The site then ignores keep, and leaves pruning to
-	// warrenctl backup prune. Since 0.2.4.
+	// warrenctl backup prune.
 	AppendOnly bool `json:"appendOnly,omitempty"`
 	// Bandwidth is how many bytes each node may send per second, like 500Ki. Default: no limit.
 	Bandwidth meta.Bytes `json:"bandwidth,omitempty"`

@@ -14,7 +14,7 @@ type Blockage struct {
 	Message string `json:"message"`
 	// Remedy is a command for the node, or else a comment that says what to do.
 	Remedy string `json:"remedy,omitempty"`
-	// Service publishes the port, if the traffic is Port. Since 0.2.3.
+	// Service publishes the port, if the traffic is Port.
 	Service string `json:"service,omitempty"`
 }
 

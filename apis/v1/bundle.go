@@ -10,21 +10,21 @@ import (
 )
 
 // Bundle defines which bundles of this name the cluster accepts, and records the current one. A bundle is one signed file that carries
-// manifests and images to a site without a network connection. Since 0.2.
+// manifests and images to a site without a network connection.
 type Bundle = meta.Resource[BundleSpec, BundleStatus]
 
 // BundleSpec says who may sign the bundles, and what happens to one that fails.
 type BundleSpec struct {
 	// Verify are the public SSH keys that may sign the bundle, such as ssh-ed25519 AAAA... anna.
 	Verify []string `json:"verify"`
-	// HealthTimeout is how long to wait until all services that a bundle changes are running. Default 10m. Since 0.2.1.
+	// HealthTimeout is how long to wait until all services that a bundle changes are running. Default 10m.
 	HealthTimeout meta.Duration `json:"healthTimeout,omitempty"`
 	// OnFailure is what happens if the services of a bundle fail or do not start in time: Rollback or Hold. Default Rollback, to the last bundle
-	// whose services were healthy. Since 0.2.1.
+	// whose services were healthy.
 	OnFailure SourceFailure `json:"onFailure,omitempty"`
-	// Decryption names the key for files encrypted with SOPS. Without it, such files are rejected. Since 0.2.1.
+	// Decryption names the key for files encrypted with SOPS. Without it, such files are rejected.
 	Decryption Decryption `json:"decryption,omitzero"`
-	// AllowNodeSettings lets bundles change the settings of nodes. Since 0.2.4.
+	// AllowNodeSettings lets bundles change the settings of nodes.
 	AllowNodeSettings bool `json:"allowNodeSettings,omitempty"`
 }
 
@@ -41,7 +41,7 @@ type BundleStatus struct {
 	Applied time.Time `json:"applied,omitzero"`
 	// Objects is the number of objects in the current bundle.
 	Objects int `json:"objects,omitempty"`
-	// Services has the bundle of each service, if they come from several. Since 0.2.4.
+	// Services has the bundle of each service, if they come from several.
 	Services map[string]string `json:"services,omitempty"`
 	// Conditions: "Applied" is False if the last bundle was rejected or has failed. Healthy is True when its services are running.
 	Conditions meta.Conditions `json:"conditions,omitempty"`

@@ -10,7 +10,7 @@ import (
 )
 
 // Certificate is the certificate of one host from one issuer. The leader creates it for the Ingresses that request it, renews it as long as
-// one does, and deletes it when it is no longer of use. Since 0.2.1.
+// one does, and deletes it when it is no longer of use.
 type Certificate = meta.Resource[CertificateSpec, CertificateStatus]
 
 // CertificateSpec is written by the leader.

@@ -31,40 +31,39 @@ type ClusterSpec struct {
 	// DownAfter is how long a node may miss heartbeats before its tasks are replaced on other nodes. Default 12s.
 	DownAfter meta.Duration `json:"downAfter,omitempty"`
 	// BootGrace applies instead of DownAfter to nodes that have sent no heartbeat since all managers were off, as after a power cut, and to
-	// a node that reboots in its window. Default 2m. Since 0.2.1.
+	// a node that reboots in its window. Default 2m.
 	BootGrace *meta.Duration `json:"bootGrace,omitempty"`
 	// Authority is the desired number of the cluster's certificate authority. Raising it above the current number starts a rotation.
 	Authority int `json:"authority,omitempty"`
 	// LeaveBehind is the number of a certificate authority whose rotation proceeds without waiting for users, or for nodes that are Down.
 	LeaveBehind int `json:"leaveBehind,omitempty"`
-	// DataKey is the desired number of the key that encrypts all secrets. Raising it above the current number creates a new key. Since 0.2.
+	// DataKey is the desired number of the key that encrypts all secrets. Raising it above the current number creates a new key.
 	DataKey int `json:"dataKey,omitempty"`
 	// Allow lists the permissions that services may use: Privileged, HostNetwork. Each gives a service power over its nodes. Default: none.
-	// Since 0.2.
 	Allow []Permission `json:"allow,omitempty"`
-	// APIAccess lists what services with apiSocket may do. Default: nothing. Since 0.2.4.
+	// APIAccess lists what services with apiSocket may do. Default: nothing.
 	APIAccess []APIGrant `json:"apiAccess,omitempty"`
-	// DockerAccess lists the services that may have a dockerSocket. Default: none. Since 0.2.6.
+	// DockerAccess lists the services that may have a dockerSocket. Default: none.
 	DockerAccess []DockerGrant `json:"dockerAccess,omitempty"`
 	// ACMEDirectories lists the directory URLs of the ACME servers that Ingresses may use besides Let's Encrypt. The leader connects to them.
-	// Default: none. Since 0.2.1.
+	// Default: none.
 	ACMEDirectories []string `json:"acmeDirectories,omitempty"`
 	// Rebalance moves tasks that have no data to nodes that run too few tasks; see warrenctl help placement. It is true in a new cluster. A
-	// manifest that omits it keeps the current value. Since 0.2.1.
+	// manifest that omits it keeps the current value.
 	Rebalance *bool `json:"rebalance,omitempty"`
-	// RebalanceAfter is how long a node must have been ready before tasks are moved to it. Default 5m. Since 0.2.1.
+	// RebalanceAfter is how long a node must have been ready before tasks are moved to it. Default 5m.
 	RebalanceAfter meta.Duration `json:"rebalanceAfter,omitempty"`
 	// KeepImageVersions is the number of versions of each repository that are kept when an image is pushed to the cluster. Older versions are
-	// deleted unless they are needed. 0 keeps all; a new cluster has 10. A manifest that omits it keeps the current value. Since 0.2.1.
+	// deleted unless they are needed. 0 keeps all; a new cluster has 10. A manifest that omits it keeps the current value.
 	KeepImageVersions *int `json:"keepImageVersions,omitempty"`
 	// NodeSettings are rules that give nodes their settings; see warrenctl help settings. Later rules win. A manifest that omits it keeps
-	// the current value. Since 0.2.4.
+	// the current value.
 	NodeSettings []NodeSettingsRule `json:"nodeSettings,omitzero"`
 	// ClosedRanges are the ranges of addresses that no task reaches; see warrenctl help egress. A manifest that omits it
-	// keeps the current value. Since 0.2.6.
+	// keeps the current value.
 	ClosedRanges []ClosedRange `json:"closedRanges,omitzero"`
 	// SingleSignOn lets people log in with the account of their company; see warrenctl help sso. A manifest that omits it
-	// keeps the current value, and {} removes it. Since 0.2.6.
+	// keeps the current value, and {} removes it.
 	SingleSignOn *SingleSignOn `json:"singleSignOn,omitzero"`
 }
 
@@ -74,7 +73,7 @@ const NewClusterImageVersions = 10
 // DefaultRebalanceAfter is the default of spec.rebalanceAfter.
 const DefaultRebalanceAfter = 5 * time.Minute
 
-// DefaultNew turns on what a new cluster does, and one of an earlier release must not begin to do unasked.
+// DefaultNew turns on what a new cluster does, and an existing one must not begin to do unasked.
 func (s *ClusterSpec) DefaultNew() {
 	rebalance, versions := true, NewClusterImageVersions
 	s.Rebalance, s.KeepImageVersions = &rebalance, &versions
@@ -106,13 +105,13 @@ type ClusterStatus struct {
 	Waiting []string `json:"waiting,omitempty"`
 	// Turn is the manager that may restart now in order to trust the certificates in Authorities. Managers restart one at a time.
 	Turn string `json:"turn,omitempty"`
-	// DataKey is the number of the key that encrypts all secrets. Since 0.2.
+	// DataKey is the number of the key that encrypts all secrets.
 	DataKey int `json:"dataKey,omitempty"`
 	// Epoch changes when a cluster with a BackupTarget is recovered. It keeps the backups of a restored copy of a site
-	// apart from those of the original. Since 0.2.2.
+	// apart from those of the original.
 	Epoch int64 `json:"epoch,omitempty"`
 	// RelayTokens identifies the latest site tokens that the cluster has had, so that --relay-token applies each only
-	// once. Any manager adds to it. Since 0.2.2.
+	// once. Any manager adds to it.
 	RelayTokens []string `json:"relayTokens,omitempty"`
 }
 
@@ -147,8 +146,7 @@ const (
 // and still has time to boot.
 const ReasonBooting = "Booting"
 
-// EffectiveBootGrace returns how long a node may be silent after a cold start. The default is not stored: it also holds for clusters of
-// earlier releases.
+// EffectiveBootGrace returns how long a node may be silent after a cold start. The default is not stored.
 func (s *ClusterSpec) EffectiveBootGrace() time.Duration {
 	grace := DefaultBootGrace
 	if s.BootGrace != nil {

@@ -42,11 +42,6 @@ func checkNetworkChange(old, new meta.Object, list func(kind string) []meta.Obje
 func checkNodesFollow(p *meta.Problems, at string, network netip.Prefix, nodes []meta.Object) {
 	for _, o := range nodes {
 		n := o.(*Node)
-		if Lacks(n, FeatureNetworkRanges) {
-			p.Add(at, "cannot be changed while node %s runs %s; upgrade or remove that node first",
-				n.Metadata.Name, n.Status.Version)
-			return
-		}
 		for _, text := range append([]string{n.Status.Address}, n.Status.Endpoints...) {
 			if endpoint, err := netip.ParseAddrPort(text); err == nil && network.Contains(endpoint.Addr()) {
 				p.Add(at, "%s contains %s, the address of node %s; use a network that no machine is in",

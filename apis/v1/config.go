@@ -7,7 +7,7 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// Config holds configuration files for services. Its content is not secret. Since 0.2.
+// Config holds configuration files for services. Its content is not secret.
 type Config = meta.Resource[ConfigSpec, ConfigStatus]
 
 // ConfigSpec is written by users.
@@ -17,7 +17,6 @@ type ConfigSpec struct {
 	// BinaryData maps file names to their content in base64.
 	BinaryData map[string]Blob `json:"binaryData,omitempty"`
 	// Files lists files next to the manifest, each as PATH, KEY=PATH or DIRECTORY. Their content becomes Data when the manifest is read.
-	// Since 0.2.1.
 	Files []string `json:"files,omitempty"`
 }
 

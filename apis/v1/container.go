@@ -12,7 +12,7 @@ import (
 )
 
 // Container is an init container or a sidecar of a task. It runs on the same node and in the same network namespace, so the containers of a
-// task reach each other at localhost. To see its logs, run warrenctl logs TASK -c NAME. Since 0.2.
+// task reach each other at localhost. To see its logs, run warrenctl logs TASK -c NAME.
 type Container struct {
 	// Name identifies the container within the task.
 	Name string `json:"name"`
@@ -29,13 +29,12 @@ type Container struct {
 	// User is the user of the process, written like the service's. It is not inherited from the service.
 	User string `json:"user,omitempty"`
 	// EnvFrom takes variables from Secrets, Configs and the task, like the same field of the service. It is not inherited from the service.
-	// Since 0.2.1.
 	EnvFrom []EnvSource `json:"envFrom,omitempty"`
-	// ExpandEnv expands $(NAME), like the same field of the service. It is not inherited from the service. Since 0.2.1.
+	// ExpandEnv expands $(NAME), like the same field of the service. It is not inherited from the service.
 	ExpandEnv bool `json:"expandEnv,omitempty"`
-	// RunAsGroup is the numeric primary group. It is not inherited from the service. Since 0.2.1.
+	// RunAsGroup is the numeric primary group. It is not inherited from the service.
 	RunAsGroup *int64 `json:"runAsGroup,omitempty"`
-	// RunAsNonRoot refuses to run the container as root. It is not inherited from the service. Since 0.2.1.
+	// RunAsNonRoot refuses to run the container as root. It is not inherited from the service.
 	RunAsNonRoot bool `json:"runAsNonRoot,omitempty"`
 	// Limits are the most that the container may use of each resource. It has no reservations of its own: include its needs in those of the
 	// service.
@@ -52,7 +51,7 @@ type Container struct {
 	TTY bool `json:"tty,omitempty"`
 }
 
-// PreStop runs before a task gets its stop signal. Since 0.2.
+// PreStop runs before a task gets its stop signal.
 type PreStop struct {
 	// Exec runs a command in the task. The time that it takes counts towards stopGracePeriod.
 	Exec *ExecCheck `json:"exec"`

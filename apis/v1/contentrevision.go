@@ -10,7 +10,7 @@ import (
 )
 
 // ContentRevision is a version of a Secret or Config, kept so that a service can be rolled back to it. It is deleted when no task and no
-// Revision uses it, and with its Secret or Config. Since 0.2.1.
+// Revision uses it, and with its Secret or Config.
 type ContentRevision = meta.Resource[ContentRevisionSpec, ContentRevisionStatus]
 
 // ContentRevisionSpec is immutable.

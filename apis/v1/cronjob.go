@@ -10,7 +10,7 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// CronJob starts Jobs on a schedule. Since 0.2.1.
+// CronJob starts Jobs on a schedule.
 type CronJob = meta.Resource[CronJobSpec, CronJobStatus]
 
 // CronJobSpec says which job runs when.

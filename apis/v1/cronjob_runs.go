@@ -111,7 +111,7 @@ type CronBinding struct {
 	// Images are the tags of the template whose digests the cluster prescribes, LastImages what others meant last.
 	Images     PinnedImages `json:"images,omitempty"`
 	LastImages PinnedImages `json:"lastImages,omitempty"`
-	// Awaited says for which job in dependsOn the runs wait. Since 0.2.2.
+	// Awaited says for which job in dependsOn the runs wait.
 	Awaited string `json:"awaited,omitempty"`
 	// Open are the reported runs that have a Job. Closed are those that the node may forget: their Job has finished, or was deleted.
 	Open   []string `json:"open,omitempty"`

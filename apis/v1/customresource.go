@@ -8,7 +8,7 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// CustomResource is the stored form of an object of a declared kind. Since 0.2.4.
+// CustomResource is the stored form of an object of a declared kind.
 type CustomResource = meta.Resource[CustomResourceSpec, CustomResourceStatus]
 
 // CustomResourceKind describes the kind CustomResource.

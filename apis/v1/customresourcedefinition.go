@@ -10,7 +10,7 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// CustomResourceDefinition declares a kind. Its name is the kind in lower case. Since 0.2.4.
+// CustomResourceDefinition declares a kind. Its name is the kind in lower case.
 type CustomResourceDefinition = meta.Resource[CustomResourceDefinitionSpec, CustomResourceDefinitionStatus]
 
 // CustomResourceDefinitionKind describes the kind CustomResourceDefinition.

@@ -2,9 +2,9 @@ package v1
 
 import "warren.io/warren/apis/meta"
 
-// Decryption configures how a source decrypts files that were encrypted with SOPS and age. Since 0.2.1.
+// Decryption configures how a source decrypts files that were encrypted with SOPS and age.
 type Decryption struct {
-	// Secret is the name of a Secret whose values are the private keys of the site, in the format that age-keygen writes. Since 0.2.1.
+	// Secret is the name of a Secret whose values are the private keys of the site, in the format that age-keygen writes.
 	Secret string `json:"secret"`
 }
 

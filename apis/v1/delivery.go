@@ -8,7 +8,7 @@ import (
 )
 
 // Delivery is a version of a Secret or Config for a node that runs a task with it. It is encrypted, so that only this node can read
-// it. The leader creates and deletes deliveries. The node keeps a copy on disk for when it is disconnected. Since 0.2.
+// it. The leader creates and deletes deliveries. The node keeps a copy on disk for when it is disconnected.
 type Delivery = meta.Resource[DeliverySpec, DeliveryStatus]
 
 // DeliverySpec is immutable.
@@ -57,8 +57,7 @@ func DeliveryFor(s Source, all []*Delivery) (found *Delivery) {
 	return found
 }
 
-// AnnotationExactSources is "true" on a Task that has earlier versions of its Secrets and Configs, for which no later ones will do. It is
-// no field, so that nodes of 0.2 get such tasks. They may start one with the later version, until the earlier one has arrived.
+// AnnotationExactSources is "true" on a Task that has earlier versions of its Secrets and Configs, for which no later ones will do.
 const AnnotationExactSources = "warren.io/exact-sources"
 
 // TaskDelivery is DeliveryFor for a source of a task.

@@ -8,17 +8,17 @@ import (
 )
 
 // Dependency is a service that must be up before tasks start, both the first time and after their machine was off, or
-// a job that must have completed. If a service goes down later, no task is stopped. Since 0.2.
+// a job that must have completed. If a service goes down later, no task is stopped.
 type Dependency struct {
 	// Service is the name of the other service. Either it or job is required.
 	Service string `json:"service,omitempty" hint:"usual"`
-	// Job is the name of a job. Until it has completed, a service keeps running its earlier template. Since 0.2.2.
+	// Job is the name of a job. Until it has completed, a service keeps running its earlier template.
 	Job string `json:"job,omitempty"`
 	// Condition is the state to wait for: Started, Ready or Completed. Default: Ready, and Completed for a job.
 	Condition DependencyCondition `json:"condition,omitempty"`
-	// Restart replaces the tasks whenever an update or a restart of the other service completes. Since 0.2.1.
+	// Restart replaces the tasks whenever an update or a restart of the other service completes.
 	Restart bool `json:"restart,omitempty"`
-	// Optional lets tasks start even if the dependency does not exist, has no replicas, or has failed. Since 0.2.1.
+	// Optional lets tasks start even if the dependency does not exist, has no replicas, or has failed.
 	Optional bool `json:"optional,omitempty"`
 }
 
@@ -187,13 +187,13 @@ type DependencyStatus struct {
 	RestartOf string `json:"restartOf,omitempty"`
 	// Failed are the optional dependencies that tasks do not wait for, since they have failed.
 	Failed []string `json:"failed,omitempty"`
-	// AwaitedServices are the services for whose updates new tasks wait. Since 0.2.2.
+	// AwaitedServices are the services for whose updates new tasks wait.
 	AwaitedServices []string `json:"awaitedServices,omitempty"`
-	// AwaitedJobs are the jobs that have yet to complete, including those that they depend on. Since 0.2.2.
+	// AwaitedJobs are the jobs that have yet to complete, including those that they depend on.
 	AwaitedJobs []string `json:"awaitedJobs,omitempty"`
-	// CompletedJobs are the jobs in dependsOn that have completed, even if they were deleted since. Since 0.2.2.
+	// CompletedJobs are the jobs in dependsOn that have completed, even if they were deleted since.
 	CompletedJobs []string `json:"completedJobs,omitempty"`
-	// StoppedFor is the job for which tasks are stopped, since it needs their SingleWriter volume. Since 0.2.2.
+	// StoppedFor is the job for which tasks are stopped, since it needs their SingleWriter volume.
 	StoppedFor string `json:"stoppedFor,omitempty"`
 }
 

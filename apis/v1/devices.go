@@ -16,9 +16,9 @@ type DeviceRequest struct {
 	Class string `json:"class"`
 	// Count is the number of devices. Default 1.
 	Count int `json:"count,omitempty"`
-	// Shared lets other tasks that also set it use the same devices. By default, a task has exclusive use. Since 0.2.2.
+	// Shared lets other tasks that also set it use the same devices. By default, a task has exclusive use.
 	Shared bool `json:"shared,omitempty"`
-	// Path is where the task finds the device, such as /dev/ttyACM0. Default: where the node has it. Since 0.2.4.
+	// Path is where the task finds the device, such as /dev/ttyACM0. Default: where the node has it.
 	Path string `json:"path,omitempty"`
 }
 
@@ -128,7 +128,7 @@ func (u deviceUse) add(n *Node, all []DeviceRequest) {
 	shared := deviceCounts{}
 	for _, r := range all {
 		c := u.exclusive
-		if r.Shared && !Lacks(n, FeatureSharedDevices) {
+		if r.Shared {
 			c = shared
 		}
 		kind, _, one := strings.Cut(r.Class, "=")

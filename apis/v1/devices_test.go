@@ -102,25 +102,23 @@ func TestSharedDevices(t *testing.T) {
 		return x
 	}
 	for _, c := range []struct {
-		name, version string
-		task          *Task
-		others        []*Task
-		fits          bool
+		name   string
+		task   *Task
+		others []*Task
+		fits   bool
 	}{
-		{"all share", "0.2.2", shares("serial"), []*Task{shares("serial"), shares("serial")}, true},
-		{"beside an exclusive one", "0.2.2", shares("serial"), []*Task{own("serial")}, false},
-		{"exclusive beside a shared one", "0.2.2", own("serial"), []*Task{shares("serial")}, false},
-		{"no such device", "0.2.2", shares("camera"), nil, false},
-		{"one is left", "0.2.2", own("x/gpu"), []*Task{shares("x/gpu"), shares("x/gpu", "x/gpu=0")}, true},
-		{"none is left", "0.2.2", own("x/gpu"), []*Task{shares("x/gpu=1"), shares("x/gpu", "x/gpu=0")}, false},
-		{"by name", "0.2.2", shares("x/gpu=0"), []*Task{shares("x/gpu", "x/gpu=0"), own("x/gpu")}, true},
-		{"exclusive by name", "0.2.2", own("x/gpu=0"), []*Task{shares("x/gpu", "x/gpu=0")}, false},
-		{"Compose", "0.2.2", compose("a", 1), []*Task{compose("b", 2), shares("serial")}, true},
-		{"Compose on an older node", "0.2.1", compose("a", 1), []*Task{compose("b", 2)}, false},
-		{"beside its predecessor", "0.2.2", compose("a", 1), []*Task{compose("b", 1)}, false},
+		{"all share", shares("serial"), []*Task{shares("serial"), shares("serial")}, true},
+		{"beside an exclusive one", shares("serial"), []*Task{own("serial")}, false},
+		{"exclusive beside a shared one", own("serial"), []*Task{shares("serial")}, false},
+		{"no such device", shares("camera"), nil, false},
+		{"one is left", own("x/gpu"), []*Task{shares("x/gpu"), shares("x/gpu", "x/gpu=0")}, true},
+		{"none is left", own("x/gpu"), []*Task{shares("x/gpu=1"), shares("x/gpu", "x/gpu=0")}, false},
+		{"by name", shares("x/gpu=0"), []*Task{shares("x/gpu", "x/gpu=0"), own("x/gpu")}, true},
+		{"exclusive by name", own("x/gpu=0"), []*Task{shares("x/gpu", "x/gpu=0")}, false},
+		{"Compose", compose("a", 1), []*Task{compose("b", 2), shares("serial")}, true},
+		{"beside its predecessor", compose("a", 1), []*Task{compose("b", 1)}, false},
 	} {
 		n := meta.New[Node]("n1")
-		n.Status.Version, n.Status.Features = c.version, AnnouncedFeatures(c.version)
 		n.Status.Devices = map[string]int{"serial": 1, "x/gpu": 2, "x/gpu=0": 1, "x/gpu=1": 1}
 		if lacks := LacksDevice(n, c.task, c.others); (lacks == nil) != c.fits {
 			t.Errorf("%s: lacks %+v, want fits = %t", c.name, lacks, c.fits)

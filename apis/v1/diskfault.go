@@ -1,6 +1,6 @@
 package v1
 
-// DiskFault is why a node cannot write to its data directory, or cannot run tasks at all. Since 0.2.2.
+// DiskFault is why a node cannot write to its data directory, or cannot run tasks at all.
 type DiskFault struct {
 	// Reason is "ReadOnly", "Stalled", "NoInodes", "NoSpace", "IOError" or "Unfit".
 	Reason DiskFaultReason `json:"reason,omitempty"`
@@ -21,8 +21,7 @@ const (
 	DiskUnfit    DiskFaultReason = "Unfit"    // the disk works, but the machine lacks something that tasks need
 )
 
-// ConditionUnfit of a Node takes the place of ConditionDiskFault for the reason DiskUnfit. That reason needs no feature:
-// a leader of 0.2.2 stores any reason, and keeps tasks off the node.
+// ConditionUnfit of a Node takes the place of ConditionDiskFault for the reason DiskUnfit.
 const ConditionUnfit = "Unfit"
 
 // ConditionDiskFault of a Node is True while its status has a disk fault. It has the reason and message of the fault.
@@ -35,10 +34,9 @@ const ReasonDamaged = "Damaged"
 // CauseDiskFault is the cause of a pending task that a node would take but for its disk.
 const CauseDiskFault = "diskFault"
 
-// DiskFaultOf returns the disk fault of a node, which may be nil. One that is left from before a downgrade does not
-// count, since nothing would clear it.
+// DiskFaultOf returns the disk fault of a node, which may be nil.
 func DiskFaultOf(n *Node) DiskFault {
-	if n == nil || n.Status.DiskFault.Reason == "" || Lacks(n, FeatureDiskHealth) {
+	if n == nil || n.Status.DiskFault.Reason == "" {
 		return DiskFault{}
 	}
 	return n.Status.DiskFault
@@ -46,7 +44,7 @@ func DiskFaultOf(n *Node) DiskFault {
 
 // VolumesFaultOf is like DiskFaultOf for the disk of the node's volumes.
 func VolumesFaultOf(n *Node) DiskFault {
-	if n == nil || n.Status.VolumesFault.Reason == "" || Lacks(n, FeatureMachineProblems) {
+	if n == nil || n.Status.VolumesFault.Reason == "" {
 		return DiskFault{}
 	}
 	return n.Status.VolumesFault

@@ -24,7 +24,7 @@ type DNS struct {
 	// services and tasks.
 	Nameservers []string `json:"nameservers,omitempty"`
 	// Forwarders are the DNS servers to which the node forwards queries for names outside the cluster, instead of its own servers. A loopback
-	// address means the task itself. Since 0.2.1.
+	// address means the task itself.
 	Forwarders []string `json:"forwarders,omitempty"`
 	// Searches replace the search domains of the node.
 	Searches []string `json:"searches,omitempty"`

@@ -9,7 +9,7 @@ import (
 )
 
 // DockerGrant lets a service read its project's tasks through a Docker socket. A service in no project needs
-// allProjects. Since 0.2.6.
+// allProjects.
 type DockerGrant struct {
 	// Service is the name of the service.
 	Service string `json:"service"`

@@ -12,7 +12,7 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// Egress lists what tasks may reach outside the cluster, where the addresses of the nodes count as outside. Since 0.2.6.
+// Egress lists what tasks may reach outside the cluster, where the addresses of the nodes count as outside.
 type Egress struct {
 	// Mode is Enforce or Report. Report refuses nothing, and only records what Enforce would refuse. Default Enforce.
 	Mode EgressMode `json:"mode,omitempty"`
@@ -29,7 +29,7 @@ const (
 	EgressReport  EgressMode = "Report"
 )
 
-// Destination is a rule that lets tasks reach some machines. Since 0.2.6.
+// Destination is a rule that lets tasks reach some machines.
 type Destination struct {
 	// To is an IPv4 or IPv6 address, a range like 192.168.1.0/24, a DNS name, or a pattern like *.example.com for all
 	// names below a domain.
@@ -46,7 +46,7 @@ type DestinationPort string
 // ICMP is the protocol of ping. Only a DestinationPort can have it.
 const ICMP Protocol = "ICMP"
 
-// ClosedRange is a range of addresses that tasks cannot reach, whatever their own rules allow. Since 0.2.6.
+// ClosedRange is a range of addresses that tasks cannot reach, whatever their own rules allow.
 type ClosedRange struct {
 	// Range is an IPv4 or IPv6 address, or a range like 192.168.10.0/24.
 	Range string `json:"range"`

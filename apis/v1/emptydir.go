@@ -2,7 +2,7 @@ package v1
 
 import "warren.io/warren/apis/meta"
 
-// EmptyDir is a directory of a task on the disk of its node. Since 0.2.1.
+// EmptyDir is a directory of a task on the disk of its node.
 type EmptyDir struct {
 	// Name identifies the directory within the task. Containers that use the same name share the directory.
 	Name string `json:"name"`

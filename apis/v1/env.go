@@ -138,7 +138,7 @@ func envItem(raw json.RawMessage) (EnvVar, error) {
 	return envFields(raw, "NAME=value, {name: NAME, value: text} or {name: NAME, secret: NAME, key: KEY}")
 }
 
-// envFields refuses unknown fields, in earlier releases, too. With one more field in EnvVar their nodes and clients could not read services.
+// envFields refuses unknown fields. With one more field in EnvVar, the last release could therefore not read services.
 func envFields(raw json.RawMessage, form string) (EnvVar, error) {
 	var v struct {
 		Name, Secret, Key string

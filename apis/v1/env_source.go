@@ -23,7 +23,7 @@ var envFieldNames = []string{
 	string(EnvTaskName), string(EnvTaskHostname), string(EnvTaskAddress), string(EnvNodeName), string(EnvNodeAddress),
 }
 
-// EnvSource is a Secret or Config whose keys become variables, or the source of a single variable. Since 0.2.1.
+// EnvSource is a Secret or Config whose keys become variables, or the source of a single variable.
 type EnvSource struct {
 	// Name is the name of a single variable to set. It requires Key or Field.
 	Name string `json:"name,omitempty"`

@@ -10,7 +10,7 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// FloatingAddress is an IP address of the local network that is held by one healthy node at a time. Since 0.2.1.
+// FloatingAddress is an IP address of the local network that is held by one healthy node at a time.
 type FloatingAddress = meta.Resource[FloatingAddressSpec, FloatingAddressStatus]
 
 // FloatingAddressSpec says which address floats, and among which nodes.
@@ -32,7 +32,7 @@ type FloatingAddressStatus struct {
 	// Standby are the healthy nodes that would take it over.
 	Standby []string `json:"standby,omitempty"`
 	// MissingIngress has the nodes that are a last resort because an Ingress does not select them, each with the name
-	// of that Ingress. Since 0.2.2.
+	// of that Ingress.
 	MissingIngress map[string]string `json:"missingIngress,omitempty"`
 	// Conditions: Ready is True while exactly one node holds the address and that node is healthy.
 	Conditions meta.Conditions `json:"conditions,omitempty"`
@@ -140,8 +140,6 @@ func NodeWithAddress(nodes []*Node, address netip.Addr) string {
 // FloatingSummary says what a node does for an address that selects it, in words that follow its name.
 func FloatingSummary(n *Node, a *FloatingAddress) string {
 	switch r := FloatingReport(n, a); {
-	case Lacks(n, FeatureFloatingAddresses):
-		return "runs release " + n.Status.Version + ", which has no floating addresses"
 	case n.Status.State == NodeSuspect || n.Status.State == NodeDown:
 		return "is " + string(n.Status.State)
 	case r.State == FloatingUnable:

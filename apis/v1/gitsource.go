@@ -12,13 +12,13 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// GitSource is a git repository whose manifests are applied to the cluster. Since 0.2.
+// GitSource is a git repository whose manifests are applied to the cluster.
 type GitSource = meta.Resource[GitSourceSpec, GitSourceStatus]
 
 // GitSourceSpec says what to follow, and how.
 type GitSourceSpec struct {
 	// URL is the address of the repository, such as https://git.example.org/site.git, git@git.example.org:site.git, or file:///srv/site.git, which
-	// must exist on each manager. With project:: before the address, the source has only the rights of its project, and needs 0.2.6.
+	// must exist on each manager. With project:: before the address, the source has only the rights of its project.
 	URL string `json:"url"`
 	// Ref is a branch, a tag, a commit, or a version range such as ">=1.2 <2", which selects the tag with the highest matching version. Default:
 	// the default branch of the repository.
@@ -52,9 +52,9 @@ type GitSourceSpec struct {
 	// Confirm is the time within which a user must run warrenctl confirm. Otherwise the last good commit is restored. Default: no confirmation is
 	// needed.
 	Confirm meta.Duration `json:"confirm,omitempty"`
-	// Decryption names the key for files encrypted with SOPS. Without it, such files are rejected. Since 0.2.1.
+	// Decryption names the key for files encrypted with SOPS. Without it, such files are rejected.
 	Decryption Decryption `json:"decryption,omitzero"`
-	// AllowNodeSettings lets commits change the settings of nodes. Since 0.2.4.
+	// AllowNodeSettings lets commits change the settings of nodes.
 	AllowNodeSettings bool `json:"allowNodeSettings,omitempty"`
 }
 
@@ -90,7 +90,7 @@ type GitSourceStatus struct {
 	Version string `json:"version,omitempty"`
 	// Objects is the number of objects in the applied commit.
 	Objects int `json:"objects,omitempty"`
-	// Services has the commit of each service, unless all have the applied one. Since 0.2.4.
+	// Services has the commit of each service, unless all have the applied one.
 	Services map[string]string `json:"services,omitempty"`
 	// Synced is the last request of warrenctl gitops sync that was carried out.
 	Synced string `json:"synced,omitempty"`
@@ -254,13 +254,13 @@ var gitSourceColumns = []meta.Column{
 // ShortCommit returns an abbreviated commit hash for people.
 func ShortCommit(hash string) string { return hash[:min(len(hash), 12)] }
 
-// Window is a time of the week at which changes are applied. Since 0.2.
+// Window is a time of the week at which changes are applied.
 type Window struct {
-	// Days are the days on which the window begins, like [Sat, Sun] or [Mon-Fri]. Default: all. Since 0.2.
+	// Days are the days on which the window begins, like [Sat, Sun] or [Mon-Fri]. Default: all.
 	Days []string `json:"days,omitempty"`
-	// From is the time of day at which the window begins, such as 22:00. Since 0.2.
+	// From is the time of day at which the window begins, such as 22:00.
 	From string `json:"from"`
-	// To is the time of day at which the window ends. If it is earlier than From, the window ends on the next day. Since 0.2.
+	// To is the time of day at which the window ends. If it is earlier than From, the window ends on the next day.
 	To string `json:"to"`
 }
 

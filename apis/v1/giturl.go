@@ -109,8 +109,7 @@ func (u GitURL) isValid() bool {
 	return false
 }
 
-// GitLimitPrefix begins the URL of a source that has only the rights of its project. The limit is part of the URL because
-// a manager of 0.2.5 can fetch no such address, whereas it would drop a new field and go on with all rights.
+// GitLimitPrefix begins the URL of a source that has only the rights of its project.
 const GitLimitPrefix = "project::"
 
 // IsLimited reports whether the source has only the rights of its project.

@@ -22,7 +22,7 @@ const (
 // PrefersCache reports whether an image that the cluster has is used without asking the registry.
 func (p PullPolicy) PrefersCache() bool { return p == PullIfNotPresent || p == PullNever }
 
-// Annotations about images. They are not fields of the spec: nodes of earlier releases accept them, and adding one replaces no tasks.
+// Annotations about images. They are not fields of the spec, so adding one replaces no tasks.
 const (
 	// AnnotationPullPolicy has the PullPolicy of a Service and its tasks. With a dot and a name appended, it has that of an init
 	// container or sidecar.

@@ -10,7 +10,7 @@ import (
 )
 
 // ImageCopy is an image that a user has imported, tagged, pulled or pinned. All managers keep a copy, so the image is not lost with a node.
-// The object is deleted when the image is removed, or when a manager needs the space and the image is not pinned. Since 0.2.
+// The object is deleted when the image is removed, or when a manager needs the space and the image is not pinned.
 type ImageCopy = meta.Resource[ImageCopySpec, ImageCopyStatus]
 
 // ImageCopySpec is written by the manager that takes the image.
@@ -21,7 +21,7 @@ type ImageCopySpec struct {
 	Digest string `json:"digest"`
 	// Imported is unset for an image that is kept only because a user has pulled or pinned it.
 	Imported bool `json:"imported,omitempty"`
-	// Pulled is set for an image that a user has pulled from its registry. Its digest follows the registry. Since 0.2.1.
+	// Pulled is set for an image that a user has pulled from its registry. Its digest follows the registry.
 	Pulled bool `json:"pulled,omitempty"`
 	// Pinned keeps managers from removing the image when their disks are nearly full.
 	Pinned bool `json:"pinned,omitempty"`

@@ -14,7 +14,7 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// Ingress routes HTTP and HTTPS requests to services by host name and path. Since 0.2.1.
+// Ingress routes HTTP and HTTPS requests to services by host name and path.
 type Ingress = meta.Resource[IngressSpec, IngressStatus]
 
 // IngressSpec says which requests go to which service, and on which nodes.
@@ -29,9 +29,9 @@ type IngressSpec struct {
 	// Nodes selects the nodes that serve the rules. Default: all.
 	Nodes NodeSelector `json:"nodes,omitzero"`
 	// TrustedProxies are the addresses and networks of proxies in front of the nodes. Their X-Forwarded-For and
-	// X-Forwarded-Proto name the client and its scheme. Default: none. Since 0.2.2.
+	// X-Forwarded-Proto name the client and its scheme. Default: none.
 	TrustedProxies []string `json:"trustedProxies,omitempty"`
-	// AccessLog makes each node keep the latest requests in memory. Since 0.2.2.
+	// AccessLog makes each node keep the latest requests in memory.
 	AccessLog bool `json:"accessLog,omitempty"`
 }
 
@@ -48,29 +48,29 @@ type IngressRule struct {
 	// Service is the name of the service whose ready tasks get the requests. It is required without ui.
 	Service string `json:"service,omitempty"`
 	// UI serves the page of warrenctl ui in place of a service, at the whole host and only on managers. Only admins
-	// may write an Ingress that has it. Since 0.2.6.
+	// may write an Ingress that has it.
 	UI *IngressUI `json:"ui,omitempty"`
 	// Port is one of the ports of the service. Default: its only TCP port, which the rule keeps if the service gets others.
 	Port int `json:"port,omitempty"`
 	// Protocol is the protocol between the ingress and the tasks: HTTP, H2C for HTTP/2 without TLS, or HTTPS, which
-	// accepts any certificate and needs release 0.2.5. Default HTTP, with H2C for gRPC requests.
+	// accepts any certificate. Default HTTP, with H2C for gRPC requests.
 	Protocol BackendProtocol `json:"protocol,omitempty"`
 
-	// Allow admits only clients with certain addresses. Since 0.2.2.
+	// Allow admits only clients with certain addresses.
 	Allow *IngressAllow `json:"allow,omitempty"`
-	// Redirect answers with a redirect, before any authentication. Since 0.2.2.
+	// Redirect answers with a redirect, before any authentication.
 	Redirect *IngressRedirect `json:"redirect,omitempty"`
-	// BasicAuth asks for a user name and a password. Since 0.2.2.
+	// BasicAuth asks for a user name and a password.
 	BasicAuth *IngressBasicAuth `json:"basicAuth,omitempty"`
-	// ForwardAuth asks another service whether to admit each request. Since 0.2.2.
+	// ForwardAuth asks another service whether to admit each request.
 	ForwardAuth *IngressForwardAuth `json:"forwardAuth,omitempty"`
-	// Rewrite changes the path that the service gets. Since 0.2.2.
+	// Rewrite changes the path that the service gets.
 	Rewrite *IngressRewrite `json:"rewrite,omitempty"`
-	// RequestHeaders changes the headers that the service gets, including Host. Since 0.2.2.
+	// RequestHeaders changes the headers that the service gets, including Host.
 	RequestHeaders *IngressHeaders `json:"requestHeaders,omitempty"`
-	// StickyCookie sends all requests of a browser to one task. Since 0.2.2.
+	// StickyCookie sends all requests of a browser to one task.
 	StickyCookie *IngressStickyCookie `json:"stickyCookie,omitempty"`
-	// ResponseHeaders changes the headers of all responses. Since 0.2.2.
+	// ResponseHeaders changes the headers of all responses.
 	ResponseHeaders *IngressHeaders `json:"responseHeaders,omitempty"`
 }
 
@@ -90,7 +90,7 @@ type BackendProtocol string
 const (
 	BackendHTTP BackendProtocol = "HTTP"
 	BackendH2C  BackendProtocol = "H2C"
-	// BackendHTTPS does not verify the certificates of the tasks. Since 0.2.5.
+	// BackendHTTPS does not verify the certificates of the tasks.
 	BackendHTTPS BackendProtocol = "HTTPS"
 )
 

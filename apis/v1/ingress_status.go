@@ -17,9 +17,9 @@ type IngressStatus struct {
 	ObservedSecrets map[string]int64 `json:"observedSecrets,omitempty"`
 	// Certificates are what nodes serve. A host keeps its certificate until there is another usable one.
 	Certificates []ServedCertificate `json:"certificates,omitempty"`
-	// Passwords are the versions of the Secrets of basicAuth that nodes use. Since 0.2.2.
+	// Passwords are the versions of the Secrets of basicAuth that nodes use.
 	Passwords []Source `json:"passwords,omitempty"`
-	// Addresses are those of the first few selected nodes that are Ready. Since 0.2.2.
+	// Addresses are those of the first few selected nodes that are Ready.
 	Addresses []string `json:"addresses,omitempty"`
 	// Challenges has the thumbprint of an ACME account for each host whose challenges nodes answer.
 	Challenges map[string]string `json:"challenges,omitempty"`
@@ -119,11 +119,11 @@ type NodeIngress struct {
 	// BadCertificates says why the node cannot use certificates, by the name of their source.
 	BadCertificates map[string]string `json:"badCertificates,omitempty"`
 	// WrongProtocols says what tasks do instead of speaking the protocol of their rule, by keys such as
-	// http://unifi:8443. Since 0.2.5.
+	// http://unifi:8443.
 	WrongProtocols map[string]string `json:"wrongProtocols,omitempty"`
-	// ClosedPorts has the ports at which no task of a service accepts connections, with the same keys. Since 0.2.6.
+	// ClosedPorts has the ports at which no task of a service accepts connections, with the same keys.
 	ClosedPorts map[string]ClosedPort `json:"closedPorts,omitempty"`
-	// UI says why the page of a rule with ui does not answer, or is "Starting". Since 0.2.6.
+	// UI says why the page of a rule with ui does not answer, or is "Starting".
 	UI string `json:"ui,omitempty"`
 }
 

@@ -24,7 +24,7 @@ func (s *IngressSpec) UIHost() string {
 	return ""
 }
 
-// onlyManagers is a constraint in the spec, so that all releases keep the page and its key from workers.
+// onlyManagers is the constraint that keeps the page and its key from workers.
 const onlyManagers = "node.role == manager"
 
 func (s *IngressSpec) defaultUI() {

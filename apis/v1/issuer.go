@@ -10,7 +10,7 @@ import (
 )
 
 // Issuer holds the key with which the cluster obtains certificates for Ingresses: the key of its own certificate authority, or of its account
-// at an ACME server. The leader creates it on first use, and it remains until an administrator deletes it. Since 0.2.1.
+// at an ACME server. The leader creates it on first use, and it remains until an administrator deletes it.
 type Issuer = meta.Resource[IssuerSpec, IssuerStatus]
 
 // IssuerSpec is immutable.

@@ -10,7 +10,7 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// Job runs tasks until a given number of them have succeeded. Since 0.2.1.
+// Job runs tasks until a given number of them have succeeded.
 type Job = meta.Resource[JobSpec, JobStatus]
 
 // JobSpec says what a job runs, and when it has succeeded or failed. The template, networks and completions cannot be changed,
@@ -34,19 +34,19 @@ type JobSpec struct {
 	Suspend bool `json:"suspend,omitempty"`
 	// Placement restricts the nodes on which the tasks run. Default: any node.
 	Placement Placement `json:"placement,omitzero"`
-	// Priority is like that of a service. A change applies to the tasks that are created after it. Default 0. Since 0.2.3.
+	// Priority is like that of a service. A change applies to the tasks that are created after it. Default 0.
 	Priority int `json:"priority,omitempty"`
-	// Eviction is like that of a service. A change applies to the tasks that are created after it. Default Auto. Since 0.2.4.
+	// Eviction is like that of a service. A change applies to the tasks that are created after it. Default Auto.
 	Eviction EvictionPolicy `json:"eviction,omitempty"`
 	// NodeLoss configures what happens to a task whose node is down. Default: it counts as failed after 5m, unless it can run on no other node.
 	NodeLoss *NodeLoss `json:"nodeLoss,omitempty"`
 	// Networks are the networks that the tasks join. Default: the network named default.
 	Networks []string `json:"networks,omitempty"`
-	// Egress is like that of a service. A change applies at once. Default: no limit. Since 0.2.6.
+	// Egress is like that of a service. A change applies at once. Default: no limit.
 	Egress *Egress `json:"egress,omitempty"`
-	// DependsOn lists services that must be up, and jobs that must have completed, before a task starts. Since 0.2.2.
+	// DependsOn lists services that must be up, and jobs that must have completed, before a task starts.
 	DependsOn []Dependency `json:"dependsOn,omitempty"`
-	// Debug makes the job look into a task or a node. Since 0.2.4.
+	// Debug makes the job look into a task or a node.
 	Debug *DebugTarget `json:"debug,omitempty"`
 }
 
@@ -70,7 +70,7 @@ type JobStatus struct {
 	// Held is set by a recovery of the cluster: the job may have got further after the backup, so it creates no more tasks.
 	Held bool `json:"held,omitempty"`
 	// FailedRun identifies what a failed job has run. The job starts over when that is corrected, or a retry is
-	// requested. Since 0.2.2.
+	// requested.
 	FailedRun string `json:"failedRun,omitempty"`
 	// Restores are the IDs of the restores of its volumes that the job has taken into account. Since 0.2.7.
 	Restores []string `json:"restores,omitempty"`

@@ -2,7 +2,7 @@ package v1
 
 import "warren.io/warren/apis/meta"
 
-// DebugTarget is what a job of warrenctl debug looks into. Since 0.2.4.
+// DebugTarget is what a job of warrenctl debug looks into.
 type DebugTarget struct {
 	// Node is where the job runs, even if that node is cordoned or drained.
 	Node string `json:"node"`

@@ -8,7 +8,7 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// LANInterface gives a task an address of its own on a local network of its node, through a macvlan link. Since 0.2.4.
+// LANInterface gives a task an address of its own on a local network of its node, through a macvlan link.
 type LANInterface struct {
 	// Address is the IPv4 address with the length of its subnet, such as 192.168.1.50/24.
 	Address string `json:"address"`
@@ -19,7 +19,7 @@ type LANInterface struct {
 	// MAC is the hardware address, such as 02:42:c0:a8:01:32. Default: derived from the address.
 	MAC string `json:"mac,omitempty"`
 	// Exclusive leaves the task no way out but its LANs: it cannot connect to nodes or through them, and publishes no
-	// ports. It still resolves names, and reaches the services of its networks. Since 0.2.5.
+	// ports. It still resolves names, and reaches the services of its networks.
 	Exclusive bool `json:"exclusive,omitempty"`
 }
 

@@ -2,7 +2,7 @@ package v1
 
 import "warren.io/warren/apis/meta"
 
-// Logging limits the log of each container of a task. Since 0.2.4.
+// Logging limits the log of each container of a task.
 type Logging struct {
 	// Disabled discards all output.
 	Disabled bool `json:"disabled,omitempty"`

@@ -8,7 +8,7 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// LogShipper is one node's part of a LogTarget. The leader creates it, and the node reports in it. Since 0.2.2.
+// LogShipper is one node's part of a LogTarget. The leader creates it, and the node reports in it.
 type LogShipper = meta.Resource[LogShipperSpec, LogShipperStatus]
 
 // LogShipperSpec is all that the node needs, even while it is disconnected.

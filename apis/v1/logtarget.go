@@ -13,7 +13,7 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// LogTarget makes each node send the logs of its tasks to a receiver, by OTLP/HTTP or syslog. Since 0.2.2.
+// LogTarget makes each node send the logs of its tasks to a receiver, by OTLP/HTTP or syslog.
 type LogTarget = meta.Resource[LogTargetSpec, LogTargetStatus]
 
 // LogTargetSpec says which logs are sent, where to, and how much.
@@ -31,7 +31,7 @@ type LogTargetSpec struct {
 	Include []string `json:"include,omitempty"`
 	// Exclude are workloads whose logs are not sent, even if they are included.
 	Exclude []string `json:"exclude,omitempty"`
-	// Audit makes each manager send its audit log, too. Since 0.2.4.
+	// Audit makes each manager send its audit log, too.
 	Audit bool `json:"audit,omitempty"`
 	// DailyBudget is how many bytes each node may exchange with the receiver in a day. Lines beyond it are dropped and
 	// counted, those of the noisiest workload first. Default 100Mi.

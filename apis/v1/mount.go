@@ -20,23 +20,23 @@ type Mount struct {
 	Config string `json:"config,omitempty"`
 	// Tmpfs mounts an empty directory in memory, which is removed with the task.
 	Tmpfs *Tmpfs `json:"tmpfs,omitempty"`
-	// EmptyDir mounts an empty directory on disk. It survives restarts of the containers, and is removed with the task. Since 0.2.1.
+	// EmptyDir mounts an empty directory on disk. It survives restarts of the containers, and is removed with the task.
 	EmptyDir *EmptyDir `json:"emptyDir,omitempty"`
 	// HostPath is a file or directory of the node. The node must allow it with warren run --allow-host-path. A file system that the node unmounts
 	// below this path disappears from the task too, unless the mount is ReadOnly.
 	// All nodes allow reading /etc/localtime and /etc/timezone.
 	HostPath string `json:"hostPath,omitempty"`
 	// SameOnAllNodes says that any node's HostPath will do, as with a network file system, a socket or a cache. Without
-	// it, a task that writes the path stays on its node, and waits while that is down. Since 0.2.2.
+	// it, a task that writes the path stays on its node, and waits while that is down.
 	SameOnAllNodes bool `json:"sameOnAllNodes,omitempty"`
 	// Key mounts a single key of a Secret or a Config as the file at Path.
 	Key string `json:"key,omitempty"`
-	// Optional mounts an empty directory while the Secret or Config does not exist, and nothing while Key does not exist. Since 0.2.1.
+	// Optional mounts an empty directory while the Secret or Config does not exist, and nothing while Key does not exist.
 	Optional bool `json:"optional,omitempty"`
 	// ReadOnly prevents the task from writing to the mount. Secrets and Configs are read-only unless they are Writable.
 	ReadOnly bool `json:"readOnly,omitempty"`
 	// Writable lets the tasks of a service change the files of a Secret or Config. The changes of a replica stay on the
-	// disk of its node, unencrypted. A file that changes in the source replaces the replica's version. Since 0.2.4.
+	// disk of its node, unencrypted. A file that changes in the source replaces the replica's version.
 	Writable bool `json:"writable,omitempty"`
 	// UID is the numeric owner of the files. Default: the user of the task.
 	UID *int64 `json:"uid,omitempty"`
@@ -50,14 +50,14 @@ type Mount struct {
 	Signal string `json:"signal,omitempty"`
 	// Template replaces {{ .Node.Name }}, {{ .Task.Name }}, {{ .Task.Slot }} and {{ .Service.Name }} in the files of a Config.
 	Template bool `json:"template,omitempty"`
-	// Share is the remote directory of a volume on a server. Warren sets it in tasks; it is ignored in a Service. Since 0.2.
+	// Share is the remote directory of a volume on a server. Warren sets it in tasks; it is ignored in a Service.
 	Share *Share `json:"share,omitempty"`
 	// Extract mounts one file or directory of the archive that is stored under Key, or the whole archive if it is ".". The archive is a
-	// gzip-compressed tar file with at most 32Mi in 10,000 entries. The entries keep their modes and numeric owners. Since 0.2.1.
+	// gzip-compressed tar file with at most 32Mi in 10,000 entries. The entries keep their modes and numeric owners.
 	Extract string `json:"extract,omitempty"`
-	// Seed fills a new local volume from an archive instead of from the image. It never changes a volume that has data. Since 0.2.1.
+	// Seed fills a new local volume from an archive instead of from the image. It never changes a volume that has data.
 	Seed VolumeSeed `json:"seed,omitzero"`
-	// NoCopy leaves a new volume empty instead of filling it with what the image has at the path. Since 0.2.1.
+	// NoCopy leaves a new volume empty instead of filling it with what the image has at the path.
 	NoCopy bool `json:"noCopy,omitempty"`
 }
 
@@ -65,7 +65,7 @@ type Mount struct {
 type Tmpfs struct {
 	// Size is the size limit, such as 64Mi. Default: half of the machine's memory, or the memory limit of the task.
 	Size meta.Bytes `json:"size,omitempty"`
-	// Percent is the size limit as a percentage of the machine's memory, instead of Size. Since 0.2.2.
+	// Percent is the size limit as a percentage of the machine's memory, instead of Size.
 	Percent int `json:"percent,omitempty"`
 }
 
@@ -134,8 +134,8 @@ func (m *Mount) ReadsTimeZone() bool {
 	return m.ReadOnly && (m.HostPath == "/etc/localtime" || m.HostPath == "/etc/timezone")
 }
 
-// RefusedHostPath returns the first host path of any container that a node does not allow, or "". A node that does not
-// report its paths refuses none. The result means nothing while a manager lacks FeatureHostPaths.
+// RefusedHostPath returns the first host path of any container that a node does not allow, or "". A node that has not
+// reported yet refuses none.
 func (t *TaskTemplate) RefusedHostPath(n *Node) string {
 	for m := range t.AllMounts() {
 		if m.HostPath == "" || m.ReadsTimeZone() {
@@ -143,7 +143,7 @@ func (t *TaskTemplate) RefusedHostPath(n *Node) string {
 		}
 		name := path.Clean(m.HostPath)
 		covers := func(dir string) bool { return strings.HasPrefix(name+"/", strings.TrimSuffix(dir, "/")+"/") }
-		if !slices.ContainsFunc(n.Status.HostPaths, covers) && Supports(n, FeatureHostPaths) {
+		if !slices.ContainsFunc(n.Status.HostPaths, covers) && n.Status.Version != "" {
 			return name
 		}
 	}

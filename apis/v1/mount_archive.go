@@ -6,11 +6,11 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// VolumeSeed refers to the initial content of a volume: an archive in a Secret, in the same format as for extract. Since 0.2.1.
+// VolumeSeed refers to the initial content of a volume: an archive in a Secret, in the same format as for extract.
 type VolumeSeed struct {
-	// Secret is the name of a Secret that holds the archive. Since 0.2.1.
+	// Secret is the name of a Secret that holds the archive.
 	Secret string `json:"secret,omitempty"`
-	// Key is the key under which the archive is stored. Since 0.2.1.
+	// Key is the key under which the archive is stored.
 	Key string `json:"key,omitempty"`
 }
 
@@ -24,7 +24,7 @@ const (
 const ArchiveTaskUser = "warren-task"
 
 // AnnotationAnonymousVolumes on a Service lists volumes, separated by spaces, that are those of its first replica only. The other
-// replicas get their own, and all are created on demand. One that exists with ManyWriters stays shared: release 0.2 made those, and
+// replicas get their own, and all are created on demand. One that exists with ManyWriters stays shared, since
 // every replica has its data there. It is no field, so that it replaces no task.
 const AnnotationAnonymousVolumes = "compose.warren.io/anonymous-volumes"
 

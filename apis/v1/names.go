@@ -9,8 +9,7 @@ import (
 )
 
 // AnnotationAllPorts with the value "true" makes a service reachable as a container of Docker is: its name has a virtual IP that leads
-// every port to its tasks, and to those that are not ready while none is. It goes before vip: None. It is not a field of the spec, so
-// that managers of earlier releases accept it; their nodes do what the spec says.
+// every port to its tasks, and to those that are not ready while none is. It goes before vip: None.
 const AnnotationAllPorts = "network.warren.io/all-ports"
 
 // HasAllPorts reports whether AnnotationAllPorts is in effect for a service. It needs tasks with a network namespace of their own.

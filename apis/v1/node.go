@@ -21,7 +21,7 @@ type NodeSpec struct {
 	// Role is the desired role of the node: manager or worker. Default: the role with which it joined.
 	Role Role `json:"role,omitempty"`
 	// ManagerMode is Full, Witness or Standby. A witness votes, but runs no tasks. A standby manager has the cluster's
-	// state, but no vote. Default: the present mode, which is Full at first. Since 0.2.2.
+	// state, but no vote. Default: the present mode, which is Full at first.
 	ManagerMode MemberMode `json:"managerMode,omitempty"`
 }
 
@@ -40,7 +40,7 @@ type NodeStatus struct {
 	OS   string `json:"os,omitempty"`
 	Arch string `json:"arch,omitempty"`
 	// Platforms are those of the images that the processor and the kernel can run, like linux/amd64/v2. Of an image with
-	// several, the node runs the first. Since 0.2.5.
+	// several, the node runs the first.
 	Platforms []string `json:"platforms,omitempty"`
 	// Hostname is the host name of the machine.
 	Hostname string `json:"hostname,omitempty"`
@@ -49,18 +49,17 @@ type NodeStatus struct {
 	// Version is the version of Warren.
 	Version string `json:"version,omitempty"`
 	// FallbackVersion is the version to which the node can go back while its upgrade is not confirmed. Until then, it
-	// counts as a node of that release. Since 0.2.2.
+	// counts as a node of that release.
 	FallbackVersion string `json:"fallbackVersion,omitempty"`
-	// Upgrade is the node's answer to UpgradeOrder. Since 0.2.2.
+	// Upgrade is the node's answer to UpgradeOrder.
 	Upgrade UpgradeReport `json:"upgrade,omitzero"`
-	// UpgradeOrder is the step of an Upgrade that the leader has asked the node to take. Since 0.2.2.
+	// UpgradeOrder is the step of an Upgrade that the leader has asked the node to take.
 	UpgradeOrder UpgradeOrder `json:"upgradeOrder,omitzero"`
-	// Reboot says whether the operating system wants a reboot, and is the node's answer to RebootOrder. Since 0.2.5.
+	// Reboot says whether the operating system wants a reboot, and is the node's answer to RebootOrder.
 	Reboot RebootReport `json:"reboot,omitzero"`
-	// RebootOrder is set while the node has the turn to reboot in its window. Since 0.2.5.
+	// RebootOrder is set while the node has the turn to reboot in its window.
 	RebootOrder RebootOrder `json:"rebootOrder,omitzero"`
-	// Features are what the node can do beyond release 0.2.1, sorted. They are left out while a manager runs 0.2.1 or
-	// an earlier release. Since 0.2.2.
+	// Features are the abilities that nodes of another release may ask for, sorted.
 	Features []Feature `json:"features,omitempty"`
 	// Role is the current role: manager or worker.
 	Role Role `json:"role,omitempty"`
@@ -69,22 +68,22 @@ type NodeStatus struct {
 	// Capacity is the total that tasks may reserve.
 	Capacity ResourceList `json:"capacity,omitzero"`
 
-	// Devices are the numbers of devices for tasks by class. CDI devices are also listed by their full names. Since 0.2.
+	// Devices are the numbers of devices for tasks by class. CDI devices are also listed by their full names.
 	Devices map[string]int `json:"devices,omitempty"`
-	// DeviceNames are aliases of CDI devices, like a serial number or all, with the names that they stand for. Since 0.2.
+	// DeviceNames are aliases of CDI devices, like a serial number or all, with the names that they stand for.
 	DeviceNames map[string][]string `json:"deviceNames,omitempty"`
 
 	// Images are complete on the node, so that tasks start without a registry. They are listed by name, like hello:1, and by digest,
-	// sorted. If there are very many, only the newest are listed. Since 0.2.
+	// sorted. If there are very many, only the newest are listed.
 	Images []string `json:"images,omitempty"`
 
-	// ImageOrders are the images that the leader has asked the node to download ahead of its tasks. Since 0.2.4.
+	// ImageOrders are the images that the leader has asked the node to download ahead of its tasks.
 	ImageOrders []ImageOrder `json:"imageOrders,omitempty"`
-	// ImageReports are the node's answers. Since 0.2.4.
+	// ImageReports are the node's answers.
 	ImageReports []ImageReport `json:"imageReports,omitempty"`
 
 	// Downloading is set while the node receives images from registries at a limited rate, which it shares with others that do so at the
-	// same time. Since 0.2.
+	// same time.
 	Downloading bool `json:"downloading,omitempty"`
 
 	// Identity is the SHA-256 of the public key with which the node joined, in hex; empty for the first manager.
@@ -103,65 +102,64 @@ type NodeStatus struct {
 	// Sees are nodes whose packets come from another endpoint than they know themselves, as behind a router. Managers report them.
 	Sees []Sighting `json:"sees,omitempty"`
 
-	// SealKey encrypts secrets for the node (X25519), in base64. The private key never leaves the node. Since 0.2.
+	// SealKey encrypts secrets for the node (X25519), in base64. The private key never leaves the node.
 	SealKey string `json:"sealKey,omitempty"`
 	// Locked is set on a manager that waits for the unlock key. It cannot decrypt secrets or sign certificates, but does everything
-	// else. Since 0.2.
+	// else.
 	Locked bool `json:"locked,omitempty"`
 
-	// DiskFull says which disk of the node is full. It is empty while there is room. Since 0.2.
+	// DiskFull says which disk of the node is full. It is empty while there is room.
 	DiskFull string `json:"diskFull,omitempty"`
-	// FullVolumes are the volumes whose disks are full, sorted. Since 0.2.4.
+	// FullVolumes are the volumes whose disks are full, sorted.
 	FullVolumes []string `json:"fullVolumes,omitempty"`
-	// DiskFault is why the node cannot write to its data directory now, or cannot run tasks at all. Since 0.2.2.
+	// DiskFault is why the node cannot write to its data directory now, or cannot run tasks at all.
 	DiskFault DiskFault `json:"diskFault,omitzero"`
-	// VolumesFault is why the node cannot write to its volume pool, or to a separate disk for volumes. Since 0.2.3.
+	// VolumesFault is why the node cannot write to its volume pool, or to a separate disk for volumes.
 	VolumesFault DiskFault `json:"volumesFault,omitzero"`
-	// PoolObstacle is why a new volume with a standby would get Plain storage on this node. Since 0.2.3.
+	// PoolObstacle is why a new volume with a standby would get Plain storage on this node.
 	PoolObstacle string `json:"poolObstacle,omitempty"`
-	// DiskFree is roughly the free space in the data directory. Only large changes are reported. Since 0.2.2.
+	// DiskFree is roughly the free space in the data directory. Only large changes are reported.
 	DiskFree meta.Bytes `json:"diskFree,omitempty"`
 
-	// Problems are faults of the machine that leave it able to run tasks, like a wrong clock. Since 0.2.3.
+	// Problems are faults of the machine that leave it able to run tasks, like a wrong clock.
 	Problems []string `json:"problems,omitempty"`
-	// CannotRestart is set while one of the problems would keep warren from starting again. Since 0.2.4.
+	// CannotRestart is set while one of the problems would keep warren from starting again.
 	CannotRestart bool `json:"cannotRestart,omitempty"`
 
-	// Shortages are what the tasks of the node share and is running out. Since 0.2.3.
+	// Shortages are what the tasks of the node share and is running out.
 	Shortages []Shortage `json:"shortages,omitempty"`
 
-	// Stopped is set while warren is stopped on purpose and has left its tasks running. Since 0.2.2.
+	// Stopped is set while warren is stopped on purpose and has left its tasks running.
 	Stopped bool `json:"stopped,omitempty"`
 
-	// Kept is the data on the node that no volume uses, oldest first. Since 0.2.1.
+	// Kept is the data on the node that no volume uses, oldest first.
 	Kept []KeptData `json:"kept,omitempty"`
 
-	// BackupFiles are the newest backups of volumes that can be read on the node now. Since 0.2.2.
+	// BackupFiles are the newest backups of volumes that can be read on the node now.
 	BackupFiles []BackupFile `json:"backupFiles,omitempty"`
 
 	// Homes are the slots, like shop-db/1, that have written a host path here. They return here when their service is created
-	// again. Since 0.2.1.
+	// again.
 	Homes []string `json:"homes,omitempty"`
 	// HostData lists the host paths that slots have written here. A new service that writes the same path runs here.
-	// Since 0.2.2.
 	HostData []HostData `json:"hostData,omitempty"`
 
-	// HostPaths are the files and directories of the node that tasks may mount, with all below them. Since 0.2.1.
+	// HostPaths are the files and directories of the node that tasks may mount, with all below them.
 	HostPaths []string `json:"hostPaths,omitempty"`
-	// Settings are those in force, with their sources. Since 0.2.4.
+	// Settings are those in force, with their sources.
 	Settings NodeSettingsStatus `json:"settings,omitzero"`
 
-	// Blocked lists the traffic of the node that its firewall or its network blocks. Since 0.2.1.
+	// Blocked lists the traffic of the node that its firewall or its network blocks.
 	Blocked []Blockage `json:"blocked,omitempty"`
 	// Firewalled lists the services with published ports at which the firewall of the node admits no other machine. That may be
 	// intended, so it is no fault of the node. Since 0.2.7.
 	Firewalled []Blockage `json:"firewalled,omitempty"`
-	// Overlaps are the networks of the machine that share addresses with those of the cluster. Since 0.2.2.
+	// Overlaps are the networks of the machine that share addresses with those of the cluster.
 	Overlaps []Overlap `json:"overlaps,omitempty"`
 
-	// Ingress is what the node serves of the Ingresses that select it. Since 0.2.1.
+	// Ingress is what the node serves of the Ingresses that select it.
 	Ingress *NodeIngress `json:"ingress,omitempty"`
-	// FloatingAddresses are those that select the node, and whether it holds them. Since 0.2.1.
+	// FloatingAddresses are those that select the node, and whether it holds them.
 	FloatingAddresses []NodeFloatingAddress `json:"floatingAddresses,omitempty"`
 
 	// State is Ready, Suspect or Down; empty until the agent of a new node has started.
@@ -172,7 +170,7 @@ type NodeStatus struct {
 	Conditions meta.Conditions `json:"conditions,omitempty"`
 }
 
-// HostData is a host path that a slot of a service has written. Since 0.2.2.
+// HostData is a host path that a slot of a service has written.
 type HostData struct {
 	// Path is the file or directory of the node.
 	Path string `json:"path"`
@@ -237,8 +235,7 @@ func IsOverdue(n *Node) bool {
 }
 
 // ConditionDuplicated of a Node is True while several machines claim to be this node, as after a disk was copied. One of them is
-// accepted, and the others are rejected. Its Reason is the ID of the accepted machine: nodes of earlier releases preserve conditions,
-// but not new fields.
+// accepted, and the others are rejected. Its Reason is the ID of the accepted machine.
 const ConditionDuplicated = "Duplicated"
 
 // ActiveMachine returns the ID of the accepted machine if several claim to be a node, or "".

@@ -15,7 +15,7 @@ type ImageOrder struct {
 	LastDigest string `json:"lastDigest,omitempty"`
 	// PullPolicy is that of the container.
 	PullPolicy PullPolicy `json:"pullPolicy,omitempty"`
-	// Platform is that of the template. Since 0.2.5.
+	// Platform is that of the template.
 	Platform string `json:"platform,omitempty"`
 	// Credentials names the Secret with the login for the registry.
 	Credentials string `json:"credentials,omitempty"`

@@ -9,7 +9,7 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// RebootReport says whether the operating system of a node wants a reboot, and how far that has come. Since 0.2.5.
+// RebootReport says whether the operating system of a node wants a reboot, and how far that has come.
 type RebootReport struct {
 	// Boot identifies the boot of the machine that the report is about.
 	Boot string `json:"boot,omitempty"`
@@ -42,7 +42,7 @@ const (
 	RebootRequested RebootState = "Requested" // an administrator has asked for a reboot, which needs no turn
 )
 
-// RebootOrder gives a node the turn to reboot. At most one node has it. Since 0.2.5.
+// RebootOrder gives a node the turn to reboot. At most one node has it.
 type RebootOrder struct {
 	// Boot is the boot that is to end.
 	Boot string `json:"boot,omitempty"`

@@ -12,7 +12,7 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// NodeSettingsRule gives settings to some nodes. Since 0.2.4.
+// NodeSettingsRule gives settings to some nodes.
 type NodeSettingsRule struct {
 	// Nodes selects the nodes. Default: all.
 	Nodes NodeSelector `json:"nodes,omitzero"`
@@ -20,7 +20,7 @@ type NodeSettingsRule struct {
 	Set NodeSettings `json:"set"`
 }
 
-// NodeSettings are the settings of a machine that the cluster can change. Since 0.2.4.
+// NodeSettings are the settings of a machine that the cluster can change.
 type NodeSettings struct {
 	// HostPaths are the files and directories that tasks may mount, with all below them.
 	HostPaths []string `json:"hostPaths,omitempty"`
@@ -31,7 +31,7 @@ type NodeSettings struct {
 	// RegistryCAs are more certificate authorities to trust for registries, in PEM.
 	RegistryCAs []string `json:"registryCAs,omitempty"`
 	// RegistryLogins name the Secret with the login for a registry, as REGISTRY=SECRET. Only admins can change or use such a
-	// Secret. Since 0.2.5.
+	// Secret.
 	RegistryLogins []string `json:"registryLogins,omitempty"`
 	// HTTPProxy is the URL of the proxy for HTTP, without a login.
 	HTTPProxy string `json:"httpProxy,omitempty"`
@@ -55,10 +55,10 @@ type NodeSettings struct {
 	IPv6Publish *bool `json:"ipv6Publish,omitempty"`
 	// IPv6Outbound lets tasks connect to IPv6 hosts.
 	IPv6Outbound *bool `json:"ipv6Outbound,omitempty"`
-	// Eviction is what the node does when memory or disk runs out. Default: auto. Since 0.2.5.
+	// Eviction is what the node does when memory or disk runs out. Default: auto.
 	Eviction EvictionMode `json:"eviction,omitempty"`
 	// RebootWindow is when the node reboots if its operating system asks for that, like Sun 03:00-05:00 Europe/Berlin.
-	// Default: never. Since 0.2.5.
+	// Default: never.
 	RebootWindow string `json:"rebootWindow,omitempty"`
 }
 
@@ -74,7 +74,7 @@ const (
 // SettingName names a field of NodeSettings as a flag does, like allow-host-path.
 type SettingName string
 
-// NodeSetting is one value of a setting. Since 0.2.4.
+// NodeSetting is one value of a setting.
 type NodeSetting struct {
 	// Name is that of the setting, like pull-rate.
 	Name SettingName `json:"name"`
@@ -84,7 +84,7 @@ type NodeSetting struct {
 	Source string `json:"source,omitempty"`
 }
 
-// NodeSettingsStatus is what a node has made of its settings. Since 0.2.4.
+// NodeSettingsStatus is what a node has made of its settings.
 type NodeSettingsStatus struct {
 	// Values are in force. Defaults are left out.
 	Values []NodeSetting `json:"values,omitempty"`

@@ -37,7 +37,7 @@ type UpgradeReport struct {
 	Attempt string `json:"attempt,omitempty"`
 	// State is Fetching, Refused, Staged, Trying, Passed, Failed, Reverted or Current.
 	State UpgradeState `json:"state,omitempty"`
-	// Reason is NotImported if the node has refused because no node has the release. Since 0.2.4.
+	// Reason is NotImported if the node has refused because no node has the release.
 	Reason string `json:"reason,omitempty"`
 	// Message gives the cause of Refused and Failed.
 	Message string `json:"message,omitempty"`
@@ -73,10 +73,10 @@ func HasUpgradeTurn(n *Node) bool {
 	switch st.UpgradeOrder.Step {
 	case UpgradeTry:
 		hasPassed := state == UpgradePassed && st.Version == st.UpgradeOrder.Version
-		return !hasEnded && !hasPassed && !Lacks(n, FeatureSelfUpgrade)
+		return !hasEnded && !hasPassed
 	case UpgradeRevert:
 		isBack := (hasEnded || state == UpgradeReverted) && st.FallbackVersion == ""
-		return !isBack && !Lacks(n, FeatureSelfUpgrade)
+		return !isBack
 	default:
 		return false
 	}

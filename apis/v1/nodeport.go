@@ -11,14 +11,13 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// NodePort publishes a port or a range of ports on nodes. It is separate from ServicePort because release 0.2 would ignore an address there
-// and open the port on all addresses. Since 0.2.1.
+// NodePort publishes a port or a range of ports on nodes. Unlike a ServicePort, it can name an address.
 type NodePort struct {
 	// TargetPort is the port on which the tasks listen.
 	TargetPort int `json:"targetPort"`
 	// HostPort is the port on the nodes. Default: the cluster chooses one from 30000 to 32767, and keeps it for the life of the service.
 	HostPort int `json:"hostPort,omitempty"`
-	// HostIP opens the port on this address only, such as 127.0.0.1, on the nodes that have the address. From release 0.2.6 on, "::" opens it on IPv6
+	// HostIP opens the port on this address only, such as 127.0.0.1, on the nodes that have the address. "::" opens it on IPv6
 	// only. Default: all addresses.
 	HostIP string `json:"hostIP,omitempty"`
 	// Count is the number of consecutive ports, starting at HostPort and TargetPort. Default 1.
@@ -36,7 +35,7 @@ const AnyIPv6 = "::"
 // IsIPv6Only reports whether the port is closed on IPv4.
 func (n NodePort) IsIPv6Only() bool { return n.HostIP == AnyIPv6 }
 
-// OpenPort is a NodePort with its number on the nodes. That is 0 if the cluster has none left to choose. Since 0.2.1.
+// OpenPort is a NodePort with its number on the nodes. That is 0 if the cluster has none left to choose.
 type OpenPort struct {
 	NodePort
 	// Chosen is set if the cluster has chosen the number.

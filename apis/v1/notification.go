@@ -13,7 +13,7 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// Notification posts the failures and recoveries of the cluster to a webhook. Since 0.2.1.
+// Notification posts the failures and recoveries of the cluster to a webhook.
 type Notification = meta.Resource[NotificationSpec, NotificationStatus]
 
 // NotificationSpec says what to post, and where.
@@ -34,10 +34,10 @@ type NotificationSpec struct {
 	// Delay is how long a failure or a recovery must last before it is posted. Whatever happens in that time goes into the same message. Default
 	// 30s.
 	Delay meta.Duration `json:"delay,omitempty"`
-	// Heartbeat is a periodic sign of life, so that a dead man's switch notices a site that cannot post. Since 0.2.2.
+	// Heartbeat is a periodic sign of life, so that a dead man's switch notices a site that cannot post.
 	Heartbeat NotificationHeartbeat `json:"heartbeat,omitzero"`
 	// LogLines is how many of its last log lines are sent with the failure of a service, a revision or a job, up to 50.
-	// Default: none, because logs may contain private data. Since 0.2.2.
+	// Default: none, because logs may contain private data.
 	LogLines int `json:"logLines,omitempty"`
 }
 
@@ -147,7 +147,7 @@ type Alert struct {
 	Message string `json:"message"`
 	// Revision is the commit, the number of the bundle, or the revision of the service, if any.
 	Revision string `json:"revision,omitempty"`
-	// Cause is the other object that explains a failure, such as the node of a service that is down. Since 0.2.2.
+	// Cause is the other object that explains a failure, such as the node of a service that is down.
 	Cause meta.Key `json:"cause,omitzero"`
 }
 

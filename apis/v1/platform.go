@@ -33,7 +33,7 @@ func PlatformVariants(platform string) []string {
 }
 
 // RunnablePlatforms returns the platforms of the images that a node can run. If it reports none, they are those that
-// release 0.2.4 runs on every processor of its architecture.
+// run on every processor of its architecture.
 func (s *NodeStatus) RunnablePlatforms() []string {
 	switch native := s.OS + "/" + s.Arch; {
 	case len(s.Platforms) > 0:

@@ -11,7 +11,7 @@ import (
 )
 
 // Project holds what an admin allows the users who are limited to the project of that name. A project exists without
-// it, and then has no grants and no ceiling. Since 0.2.6.
+// it, and then has no grants and no ceiling.
 type Project = meta.Resource[ProjectSpec, ProjectStatus]
 
 // ProjectSpec binds the workloads of the project, whoever writes them.

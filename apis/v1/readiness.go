@@ -16,11 +16,11 @@ type Readiness struct {
 	HTTP *HTTPCheck `json:"http,omitempty"`
 	// TCP opens a connection and closes it.
 	TCP *TCPCheck `json:"tcp,omitempty"`
-	// GRPC uses the gRPC health checking protocol. The status SERVING passes. Since 0.2.
+	// GRPC uses the gRPC health checking protocol. The status SERVING passes.
 	GRPC *GRPCCheck `json:"grpc,omitempty"`
-	// Exec runs a command in the task. Exit code 0 passes. Since 0.2.
+	// Exec runs a command in the task. Exit code 0 passes.
 	Exec *ExecCheck `json:"exec,omitempty"`
-	// Image runs the HEALTHCHECK of the image, with the image's timing except where it is set here. Since 0.2.
+	// Image runs the HEALTHCHECK of the image, with the image's timing except where it is set here.
 	Image bool `json:"image,omitempty"`
 	// Interval is the time between two checks. Checks are more frequent until the first one passes. Default 5s.
 	Interval *meta.Duration `json:"interval,omitempty"`
@@ -38,13 +38,13 @@ type HTTPCheck struct {
 	Path string `json:"path,omitempty"`
 	// Port is the port of the task, 1 to 65535.
 	Port int `json:"port"`
-	// Headers are additional request headers, such as Host: shop.example.org. Since 0.2.1.
+	// Headers are additional request headers, such as Host: shop.example.org.
 	Headers *HTTPHeaders `json:"headers,omitempty"`
-	// TLS uses HTTPS. The certificate is not verified. Since 0.2.1.
+	// TLS uses HTTPS. The certificate is not verified.
 	TLS bool `json:"tls,omitempty"`
 }
 
-// HTTPHeaders are the values of headers by name. Since 0.2.1.
+// HTTPHeaders are the values of headers by name.
 type HTTPHeaders map[string]string
 
 var headerName = meta.Pattern("^[-A-Za-z0-9!#$%&'*+.^_`|~]+$")
@@ -217,3 +217,6 @@ func (t *TaskTemplate) HasExecChecks() bool {
 	}
 	return false
 }
+
+// MaxRetries is the most retries of a check that a Compose file or an image gets.
+const MaxRetries = 100

@@ -10,7 +10,7 @@ import (
 )
 
 // Relay makes the managers dial out to a relay, through which users reach the cluster. There is at most one, named
-// "warren". It is made from a site token, and cannot be written in a manifest. Since 0.2.2.
+// "warren". It is made from a site token, and cannot be written in a manifest.
 type Relay = meta.Resource[RelaySpec, RelayStatus]
 
 // RelayName is the name of the one Relay.

@@ -14,7 +14,7 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// Revision is an earlier or the current template of a Service, to which it can be rolled back. Since 0.2.
+// Revision is an earlier or the current template of a Service, to which it can be rolled back.
 type Revision = meta.Resource[RevisionSpec, RevisionStatus]
 
 // RevisionSpec is written by the reconciler when the template of a Service changes.
@@ -31,7 +31,7 @@ type RevisionSpec struct {
 	RestartedAt string `json:"restartedAt,omitempty"`
 	// Sources are the Secrets and Configs that the tasks used, with versions for those whose change replaces tasks.
 	Sources []Source `json:"sources,omitempty"`
-	// Inputs is the digest in status.inputs of the service, where that differs from the hash. Since 0.2.1.
+	// Inputs is the digest in status.inputs of the service, where that differs from the hash.
 	Inputs string `json:"inputs,omitempty"`
 	// Template is the template of the tasks.
 	Template TaskTemplate `json:"template"`
@@ -81,8 +81,7 @@ func (r *RevisionSpec) Restore(s *Service) {
 }
 
 // AnnotationSettings on a Revision is the RevisionSettings of its service as JSON, from when the revision was last
-// numbered. An undo does not restore them, but warns if they have changed. It is not a field, because release 0.2.5
-// could then make no backup after a downgrade.
+// numbered. An undo does not restore them, but warns if they have changed.
 const AnnotationSettings = "warren.io/settings"
 
 // RecordSettings writes AnnotationSettings.

@@ -11,7 +11,7 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// Secret holds passwords, keys and tokens that services need. Since 0.2.
+// Secret holds passwords, keys and tokens that services need.
 type Secret = meta.Resource[SecretSpec, SecretStatus]
 
 // SecretSpec is written by users, who cannot read the values back.

@@ -28,34 +28,31 @@ type ServiceSpec struct {
 	Replicas *int `json:"replicas,omitempty"`
 	// Mode is Replicated or Global. Default Replicated.
 	Mode ServiceMode `json:"mode,omitempty"`
-	// Placement restricts the nodes on which the tasks run. Default: any node. Since 0.2.
+	// Placement restricts the nodes on which the tasks run. Default: any node.
 	Placement Placement `json:"placement,omitzero"`
 	// Priority says who gives way when nodes lack room: a task displaces those with a lower one. Changing it restarts no
-	// tasks. Default 0. Since 0.2.3.
+	// tasks. Default 0.
 	Priority int `json:"priority,omitempty"`
 	// Eviction is Auto or Never. Default Auto: a node that runs out of memory or disk may stop a task to protect the
-	// others. Changing it restarts no tasks. Since 0.2.4.
+	// others. Changing it restarts no tasks.
 	Eviction EvictionPolicy `json:"eviction,omitempty"`
 	// NodeLoss configures what happens to tasks whose node is down. Default: they are replaced at once.
 	NodeLoss *NodeLoss `json:"nodeLoss,omitempty"`
-	// Update configures how tasks are replaced after a change of the service. Since 0.2.
+	// Update configures how tasks are replaced after a change of the service.
 	Update *Update `json:"update,omitempty"`
 	// DependsOn lists services that must be up, and jobs that must have completed, before the tasks of this service
-	// start. Changing it restarts no tasks. Since 0.2.
+	// start. Changing it restarts no tasks.
 	DependsOn []Dependency `json:"dependsOn,omitempty"`
 	// Ports are the ports at which the service is reached by its name and its virtual IP. Changing them restarts no tasks.
 	Ports []ServicePort `json:"ports,omitempty"`
 	// Aliases are additional DNS names of the service. The name of a service takes precedence over an alias. Changing them restarts no tasks.
-	// Since 0.2.
 	Aliases []string `json:"aliases,omitempty"`
 	// TaskAliases are additional DNS names that resolve to the ready tasks instead of the virtual IP. Changing them restarts no tasks.
-	// Since 0.2.1.
 	TaskAliases []string `json:"taskAliases,omitempty"`
 	// PublishUnready makes the DNS names of tasks resolve before the tasks are ready, so that they can find each other. The virtual IP still
-	// routes to ready tasks only. Changing it restarts no tasks. Since 0.2.1.
+	// routes to ready tasks only. Changing it restarts no tasks.
 	PublishUnready bool `json:"publishUnready,omitempty"`
 	// NodePorts publishes ports on a single address, as ranges, or with numbers that the cluster chooses. Changing them restarts no tasks.
-	// Since 0.2.1.
 	NodePorts []NodePort `json:"nodePorts,omitempty"`
 	// VIP is Auto or None. Default Auto: a service with ports keeps a virtual IP for its whole life.
 	VIP VIPMode `json:"vip,omitempty"`
@@ -64,15 +61,15 @@ type ServiceSpec struct {
 	// Networks are the networks that the tasks join. Only tasks that share a network reach each other. Default: the network named default.
 	Networks []string `json:"networks,omitempty"`
 	// Egress limits what the tasks reach outside the cluster; see warrenctl help egress. A change applies at once, and
-	// restarts no task. Default: no limit. Since 0.2.6.
+	// restarts no task. Default: no limit.
 	Egress *Egress `json:"egress,omitempty"`
 	// DockerLabels are labels that the Docker socket shows beside the annotations of the service, for those with an empty
-	// value or a key that no annotation may have. Changing them restarts no tasks. Since 0.2.6.
+	// value or a key that no annotation may have. Changing them restarts no tasks.
 	DockerLabels map[string]string `json:"dockerLabels,omitempty"`
 }
 
 // AnnotationCompose marks a Service from a Compose file, and its tasks, which keep their data as Docker's containers do. It is not a
-// field of the spec: managers of earlier releases accept it, and adding it replaces no tasks.
+// field of the spec, so adding it replaces no tasks.
 const AnnotationCompose = "compose.warren.io/mode"
 
 // The values of AnnotationCompose.
@@ -109,7 +106,6 @@ type ServiceStatus struct {
 	Updated int `json:"updated"`
 	Ready   int `json:"ready"`
 	// Unready is the number of running tasks that are not ready, Completed the number with the current template that have succeeded.
-	// Since 0.2.
 	Unready   int `json:"unready,omitempty"`
 	Completed int `json:"completed,omitempty"`
 	// Count is the number in the name of the newest task. Names are never reused.
@@ -119,20 +115,20 @@ type ServiceStatus struct {
 	// PreviousImages are the image digests of at most 2 earlier templates, the latest first. The nodes keep these images, so a rollback needs no
 	// registry.
 	PreviousImages []string `json:"previousImages,omitempty"`
-	// PreviousContainerImages are the images of the init containers and sidecars of earlier templates, for the same reason. Since 0.2.
+	// PreviousContainerImages are the images of the init containers and sidecars of earlier templates, for the same reason.
 	PreviousContainerImages []string `json:"previousContainerImages,omitempty"`
-	// Rollout is the state of the last change of the template. Empty if there was none. Since 0.2.
+	// Rollout is the state of the last change of the template. Empty if there was none.
 	Rollout *Rollout `json:"rollout,omitempty"`
-	// Inputs are the Secrets and Configs that this status is about, if a change of any would replace tasks. Since 0.2.1.
+	// Inputs are the Secrets and Configs that this status is about, if a change of any would replace tasks.
 	Inputs *ServiceInputs `json:"inputs,omitempty"`
-	// Nodes are the nodes of the slots, in their order, for a service that stays where it has written a host path. Since 0.2.1.
+	// Nodes are the nodes of the slots, in their order, for a service that stays where it has written a host path.
 	Nodes []string `json:"nodes,omitempty"`
 	// ImageVolumes are the paths that images of the service have declared as volumes. Each slot has a Volume for each of them,
-	// unless the service mounts something there. Since 0.2.1.
+	// unless the service mounts something there.
 	ImageVolumes []string `json:"imageVolumes,omitempty"`
-	// Dependencies is about the entries of spec.dependsOn. Since 0.2.1.
+	// Dependencies is about the entries of spec.dependsOn.
 	Dependencies *DependencyStatus `json:"dependencies,omitempty"`
-	// Rebalance is the task that moves to a node with fewer tasks, and the moves that have failed. Since 0.2.1.
+	// Rebalance is the task that moves to a node with fewer tasks, and the moves that have failed.
 	Rebalance *Rebalance `json:"rebalance,omitempty"`
 	// Conditions: Available while all tasks are ready, "Updated" when all have the current template.
 	Conditions meta.Conditions `json:"conditions,omitempty"`
@@ -153,11 +149,11 @@ type Rollout struct {
 	Message string `json:"message,omitempty"`
 	// Serving is the hash of the template whose tasks get connections, if tasks of several templates are ready.
 	Serving string `json:"serving,omitempty"`
-	// Probation is set while failures of a complete update, or of a rollback, still count, see update.monitor. Since 0.2.1.
+	// Probation is set while failures of a complete update, or of a rollback, still count, see update.monitor.
 	Probation bool `json:"probation,omitempty"`
-	// Failed is set if the update is paused because it has failed. Since 0.2.1.
+	// Failed is set if the update is paused because it has failed.
 	Failed bool `json:"failed,omitempty"`
-	// Retry is about further attempts after a rollback. Since 0.2.2.
+	// Retry is about further attempts after a rollback.
 	Retry *Retry `json:"retry,omitempty"`
 }
 
@@ -172,9 +168,9 @@ type Retry struct {
 	Images []string `json:"images,omitempty"`
 	// ImageCredentials is the Secret with which they are pulled.
 	ImageCredentials string `json:"imageCredentials,omitempty"`
-	// Node is the one on which they did not fit. Since 0.2.5.
+	// Node is the one on which they did not fit.
 	Node string `json:"node,omitempty"`
-	// RoomNeeded is how much free disk space that node needs for the next attempt. Since 0.2.5.
+	// RoomNeeded is how much free disk space that node needs for the next attempt.
 	RoomNeeded meta.Bytes `json:"roomNeeded,omitempty"`
 }
 
@@ -203,17 +199,16 @@ type ServiceImage struct {
 	Digest string `json:"digest,omitempty"`
 	// Platforms are the platforms of the image, like linux/amd64.
 	Platforms []string `json:"platforms,omitempty"`
-	// Containers are the tags of init containers and sidecars with what they resolved to. Since 0.2.1.
+	// Containers are the tags of init containers and sidecars with what they resolved to.
 	Containers PinnedImages `json:"containers,omitempty"`
-	// Fallback says why a tag was resolved from the cache of the cluster, and not by its registry. Since 0.2.1.
+	// Fallback says why a tag was resolved from the cache of the cluster, and not by its registry.
 	Fallback string `json:"fallback,omitempty"`
 	// Before has what the tags meant for the service before this template, unless they are known to mean the same now.
-	// Since 0.2.5.
 	Before PinnedImages `json:"before,omitempty"`
 	// SupersededPulls are the revisions of ImageCopies whose tag the service has pinned to other content since. It does
-	// not go back to them when the pin is removed. Since 0.2.5.
+	// not go back to them when the pin is removed.
 	SupersededPulls []int64 `json:"supersededPulls,omitempty"`
-	// Healthcheck is the annotation images.warren.io/healthcheck as it was when the template was first used. Since 0.2.5.
+	// Healthcheck is the annotation images.warren.io/healthcheck as it was when the template was first used.
 	Healthcheck string `json:"healthcheck,omitempty"`
 }
 

@@ -9,7 +9,7 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// ServiceInputs are what the reconciler has seen of the Secrets and Configs of a service. Since 0.2.1.
+// ServiceInputs are what the reconciler has seen of the Secrets and Configs of a service.
 type ServiceInputs struct {
 	// Sources are those whose change replaces tasks, with their present versions.
 	Sources []Source `json:"sources"`
@@ -101,7 +101,7 @@ func ObservesSources(s *Service, get func(meta.Key) meta.Object) bool {
 			return o != nil && seen.Version < ContentVersion(o)
 		})
 	}
-	var digests []string // the leader runs release 0.2
+	var digests []string // the leader has not recorded any inputs yet
 	for _, key := range pinned {
 		o := get(key)
 		if o == nil {

@@ -9,7 +9,7 @@ import (
 )
 
 // Set is the desired state from a git repository, a bundle or a kiosk directory, and the progress of applying it. Its objects carry its name
-// in the label warren.io/set. Deleting a Set deletes none of them, but discards the revision to roll back to. Since 0.2.1.
+// in the label warren.io/set. Deleting a Set deletes none of them, but discards the revision to roll back to.
 type Set = meta.Resource[SetSpec, SetStatus]
 
 // SetSpec is written by the source of the set.
@@ -54,11 +54,11 @@ type SetVersion struct {
 	Request string `json:"request,omitempty"`
 	// Files describes the files from which the manifests were read.
 	Files SetFiles `json:"files,omitzero"`
-	// Whole applies it with the changes that have failed in earlier revisions. Since 0.2.4.
+	// Whole applies it with the changes that have failed in earlier revisions.
 	Whole bool `json:"whole,omitempty"`
-	// Partial is set if its manifests lack such changes. Since 0.2.4.
+	// Partial is set if its manifests lack such changes.
 	Partial bool `json:"partial,omitempty"`
-	// Steps say where its objects come from, if it is a mix of revisions. At most 200 are listed. Since 0.2.4.
+	// Steps say where its objects come from, if it is a mix of revisions. At most 200 are listed.
 	Steps []UndoStep `json:"steps,omitempty"`
 }
 
@@ -82,7 +82,7 @@ func (v SetVersion) About() string {
 	return v.Title + " of " + v.Author
 }
 
-// Same reports whether two revisions have the same manifests. Those that release 0.2 has applied are only known by name.
+// Same reports whether two revisions have the same manifests. Those without stored manifests are only known by name.
 func (v SetVersion) Same(other SetVersion) bool {
 	if v.Content == "" || other.Content == "" || v.Inherited || other.Inherited {
 		return v.Name != "" && v.Name == other.Name
@@ -94,7 +94,7 @@ func (v SetVersion) Same(other SetVersion) bool {
 type SetStatus struct {
 	// Observed is the number of the revision that the condition Applied is about.
 	Observed int64 `json:"observed,omitempty"`
-	// Downloading is set while the wanted revision waits for its images. Since 0.2.4.
+	// Downloading is set while the wanted revision waits for its images.
 	Downloading bool `json:"downloading,omitempty"`
 	// Applied is the revision that the cluster has, and AppliedAt since when.
 	Applied   SetVersion `json:"applied,omitzero"`
@@ -110,11 +110,11 @@ type SetStatus struct {
 	Changed map[string]string `json:"changed,omitempty"`
 	// Probations are those of earlier revisions that later ones have not ended, the oldest first.
 	Probations []SetProbation `json:"probations,omitempty"`
-	// ProbationEnd is when the probation of the applied revision ends at the earliest, if that is known. Since 0.2.4.
+	// ProbationEnd is when the probation of the applied revision ends at the earliest, if that is known.
 	ProbationEnd time.Time `json:"probationEnd,omitzero"`
-	// Origins are the revisions that have made the changes that are being judged, the oldest first. Since 0.2.4.
+	// Origins are the revisions that have made the changes that are being judged, the oldest first.
 	Origins []SetOrigin `json:"origins,omitempty"`
-	// Services has the revision of each service, unless all have the applied one. Since 0.2.4.
+	// Services has the revision of each service, unless all have the applied one.
 	Services map[string]string `json:"services,omitempty"`
 	// Trial is the trial of the applied revision, and Previous the revision that it has replaced. Previous stays without a trial until
 	// one that was not confirmed is taken back.
@@ -122,7 +122,7 @@ type SetStatus struct {
 	Previous *SetVersion `json:"previous,omitempty"`
 	// Failed are revisions that have failed, the latest first. They are only applied again on request.
 	Failed []SetFailure `json:"failed,omitempty"`
-	// Retry is about further attempts after the last rollback. Since 0.2.2.
+	// Retry is about further attempts after the last rollback.
 	Retry *Retry `json:"retry,omitempty"`
 	// Conditions: "Applied" while the cluster has the wanted revision, RolledOut once what the applied one has changed has run, Healthy
 	// while all services of the set serve, too, and Held while a failed revision cannot be rolled back.
@@ -136,7 +136,7 @@ type SetProbation struct {
 	// Good and Since are as in the status before that revision: the way back if one of them fails.
 	Good  SetVersion `json:"good,omitzero"`
 	Since int64      `json:"since,omitempty"`
-	// Kept is set if that revision has failed, and its rollback has kept these services. Since 0.2.4.
+	// Kept is set if that revision has failed, and its rollback has kept these services.
 	Kept bool `json:"kept,omitempty"`
 }
 
@@ -147,14 +147,14 @@ type SetFailure struct {
 	// Reason is a word, Message a sentence.
 	Reason  string `json:"reason,omitempty"`
 	Message string `json:"message,omitempty"`
-	// Cause is the service, job or Ingress that has failed, and Template the hash of that service's template. Since 0.2.2.
+	// Cause is the service, job or Ingress that has failed, and Template the hash of that service's template.
 	Cause    meta.Key `json:"cause,omitzero"`
 	Template string   `json:"template,omitempty"`
-	// Kept are the first of the objects that the rollback has left as this revision has them. Since 0.2.2.
+	// Kept are the first of the objects that the rollback has left as this revision has them.
 	Kept []string `json:"kept,omitempty"`
-	// Problem is the original failure, without what was done about it. Since 0.2.4.
+	// Problem is the original failure, without what was done about it.
 	Problem string `json:"problem,omitempty"`
-	// LeftOut is set if an earlier revision has failed, and this one was applied without those changes. Since 0.2.4.
+	// LeftOut is set if an earlier revision has failed, and this one was applied without those changes.
 	LeftOut bool `json:"leftOut,omitempty"`
 }
 

@@ -8,7 +8,7 @@ import (
 )
 
 // SetRevision holds the manifests of a revision of a Set, or a part of them, so that any leader can apply them or return to them without
-// the source. Since 0.2.1.
+// the source.
 type SetRevision = meta.Resource[SetRevisionSpec, SetRevisionStatus]
 
 // SetRevisionSpec is immutable. The parts of a revision, joined, are its objects as lines of JSON, compressed with gzip.

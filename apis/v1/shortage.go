@@ -2,7 +2,7 @@ package v1
 
 import "warren.io/warren/apis/meta"
 
-// Shortage is something that the tasks of a node share, and that is running out or just has. Since 0.2.3.
+// Shortage is something that the tasks of a node share, and that is running out or just has.
 type Shortage struct {
 	// Resource is memory, disk, inodes, processes, files or connections.
 	Resource SharedResource `json:"resource"`
@@ -20,10 +20,9 @@ type Shortage struct {
 	Message string `json:"message"`
 }
 
-// ShortagesOf returns the shortages of a node, which may be nil. Those of a node that is down are history, and so are
-// those that are left from before a downgrade.
+// ShortagesOf returns the shortages of a node, which may be nil. Those of a node that is down are history.
 func ShortagesOf(n *Node) []Shortage {
-	if n == nil || len(n.Status.Shortages) == 0 || n.Status.State == NodeDown || Lacks(n, FeatureShortages) {
+	if n == nil || len(n.Status.Shortages) == 0 || n.Status.State == NodeDown {
 		return nil
 	}
 	return n.Status.Shortages

@@ -61,7 +61,7 @@ type SignOnSession struct {
 }
 
 // RoleSignOn is the stored role, and that in the certificate, of somebody who has come by single sign-on. It gives no
-// rights by itself, so a manager of 0.2.5 refuses that user. SingleSignOn.Resolve has the real role.
+// rights by itself. SingleSignOn.Resolve has the real role.
 const RoleSignOn Role = "sso"
 
 // Limits of single sign-on.

@@ -10,21 +10,21 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-func TestNewer(t *testing.T) {
-	s := meta.New[Service]("web")
-	s.SetDefaults()
-	if got := UnsupportedFields(s, meta.FirstRelease); len(got) > 0 {
-		t.Errorf("defaults are stored that the first release does not know: %v", got)
+func TestUnsupportedFields(t *testing.T) {
+	vip, user := meta.New[VIP]("web"), meta.New[User]("prometheus")
+	if got := UnsupportedFields(vip, meta.LastRelease); len(got) > 0 {
+		t.Errorf("unknown in an empty VIP: %v", got)
 	}
-	s.Spec.Update, s.Spec.AllowPrivilegeEscalation = &Update{}, true
-	if got, want := UnsupportedFields(s, meta.FirstRelease), []string{"spec.allowPrivilegeEscalation", "spec.update"}; !slices.Equal(got, want) {
-		t.Errorf("newer than %s: %v, want %v", meta.FirstRelease, got, want)
-	}
-	if got, want := UnsupportedFields(meta.New[Secret]("db"), meta.FirstRelease), []string{"the kind Secret"}; !slices.Equal(got, want) {
-		t.Errorf("newer than %s: %v, want %v", meta.FirstRelease, got, want)
-	}
-	if got := UnsupportedFields(s, meta.Release); len(got) > 0 {
-		t.Errorf("newer than this release: %v", got)
+	vip.Spec.Firewall, user.Spec.Role = new(VIPFirewall), RoleMetrics
+	for o, want := range map[meta.Object]string{vip: "spec.firewall", user: "the role metrics"} {
+		if got := UnsupportedFields(o, meta.LastRelease); !slices.Equal(got, []string{want}) {
+			t.Errorf("%s: unknown to the last release: %v, want %s", o.Key(), got, want)
+		}
+		for _, release := range []string{meta.Release, "1.0"} {
+			if got := UnsupportedFields(o, release); len(got) > 0 {
+				t.Errorf("%s: unknown to %s: %v", o.Key(), release, got)
+			}
+		}
 	}
 }
 
@@ -71,23 +71,20 @@ func markedFields(release string) []string {
 }
 
 // The server keeps a field for older clients, and the scheduler keeps a task from older nodes, only if the field says since when it exists.
-// The lists in testdata never change; each release adds its own.
 func TestFieldsNameTheirRelease(t *testing.T) {
-	for _, release := range []string{"0.1", "0.2", "0.2.1", "0.2.2", "0.2.3", "0.2.4", "0.2.5", "0.2.6"} {
-		text, err := os.ReadFile("testdata/fields-" + release + ".txt")
-		if err != nil {
-			t.Fatal(err)
+	text, err := os.ReadFile("testdata/last-release.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	released, marked := strings.Fields(string(text)), markedFields(meta.LastRelease)
+	for _, name := range marked {
+		if !slices.Contains(released, name) {
+			t.Errorf(`the last release has no %s: end its comment with "Since %s.", and run go generate`, name, meta.Release)
 		}
-		released, marked := strings.Fields(string(text)), markedFields(release)
-		for _, name := range marked {
-			if !slices.Contains(released, name) {
-				t.Errorf(`release %s has no %s: end its comment with "Since %s.", and run go generate`, release, name, meta.Release)
-			}
-		}
-		for _, name := range released {
-			if !slices.Contains(marked, name) {
-				t.Errorf("release %s has %s, which is gone or names a later release", release, name)
-			}
+	}
+	for _, name := range released {
+		if !slices.Contains(marked, name) {
+			t.Errorf("the last release has %s, which is gone or names a later release", name)
 		}
 	}
 	for name, doc := range docs() {

@@ -74,7 +74,7 @@ func StateOfBundle(b *Bundle, set *Set) SourceState {
 	case number >= max(b.Status.Number, 1):
 		return ofSet
 	case own.Applied.Status != meta.True:
-	case b.Status.Objects > 0: // it was applied beside a manager of release 0.2, and nobody judges it
+	case b.Status.Objects > 0: // it was applied without a set, and nobody judges it
 		own.Healthy = meta.Condition{}
 	default:
 		own.Healthy = meta.Condition{Type: ConditionHealthy, Status: meta.True, Reason: "Running", Message: "it has only images"}

@@ -28,34 +28,34 @@ type TaskSpec struct {
 	ImageDigest string `json:"imageDigest,omitempty"`
 	// Platforms are the platforms of the image, like linux/amd64; empty while unknown.
 	Platforms []string `json:"platforms,omitempty"`
-	// Sources are the Secrets and Configs that the task uses, and their versions. Since 0.2.
+	// Sources are the Secrets and Configs that the task uses, and their versions.
 	Sources []Source `json:"sources,omitempty"`
-	// SlotVolumes are the volumes that belong to the slot of the task. Since 0.2.
+	// SlotVolumes are the volumes that belong to the slot of the task.
 	SlotVolumes []string `json:"slotVolumes,omitempty"`
 	// HostData are the host paths that earlier tasks of the slot have written. The task does not start on a machine that
-	// lacks this data. Since 0.2.2.
+	// lacks this data.
 	HostData []string `json:"hostData,omitempty"`
-	// Earlier is what the task runs again if the change that created it is not confirmed. Since 0.2.
+	// Earlier is what the task runs again if the change that created it is not confirmed.
 	Earlier *Earlier `json:"earlier,omitempty"`
-	// Tried is set instead if the trial replaces a run that had completed, such as a migration. Since 0.2.4.
+	// Tried is set instead if the trial replaces a run that had completed, such as a migration.
 	Tried *TriedRun `json:"tried,omitempty"`
-	// NetworkTask is the task of the service in networkOf, ipcOf or pidOf whose namespaces this one shares. Since 0.2.1.
+	// NetworkTask is the task of the service in networkOf, ipcOf or pidOf whose namespaces this one shares.
 	NetworkTask string `json:"networkTask,omitempty"`
-	// Job is the name of the job, if the task belongs to one. Since 0.2.1.
+	// Job is the name of the job, if the task belongs to one.
 	Job string `json:"job,omitempty"`
-	// Networks are the networks of the job. Since 0.2.1.
+	// Networks are the networks of the job.
 	Networks []string `json:"networks,omitempty"`
-	// Egress is that of the service or job. Like internal, it follows them while the task runs. Since 0.2.6.
+	// Egress is that of the service or job. Like internal, it follows them while the task runs.
 	Egress *Egress `json:"egress,omitempty"`
-	// DependsOn are the services that the task of a job waits for. Since 0.2.2.
+	// DependsOn are the services that the task of a job waits for.
 	DependsOn []Dependency `json:"dependsOn,omitempty"`
-	// Priority is the priority of the job. Since 0.2.3.
+	// Priority is the priority of the job.
 	Priority int `json:"priority,omitempty"`
-	// Eviction is that of the job. Since 0.2.4.
+	// Eviction is that of the job.
 	Eviction EvictionPolicy `json:"eviction,omitempty"`
-	// Debug is that of the job. Since 0.2.4.
+	// Debug is that of the job.
 	Debug *DebugTarget `json:"debug,omitempty"`
-	// Stop is why the task of a job has to end. Unlike a deleted task it keeps its status. Since 0.2.1.
+	// Stop is why the task of a job has to end. Unlike a deleted task it keeps its status.
 	Stop string `json:"stop,omitempty"`
 	// Node is where the task runs; empty until it is scheduled.
 	Node string `json:"node,omitempty"`
@@ -97,19 +97,19 @@ type TaskStatus struct {
 	// Restarts is the number of restarts, Failures the number of failures in a row.
 	Restarts int `json:"restarts"`
 	Failures int `json:"failures,omitempty"`
-	// Initialized is the number of init containers that have succeeded. Since 0.2.
+	// Initialized is the number of init containers that have succeeded.
 	Initialized int `json:"initialized,omitempty"`
 	// Reason is a word that says why the task is not ready, Message a sentence.
 	Reason  string `json:"reason,omitempty"`
 	Message string `json:"message,omitempty"`
 	// Pending says why no node was chosen yet, with one entry for each cause.
 	Pending []PendingReason `json:"pending,omitempty"`
-	// DisplacedBy is the pending task for which this one has to stop. Since 0.2.3.
+	// DisplacedBy is the pending task for which this one has to stop.
 	DisplacedBy string `json:"displacedBy,omitempty"`
 
-	// StopRequest is set by the reconciler while it waits to stop a task with an update lock. Since 0.2.4.
+	// StopRequest is set by the reconciler while it waits to stop a task with an update lock.
 	StopRequest StopRequest `json:"stopRequest,omitzero"`
-	// UpdateLock is reported only while something waits to stop the task. Since 0.2.4.
+	// UpdateLock is reported only while something waits to stop the task.
 	UpdateLock LockState `json:"updateLock,omitempty"`
 
 	// Released is set on a task that is being deleted when it gets no more connections and may be stopped.
@@ -118,30 +118,29 @@ type TaskStatus struct {
 	// ImageDigest is the digest of the running image, Platforms are its platforms.
 	ImageDigest string   `json:"imageDigest,omitempty"`
 	Platforms   []string `json:"platforms,omitempty"`
-	// ContainerImages are the tags of init containers and sidecars with what they resolved to. Since 0.2.1.
+	// ContainerImages are the tags of init containers and sidecars with what they resolved to.
 	ContainerImages PinnedImages `json:"containerImages,omitempty"`
-	// ImageFallback says why a tag was resolved from the cache of the cluster, and not by its registry. Since 0.2.1.
+	// ImageFallback says why a tag was resolved from the cache of the cluster, and not by its registry.
 	ImageFallback string `json:"imageFallback,omitempty"`
-	// RoomNeeded is how much free disk space the node needs, while an image of the task does not fit. Since 0.2.5.
+	// RoomNeeded is how much free disk space the node needs, while an image of the task does not fit.
 	RoomNeeded meta.Bytes `json:"roomNeeded,omitempty"`
-	// Warning is what impairs the running task now, although it may be ready. Since 0.2.2.
+	// Warning is what impairs the running task now, although it may be ready.
 	Warning TaskWarning `json:"warning,omitzero"`
 	// Address is the IP address of the task.
 	Address string `json:"address,omitempty"`
 	// Announced is the address, once all nodes know to which networks it belongs. A task on named networks waits for that if there are
-	// other nodes. Since 0.2.1.
+	// other nodes.
 	Announced string `json:"announced,omitempty"`
 	// Fence is a digest of the limits that the node enforces: internal, egress and the closed ranges of the cluster.
-	// Since 0.2.6.
 	Fence string `json:"fence,omitempty"`
-	// Devices are the devices that the task has now: paths on the node, or full names of CDI. Since 0.2.
+	// Devices are the devices that the task has now: paths on the node, or full names of CDI.
 	Devices []string `json:"devices,omitempty"`
-	// Unmounted are the paths that the image declares as volumes, and at which the task has no mount. Since 0.2.1.
+	// Unmounted are the paths that the image declares as volumes, and at which the task has no mount.
 	Unmounted []string `json:"unmounted,omitempty"`
 	// ExposedPorts are the ports that the image declares, like 80/tcp, for the Docker socket. They are reported only while
-	// the cluster has dockerAccess. Since 0.2.6.
+	// the cluster has dockerAccess.
 	ExposedPorts []string `json:"exposedPorts,omitempty"`
-	// ChangedFiles reports whether its replica has data on the node, in a writable Secret or Config. Since 0.2.4.
+	// ChangedFiles reports whether its replica has data on the node, in a writable Secret or Config.
 	ChangedFiles bool `json:"changedFiles,omitempty"`
 	// PID is the process ID of its first process on the node.
 	PID int `json:"pid,omitempty"`
@@ -153,7 +152,7 @@ type TaskStatus struct {
 	ExitReason string `json:"exitReason,omitempty"`
 }
 
-// TaskWarning is a problem of a running task that lasts for a time. Since 0.2.2.
+// TaskWarning is a problem of a running task that lasts for a time.
 type TaskWarning struct {
 	// Reason is ServerSilent if a file server does not answer, or FilesReplaced if new Secrets or Configs cannot be
 	// passed to the task.
@@ -192,8 +191,7 @@ func SameSlot(a, b *Task) bool {
 		a.Metadata.Owner.UID == b.Metadata.Owner.UID && a.Metadata.Name != b.Metadata.Name
 }
 
-// AnnotationTriedNodes on a Task lists the nodes that could not pull its image for earlier tasks of its slot, the latest one last. It
-// is not a field of the spec, since agents of earlier releases would drop it.
+// AnnotationTriedNodes on a Task lists the nodes that could not pull its image for earlier tasks of its slot, the latest one last.
 const AnnotationTriedNodes = "warren.io/tried-nodes"
 
 // TriedNodes returns the nodes in AnnotationTriedNodes.

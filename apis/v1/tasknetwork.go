@@ -10,7 +10,7 @@ import (
 const AnnotationSharedNetworkNode = "warren.io/shared-network-node"
 
 // AnnotationCreateHostPaths on a Service and its tasks lists host paths, one on each line, that a node creates as directories if they are
-// missing. It is not a field of the mounts: managers of earlier releases accept it, and adding it replaces no tasks.
+// missing. It is not a field of the mounts, so adding it replaces no tasks.
 const AnnotationCreateHostPaths = "mounts.warren.io/create-host-paths"
 
 // HostPathsToCreate returns the paths in AnnotationCreateHostPaths.

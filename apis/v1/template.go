@@ -15,10 +15,10 @@ import (
 type TaskTemplate struct {
 	// Image is an image reference, such as registry.example.org/web:1.2 or web@sha256:...
 	Image string `json:"image"`
-	// ImageCredentials is the name of a Secret with a login for the registry of the image. Since 0.2.
+	// ImageCredentials is the name of a Secret with a login for the registry of the image.
 	ImageCredentials string `json:"imageCredentials,omitempty"`
 	// Platform chooses the variant of the image, like linux/arm/v7 or linux/amd64/v3. Tasks run only on nodes that can run
-	// it. Default: the variant that suits the node. Since 0.2.5.
+	// it. Default: the variant that suits the node.
 	Platform string `json:"platform,omitempty"`
 	// Command replaces the entrypoint of the image.
 	Command []string `json:"command,omitempty"`
@@ -28,33 +28,32 @@ type TaskTemplate struct {
 	// from a Secret.
 	Env Env `json:"env,omitempty"`
 	// EnvFrom takes variables from Secrets, Configs and the task itself. Later entries override earlier ones, and Env overrides them all.
-	// Since 0.2.1.
 	EnvFrom []EnvSource `json:"envFrom,omitempty"`
 	// ExpandEnv expands $(NAME) in Command, Args and the values of Env when the task starts. NAME is a variable from EnvFrom or an earlier one in
-	// Env. $$ stands for $. An unknown name is left as written. Since 0.2.1.
+	// Env. $$ stands for $. An unknown name is left as written.
 	ExpandEnv bool `json:"expandEnv,omitempty"`
-	// EnvTemplates replaces templates such as {{.Node.Labels.till}} and {{.Task.Slot}} in the values of Env. Since 0.2.4.
+	// EnvTemplates replaces templates such as {{.Node.Labels.till}} and {{.Task.Slot}} in the values of Env.
 	EnvTemplates bool `json:"envTemplates,omitempty"`
 	// WorkingDir is the working directory, an absolute path. Default: that of the image.
 	WorkingDir string `json:"workingDir,omitempty"`
 	// User is "user", "uid", "user:group" or "uid:gid". Names are looked up in the image.
 	User string `json:"user,omitempty"`
-	// RunAsGroup is the numeric primary group, which replaces that of the user. Since 0.2.1.
+	// RunAsGroup is the numeric primary group, which replaces that of the user.
 	RunAsGroup *int64 `json:"runAsGroup,omitempty"`
-	// RunAsNonRoot rejects a task that would run as root, whether by User or by its image. Since 0.2.1.
+	// RunAsNonRoot rejects a task that would run as root, whether by User or by its image.
 	RunAsNonRoot bool `json:"runAsNonRoot,omitempty"`
 	// FSGroup is an additional group of all containers. The local volumes that they write, and their emptyDirs, are changed to that group, unless
-	// the top directory already belongs to it. Since 0.2.1.
+	// the top directory already belongs to it.
 	FSGroup *int64 `json:"fsGroup,omitempty"`
 	// SupplementalGroups are additional groups of the user, by name or number. Names are looked up in the image. Only the numeric ones apply to
-	// init containers and sidecars. Since 0.2.1.
+	// init containers and sidecars.
 	SupplementalGroups []Group `json:"supplementalGroups,omitempty"`
 	// Hostname is the host name inside the container. It may have templates such as {{.Node.Hostname}} and
 	// {{.Task.Slot}}. Default: the name of the task.
 	Hostname string `json:"hostname,omitempty"`
-	// HostnameOrdinal appends the number of the replica, counted from 0, to hostname: db-0, db-1. Since 0.2.1.
+	// HostnameOrdinal appends the number of the replica, counted from 0, to hostname: db-0, db-1.
 	HostnameOrdinal bool `json:"hostnameOrdinal,omitempty"`
-	// Domainname is the domain that follows the host name in the task's fully qualified name, which hostname -f prints. Since 0.2.1.
+	// Domainname is the domain that follows the host name in the task's fully qualified name, which hostname -f prints.
 	Domainname string `json:"domainname,omitempty"`
 	// Resources are the limits and reservations.
 	Resources Resources `json:"resources,omitzero"`
@@ -63,9 +62,9 @@ type TaskTemplate struct {
 	// Readiness is a check of whether a task can take requests. Default: a task is ready while its process runs.
 	Readiness *Readiness `json:"readiness,omitempty"`
 	// Startup is a check that must pass once before the other checks begin. A task that has not passed it by the end of its startPeriod is
-	// restarted as if it had crashed. Since 0.2.
+	// restarted as if it had crashed.
 	Startup *Readiness `json:"startup,omitempty"`
-	// Liveness is a check whose failure restarts the task as if it had crashed. Since 0.2.
+	// Liveness is a check whose failure restarts the task as if it had crashed.
 	Liveness *Readiness `json:"liveness,omitempty"`
 	// StopSignal is the signal that asks the process to exit, such as SIGTERM. Default: that of the image, else SIGTERM.
 	StopSignal string `json:"stopSignal,omitempty"`
@@ -73,70 +72,68 @@ type TaskTemplate struct {
 	StopGracePeriod *meta.Duration `json:"stopGracePeriod,omitempty"`
 	// ReadOnlyRootFilesystem allows writing only to /dev, /proc and mounts.
 	ReadOnlyRootFilesystem bool `json:"readOnlyRootFilesystem,omitempty"`
-	// AllowPrivilegeEscalation lets programs like sudo, su and ping gain privileges that the user of the task does not have. Since
-	// 0.2.
+	// AllowPrivilegeEscalation lets programs like sudo, su and ping gain privileges that the user of the task does not have.
 	AllowPrivilegeEscalation bool `json:"allowPrivilegeEscalation,omitempty"`
-	// Mounts adds volumes, secrets, configs, memory and files of the node to the file system of the task. Since 0.2.
+	// Mounts adds volumes, secrets, configs, memory and files of the node to the file system of the task.
 	Mounts []Mount `json:"mounts,omitempty"`
-	// Init runs a small init process as the parent of the program. It forwards signals and reaps zombies. Since 0.2.
+	// Init runs a small init process as the parent of the program. It forwards signals and reaps zombies.
 	Init bool `json:"init,omitempty"`
-	// ShmSize is the size of /dev/shm. Databases need more than the default of 64Mi. Since 0.2.
+	// ShmSize is the size of /dev/shm. Databases need more than the default of 64Mi.
 	ShmSize meta.Bytes `json:"shmSize,omitempty"`
 	// Ulimits limits what each process may use, such as nofile: 65536 or nproc: {soft: 100, hard: 200}. Default: 524288 open files, and no core
-	// files for tasks with secrets. Since 0.2.
+	// files for tasks with secrets.
 	Ulimits Ulimits `json:"ulimits,omitempty"`
-	// PreStop runs after the task has stopped getting new connections, and before it gets its stop signal. Since 0.2.
+	// PreStop runs after the task has stopped getting new connections, and before it gets its stop signal.
 	PreStop *PreStop `json:"preStop,omitempty"`
-	// UpdateLock lets the program defer updates, moves and reboots by creating /run/updates/lock. Since 0.2.4.
+	// UpdateLock lets the program defer updates, moves and reboots by creating /run/updates/lock.
 	UpdateLock *UpdateLock `json:"updateLock,omitempty"`
-	// APISocket serves the API at /run/warren/warren.sock, as far as the cluster's apiAccess allows. Since 0.2.4.
+	// APISocket serves the API at /run/warren/warren.sock, as far as the cluster's apiAccess allows.
 	APISocket bool `json:"apiSocket,omitempty"`
 	// DockerSocket is a path, such as /var/run/docker.sock, at which the main container gets a socket that serves the reading
-	// part of Docker's API. The cluster's dockerAccess must list the service. Since 0.2.6.
+	// part of Docker's API. The cluster's dockerAccess must list the service.
 	DockerSocket string `json:"dockerSocket,omitempty"`
 	// InitContainers are containers that run to completion, one after the other, before the task starts: the first time, and again after its
-	// machine was off. A failed one is restarted like the task. Since 0.2.
+	// machine was off. A failed one is restarted like the task.
 	InitContainers []Container `json:"initContainers,omitempty"`
-	// Sidecars are containers that start before the task and stop after it. The task is ready only while all of them run. Since 0.2.
+	// Sidecars are containers that start before the task and stop after it. The task is ready only while all of them run.
 	Sidecars []Container `json:"sidecars,omitempty"`
-	// Capabilities are the Linux capabilities of the programs. Default: those of Docker. Since 0.2.
+	// Capabilities are the Linux capabilities of the programs. Default: those of Docker.
 	Capabilities Capabilities `json:"capabilities,omitzero"`
-	// Privileged gives the task all rights of root on its node, and all devices. The cluster must allow it; see warrenctl help devices. Since 0.2.
+	// Privileged gives the task all rights of root on its node, and all devices. The cluster must allow it; see warrenctl help devices.
 	Privileged bool `json:"privileged,omitempty"`
-	// HostNetwork runs the task in the network namespace of its node. The cluster must allow it; see warrenctl help devices. Since 0.2.
+	// HostNetwork runs the task in the network namespace of its node. The cluster must allow it; see warrenctl help devices.
 	HostNetwork bool `json:"hostNetwork,omitempty"`
-	// Internal blocks the task's traffic out of the cluster: it can only reach tasks, services and nodes. Since 0.2.1.
+	// Internal blocks the task's traffic out of the cluster: it can only reach tasks, services and nodes.
 	Internal bool `json:"internal,omitempty"`
 	// NetworkOf is the name of another service. The tasks run in the network namespace of that service's first task, on the same node, and are
-	// replaced whenever that task is. Since 0.2.1.
+	// replaced whenever that task is.
 	NetworkOf string `json:"networkOf,omitempty"`
-	// LAN gives the task addresses of its own on local networks. The cluster must allow HostNetwork. Since 0.2.4.
+	// LAN gives the task addresses of its own on local networks. The cluster must allow HostNetwork.
 	LAN []LANInterface `json:"lan,omitempty"`
-	// HostIPC shares the node's shared memory and message queues. The cluster must allow Privileged. Since 0.2.4.
+	// HostIPC shares the node's shared memory and message queues. The cluster must allow Privileged.
 	HostIPC bool `json:"hostIPC,omitempty"`
-	// HostPID lets the task see and signal the node's processes. The cluster must allow Privileged. Since 0.2.4.
+	// HostPID lets the task see and signal the node's processes. The cluster must allow Privileged.
 	HostPID bool `json:"hostPID,omitempty"`
-	// IPCOf is like networkOf, for shared memory and message queues. Since 0.2.4.
+	// IPCOf is like networkOf, for shared memory and message queues.
 	IPCOf string `json:"ipcOf,omitempty"`
-	// PIDOf is like networkOf, for processes. Since 0.2.4.
+	// PIDOf is like networkOf, for processes.
 	PIDOf string `json:"pidOf,omitempty"`
-	// Devices requests devices of the node for the task, such as [{class: serial}]. Since 0.2.
+	// Devices requests devices of the node for the task, such as [{class: serial}].
 	Devices []DeviceRequest `json:"devices,omitempty"`
 	// DeviceCgroupRules let the task open devices by their numbers, such as "c 188:* rw". The cluster must allow
-	// Privileged. Since 0.2.4.
+	// Privileged.
 	DeviceCgroupRules []string `json:"deviceCgroupRules,omitempty"`
-	// Sysctls are kernel settings for this task only, such as net.core.somaxconn: 1024. Since 0.2.
+	// Sysctls are kernel settings for this task only, such as net.core.somaxconn: 1024.
 	Sysctls Sysctls `json:"sysctls,omitempty"`
 	// ExtraHosts are additional entries of /etc/hosts, as a list of NAME:ADDRESS or a map. The address host-gateway stands for the node.
-	// Since 0.2.
 	ExtraHosts ExtraHosts `json:"extraHosts,omitempty"`
-	// DNS configures how the task resolves names. Default: through its node, which knows the names of services and tasks. Since 0.2.
+	// DNS configures how the task resolves names. Default: through its node, which knows the names of services and tasks.
 	DNS DNS `json:"dns,omitzero"`
-	// TTY allocates a terminal, which some programs need for colours or prompts. Since 0.2.
+	// TTY allocates a terminal, which some programs need for colours or prompts.
 	TTY bool `json:"tty,omitempty"`
-	// Stdin keeps standard input open, without any data. Some programs exit when it is closed. Since 0.2.
+	// Stdin keeps standard input open, without any data. Some programs exit when it is closed.
 	Stdin bool `json:"stdin,omitempty"`
-	// Logging limits the size and the rate of each container's log. Since 0.2.4.
+	// Logging limits the size and the rate of each container's log.
 	Logging Logging `json:"logging,omitzero"`
 	// Labels are labels to add to the tasks and their containers.
 	Labels map[string]string `json:"labels,omitempty"`
@@ -148,10 +145,10 @@ type Resources struct {
 	Limits Limits `json:"limits,omitzero"`
 	// Reservations are the amounts that the scheduler sets aside on a node. The CPU reservation is also the task's weight under contention.
 	Reservations ResourceList `json:"reservations,omitzero"`
-	// CPUSet lists the processors on which the task may run, such as "0-2,5". Default: all. Since 0.2.4.
+	// CPUSet lists the processors on which the task may run, such as "0-2,5". Default: all.
 	CPUSet string `json:"cpuset,omitempty"`
 	// CPUShares is the task's weight under contention, from 2 to 262144, where a reservation of one core has 1024.
-	// It reserves nothing. Since 0.2.4.
+	// It reserves nothing.
 	CPUShares int64 `json:"cpuShares,omitempty"`
 }
 
@@ -159,7 +156,7 @@ type Resources struct {
 type Limits struct {
 	ResourceList
 	// Disk limits the files and logs of the task, such as 500Mi. Volumes and memory do not count. A task that exceeds it loses those files and is
-	// restarted as if it had crashed. Since 0.2.
+	// restarted as if it had crashed.
 	Disk meta.Bytes `json:"disk,omitempty"`
 }
 
@@ -171,7 +168,7 @@ type ResourceList struct {
 	Memory meta.Bytes `json:"memory,omitempty"`
 	// Pids is a number of processes and threads.
 	Pids int64 `json:"pids,omitempty"`
-	// Disk is space in the data directory of the node, like 5Gi. Since 0.2.2.
+	// Disk is space in the data directory of the node, like 5Gi.
 	Disk meta.Bytes `json:"disk,omitempty"`
 }
 
@@ -222,9 +219,9 @@ type EnvVar struct {
 	Name string `json:"name"`
 	// Value is the value of the variable.
 	Value string `json:"value" manifest:"optional"`
-	// Secret is the name of a Secret that holds the value. Since 0.2.
+	// Secret is the name of a Secret that holds the value.
 	Secret string `json:"secret,omitempty"`
-	// Key is the key under which the value is stored. Since 0.2.
+	// Key is the key under which the value is stored.
 	Key string `json:"key,omitempty"`
 }
 

@@ -18,9 +18,9 @@ type TokenSpec struct {
 	// Role is the role that the token grants: worker or manager for a machine; viewer, technician, operator or admin
 	// for a user; one of those four, or metrics, for a program.
 	Role Role `json:"role"`
-	// Project is the spec.project of the users who log in with the token, or the projects of a program. Since 0.2.3.
+	// Project is the spec.project of the users who log in with the token, or the projects of a program.
 	Project string `json:"project,omitempty"`
-	// ManagerMode is the spec.managerMode of the managers that join with the token. Since 0.2.2.
+	// ManagerMode is the spec.managerMode of the managers that join with the token.
 	ManagerMode MemberMode `json:"managerMode,omitempty"`
 	// User is the name of the user who can log in with the token. Default: whoever logs in chooses a new name.
 	User string `json:"user,omitempty"`
@@ -37,23 +37,22 @@ type TokenSpec struct {
 type TokenStatus struct {
 	// Used is how often it was used.
 	Used int `json:"used"`
-	// Expired is set once the token has expired. It stays so, even if a clock is set back. Since 0.2.1.
+	// Expired is set once the token has expired. It stays so, even if a clock is set back.
 	Expired bool `json:"expired,omitempty"`
 }
 
-// IsCredential reports whether a token is the credential of a program. To a manager before 0.2.5 it looks used up.
+// IsCredential reports whether a token is the credential of a program.
 func IsCredential(t *Token) bool { return t.Spec.isCredential() }
 
 func (s *TokenSpec) isCredential() bool { return s.Uses == 0 && s.Role.IsProgramRole() && s.User == "" }
 
 // NoExpiry returns spec.expires of a credential that does not expire.
-// A leader before 0.2.5 would delete one with the zero time.
 func NoExpiry() time.Time { return time.Date(2200, time.January, 1, 0, 0, 0, 0, time.UTC) }
 
 // TokenUsedUp reports whether a token has let in as many machines or users as it may. A credential has no such limit.
 func TokenUsedUp(t *Token) bool { return !IsCredential(t) && t.Status.Used >= t.Spec.Uses }
 
-// These are annotations, since managers of earlier releases would drop fields.
+// Annotations about who let whom in.
 const (
 	// AnnotationAuthor is who made a Token. On a User or a Node, it is the user whose token let it in.
 	AnnotationAuthor = "warren.io/author"
@@ -82,7 +81,7 @@ const (
 )
 
 // RoleMetrics is the role of a credential that can only discover and scrape metrics. No certificate has it.
-// An earlier release takes such a token for one that is used up.
+// The last release takes such a token for one that is used up.
 const RoleMetrics Role = "metrics"
 
 // IsProgramRole reports whether the credential of a program can have a role.

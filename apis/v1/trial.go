@@ -15,7 +15,7 @@ import (
 )
 
 // Trial is a change that is rolled back unless a user confirms it in time. The leader rolls it back, and so does each node that the change has
-// disconnected. Since 0.2.
+// disconnected.
 type Trial = meta.Resource[TrialSpec, TrialStatus]
 
 // TrialSpec is written in the same commit as the change.
@@ -56,9 +56,9 @@ const (
 type TrialStatus struct {
 	// Phase is empty during the trial, then Confirmed or TakenBack.
 	Phase TrialPhase `json:"phase,omitempty"`
-	// WaitsFor is a task whose update lock holds up the change. The time does not run meanwhile. Since 0.2.4.
+	// WaitsFor is a task whose update lock holds up the change. The time does not run meanwhile.
 	WaitsFor string `json:"waitsFor,omitempty"`
-	// Restarted is when the last such wait ended, and the time began anew. Since 0.2.4.
+	// Restarted is when the last such wait ended, and the time began anew.
 	Restarted time.Time `json:"restarted,omitzero"`
 	// Ended is when the trial ended, Message what was done.
 	Ended   time.Time `json:"ended,omitzero"`
@@ -298,14 +298,14 @@ type TriedRun struct {
 	Completed string `json:"completed"`
 }
 
-// Earlier is the state to which a task returns if it was created by a trial that has disconnected its node. Since 0.2.
+// Earlier is the state to which a task returns if it was created by a trial that has disconnected its node.
 type Earlier struct {
-	// Trial is the name of the trial. Since 0.2.
+	// Trial is the name of the trial.
 	Trial string `json:"trial"`
-	// Template is the earlier template of the service. Empty if there was no service. Since 0.2.
+	// Template is the earlier template of the service. Empty if there was no service.
 	Template *TaskTemplate `json:"template,omitempty"`
-	// ImageDigest is the digest of the earlier image. Since 0.2.
+	// ImageDigest is the digest of the earlier image.
 	ImageDigest string `json:"imageDigest,omitempty"`
-	// Sources are the Secrets and Configs of the earlier template, and their versions. Since 0.2.
+	// Sources are the Secrets and Configs of the earlier template, and their versions.
 	Sources []Source `json:"sources,omitempty"`
 }

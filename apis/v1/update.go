@@ -26,12 +26,12 @@ type Update struct {
 	// container. Time spent pulling images does not count. Default 10m.
 	ProgressDeadline *meta.Duration `json:"progressDeadline,omitempty"`
 	// Monitor is how long a revision stays on probation after its update. The revision fails if one of its tasks fails 5 times in a row,
-	// crashes 3 times with less than this time in between, or stops passing its readiness check for a minute. Default 5m; 0s turns it off. Since 0.2.1.
+	// crashes 3 times with less than this time in between, or stops passing its readiness check for a minute. Default 5m; 0s turns it off.
 	Monitor *meta.Duration `json:"monitor,omitempty"`
 	// FailureAction is what happens when an update fails: Rollback, Pause or Continue. Default: Rollback if the service has a check, else Pause.
 	FailureAction FailureAction `json:"failureAction,omitempty"`
 	// ForwardOnly keeps Warren from rolling the service back by itself, also with a repository, a bundle or the kiosk directory. It is for
-	// programs whose earlier versions would damage the data of later ones. Since 0.2.2.
+	// programs whose earlier versions would damage the data of later ones.
 	ForwardOnly bool `json:"forwardOnly,omitempty"`
 	// MaxFailureRatio is the fraction of tasks that may fail, from 0 to 1. Default 0.
 	MaxFailureRatio float64 `json:"maxFailureRatio,omitempty"`

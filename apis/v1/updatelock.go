@@ -13,13 +13,13 @@ const UpdateLockPath = "/run/updates/lock"
 // ReasonUpdateLock is the reason of the condition Updated while an update waits for the lock of a task.
 const ReasonUpdateLock = "UpdateLock"
 
-// UpdateLock lets a program defer its stop. Since 0.2.4.
+// UpdateLock lets a program defer its stop.
 type UpdateLock struct {
 	// Timeout is how long an update, a move or a reboot waits for the lock of a task. Default 1h.
 	Timeout *meta.Duration `json:"timeout,omitempty"`
 }
 
-// StopRequest asks the node of a task to take its update lock. Since 0.2.4.
+// StopRequest asks the node of a task to take its update lock.
 type StopRequest struct {
 	// Deadline is when the task is stopped even if it holds the lock, by the clock of the leader.
 	Deadline time.Time `json:"deadline,omitzero"`

@@ -10,7 +10,7 @@ import (
 )
 
 // Upgrade declares the version of Warren that all nodes are to run. There is at most one, named "warren".
-// If it is deleted before it is confirmed, the nodes go back. Since 0.2.2.
+// If it is deleted before it is confirmed, the nodes go back.
 type Upgrade = meta.Resource[UpgradeSpec, UpgradeStatus]
 
 // UpgradeName is the name of the one Upgrade.
@@ -166,7 +166,7 @@ func (s *UpgradeSpec) Default() {
 // Validate implements meta.Spec.
 func (s *UpgradeSpec) Validate(p *meta.Problems, at string) {
 	if !upgradeVersionPattern().MatchString(s.Version) {
-		p.Add(at+".version", "%q is not a version; write what warren --version prints, like 0.2.3", s.Version)
+		p.Add(at+".version", "%q is not a version; write what warren --version prints, like %s", s.Version, meta.Release)
 	}
 	if s.Image != "" {
 		checkImageReference(p, at+".image", s.Image)

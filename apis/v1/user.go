@@ -17,10 +17,10 @@ type UserSpec struct {
 	// project-operator.
 	Role Role `json:"role"`
 	// Project limits the user to the projects of these names, separated by commas. It limits a technician only in restarts
-	// and logs. "*" means all. Default: unchanged, and at first all. Since 0.2.3.
+	// and logs. "*" means all. Default: unchanged, and at first all.
 	Project string `json:"project,omitempty"`
 	// Key is the SHA-256 of a public key, in hex, whose holder may log in without a token. An administrator can create
-	// a user who has one. Default: unchanged. Since 0.2.2.
+	// a user who has one. Default: unchanged.
 	Key string `json:"key,omitempty"`
 }
 
@@ -32,9 +32,9 @@ type UserStatus struct {
 	LoggedIn time.Time `json:"loggedIn,omitzero"`
 	// Signer is the fingerprint of the authority that signed the newest certificate; empty if unknown.
 	Signer string `json:"signer,omitempty"`
-	// SignOn is the session of a user who has come by single sign-on, and has the role sso. Since 0.2.6.
+	// SignOn is the session of a user who has come by single sign-on, and has the role sso.
 	SignOn *SignOnSession `json:"signOn,omitempty"`
-	// Sessions are the keys that are valid for a limited time, such as those of the user's browsers. Since 0.2.6.
+	// Sessions are the keys that are valid for a limited time, such as those of the user's browsers.
 	Sessions *UserSessions `json:"sessions,omitempty"`
 }
 
@@ -86,8 +86,7 @@ const (
 	RoleTechnician Role = "technician"
 	RoleOperator   Role = "operator"
 
-	// A viewer or operator who is limited to projects has a role of its own, which managers before 0.2.6 refuse.
-	// They would ignore the project of the ordinary one.
+	// A viewer or operator who is limited to projects has a role of its own.
 	RoleProjectViewer   Role = "project-viewer"
 	RoleProjectOperator Role = "project-operator"
 )
@@ -122,8 +121,7 @@ func SplitProjects(projects string) []string {
 	return strings.Split(projects, ",")
 }
 
-// AllProjects is the project of a technician without a limit. It is stored, because a manager of 0.2.2 drops the field,
-// and that must not lift a limit.
+// AllProjects is the project of a technician without a limit. It is stored, so that an empty field lifts no limit.
 const AllProjects = "*"
 
 // AdminName is the name in the administrator's certificate that the first manager creates. There is no User of that name: the

@@ -25,7 +25,7 @@ type VIPSpec struct {
 	Ports    []ServicePort `json:"ports,omitempty"`
 	Affinity Affinity      `json:"affinity,omitempty"`
 	Networks []string      `json:"networks,omitempty"`
-	// Aliases are more names of the service. Since 0.2.
+	// Aliases are more names of the service.
 	Aliases []string `json:"aliases,omitempty"`
 	// Backends are the ready tasks, sorted by name.
 	Backends []Backend `json:"backends,omitempty"`
@@ -33,25 +33,23 @@ type VIPSpec struct {
 	// they are part of those, too.
 	Others []string `json:"others,omitempty"`
 	// AllPortsAddress is the virtual IP of a service with the annotation network.warren.io/all-ports. It is the same as address if that
-	// is set. Nodes of earlier releases would refuse most ports there, so they must not see it. Since 0.2.1.
+	// is set.
 	AllPortsAddress string `json:"allPortsAddress,omitempty"`
-	// Unready are the tasks that get the connections to allPortsAddress because none is ready. Since 0.2.1.
+	// Unready are the tasks that get the connections to allPortsAddress because none is ready.
 	Unready []Backend `json:"unready,omitempty"`
-	// Peers are the tasks of a service with publishUnready, ready or not. Names resolve to them instead of the backends. Since 0.2.1.
+	// Peers are the tasks of a service with publishUnready, ready or not. Names resolve to them instead of the backends.
 	Peers []Backend `json:"peers,omitempty"`
-	// NodePorts are those of the service, with their numbers. Since 0.2.1.
+	// NodePorts are those of the service, with their numbers.
 	NodePorts []OpenPort `json:"nodePorts,omitempty"`
-	// TaskAliases are those of the service. Since 0.2.1.
+	// TaskAliases are those of the service.
 	TaskAliases []string `json:"taskAliases,omitempty"`
 	// HostnamePrefix is the hostname of a service with hostnameOrdinal: with db, the task in slot 1 is called db-0.
-	// Since 0.2.1.
 	HostnamePrefix string `json:"hostnamePrefix,omitempty"`
-	// SourceNAT says which connections between tasks come from an allPortsAddress. Since 0.2.4.
+	// SourceNAT says which connections between tasks come from an allPortsAddress.
 	SourceNAT *SourceNAT `json:"sourceNAT,omitempty"`
 	// DefaultPort was the only TCP port of the service before it got others. Rules of Ingresses that name no port keep it.
-	// Since 0.2.4.
 	DefaultPort int `json:"defaultPort,omitempty"`
-	// LAN has the addresses of the service on local networks. Since 0.2.5.
+	// LAN has the addresses of the service on local networks.
 	LAN []LANInterface `json:"lan,omitempty"`
 	// Firewall is set if other machines could reach a port of the service, once all managers know it. Until then all ports
 	// count as earlier ones. Since 0.2.7.

@@ -11,7 +11,7 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// Volume is a directory that outlives the tasks that use it. Since 0.2.
+// Volume is a directory that outlives the tasks that use it.
 type Volume = meta.Resource[VolumeSpec, VolumeStatus]
 
 // VolumeSpec is written by users.
@@ -37,25 +37,25 @@ type VolumeSpec struct {
 	PerSlot bool `json:"perSlot,omitempty"`
 	// SlotOf is the PerSlot volume that this volume belongs to. Set it to create the volume of a slot with adopted data.
 	SlotOf string `json:"slotOf,omitempty"`
-	// Snapshots configures how often to take snapshots, and how many to keep. Since 0.2.
+	// Snapshots configures how often to take snapshots, and how many to keep.
 	Snapshots VolumeSnapshots `json:"snapshots,omitzero"`
-	// Backup configures how often to back up the volume, and where to. Since 0.2.
+	// Backup configures how often to back up the volume, and where to.
 	Backup VolumeBackup `json:"backup,omitzero"`
-	// Standby keeps a copy of the data on another node, which can take over. Since 0.2.2.
+	// Standby keeps a copy of the data on another node, which can take over.
 	Standby VolumeStandby `json:"standby,omitzero"`
 	// Owner is the user and group of the top directory, like "1000:1000", or "Task" for those of a task that could not
 	// write otherwise. It applies to a new volume, and to an empty one that its task cannot write. It never takes write
-	// access from the task's user or the image's. Default: as in the image. Since 0.2.6.
+	// access from the task's user or the image's. Default: as in the image.
 	Owner string `json:"owner,omitempty"`
-	// Mode is the permissions that the top directory gets with its owner, in octal. Default "0755". Since 0.2.6.
+	// Mode is the permissions that the top directory gets with its owner, in octal. Default "0755".
 	Mode string `json:"mode,omitempty"`
-	// Source is the directory on the server: server:/path for NFS, //server/share for CIFS. Since 0.2.
+	// Source is the directory on the server: server:/path for NFS, //server/share for CIFS.
 	Source string `json:"source,omitempty"`
-	// Options are mount options, like noatime,vers=4.1. Since 0.2.
+	// Options are mount options, like noatime,vers=4.1.
 	Options string `json:"options,omitempty"`
-	// Path is a subdirectory of the source. It is created if it does not exist. Default: the whole source. Since 0.2.
+	// Path is a subdirectory of the source. It is created if it does not exist. Default: the whole source.
 	Path string `json:"path,omitempty"`
-	// Credentials is the name of a Secret for CIFS with the keys username, password and optionally domain. Since 0.2.
+	// Credentials is the name of a Secret for CIFS with the keys username, password and optionally domain.
 	Credentials string `json:"credentials,omitempty"`
 }
 
@@ -92,17 +92,17 @@ type VolumeStatus struct {
 	// after larger changes.
 	Used meta.Bytes `json:"used,omitempty"`
 	Free meta.Bytes `json:"free,omitempty"`
-	// Enforced is set if the disk enforces size. Since 0.2.
+	// Enforced is set if the disk enforces size.
 	Enforced bool `json:"enforced,omitempty"`
-	// Conversion is the state of a move into the node's automatic pool. Since 0.2.3.
+	// Conversion is the state of a move into the node's automatic pool.
 	Conversion VolumeConversion `json:"conversion,omitzero"`
 	// Move is the state of a move to another node.
 	Move VolumeMove `json:"move,omitzero"`
-	// Step is work on the data that the tasks are stopped for. Since 0.2.1.
+	// Step is work on the data that the tasks are stopped for.
 	Step VolumeStep `json:"step,omitzero"`
-	// StepResult is how the last step ended. Since 0.2.1.
+	// StepResult is how the last step ended.
 	StepResult VolumeStepResult `json:"stepResult,omitzero"`
-	// Inherited has the records of the data that a step has last brought, in an internal format. Since 0.2.6.
+	// Inherited has the records of the data that a step has last brought, in an internal format.
 	Inherited string `json:"inherited,omitempty"`
 	// Checkpoint is the snapshot from before an update, until that has proved itself. Since 0.2.7.
 	Checkpoint VolumeCheckpoint `json:"checkpoint,omitzero"`
@@ -110,9 +110,9 @@ type VolumeStatus struct {
 	Replaced VolumeRestore `json:"replaced,omitzero"`
 	// Restored is the last restore of a snapshot. Since 0.2.7.
 	Restored VolumeRestore `json:"restored,omitzero"`
-	// Backup is the state of the scheduled backups. Since 0.2.
+	// Backup is the state of the scheduled backups.
 	Backup VolumeBackupStatus `json:"backup,omitzero"`
-	// Standby is the state of the copy on another node. Since 0.2.2.
+	// Standby is the state of the copy on another node.
 	Standby VolumeStandbyStatus `json:"standby,omitzero"`
 	// Conditions: Ready while the data is available, and Fits while it does not exceed size. The reason of Storage is
 	// Pool, Reflink, Plain or OwnDisk; on the last two, each copy and backup reads all of every changed file.
@@ -370,8 +370,7 @@ func (s *TaskSpec) References() (keys []meta.Key) {
 	return keys
 }
 
-// VolumeMove is the state of moving the data of a volume to another node. The data stays where it is until the copy is complete. Since
-// 0.2.
+// VolumeMove is the state of moving the data of a volume to another node. The data stays where it is until the copy is complete.
 type VolumeMove struct {
 	// Turn counts the decisions about moves of the volume. Reports of nodes are valid for one turn.
 	Turn int64 `json:"turn,omitempty"`

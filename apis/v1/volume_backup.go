@@ -7,35 +7,35 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// VolumeBackup schedules backups of a volume. Its node makes them, even when it is disconnected. Since 0.2.
+// VolumeBackup schedules backups of a volume. Its node makes them, even when it is disconnected.
 type VolumeBackup struct {
-	// Every is the interval, like 24h. Since 0.2.
+	// Every is the interval, like 24h.
 	Every meta.Duration `json:"every,omitempty"`
-	// Keep is the number of backups to keep. The oldest is removed when a new one is complete. Default 7. Since 0.2.
+	// Keep is the number of backups to keep. The oldest is removed when a new one is complete. Default 7.
 	Keep int `json:"keep,omitempty"`
-	// Directory is the directory for the backups on the volume's node. The node must allow it with warren run --allow-host-path. Since 0.2.
+	// Directory is the directory for the backups on the volume's node. The node must allow it with warren run --allow-host-path.
 	Directory string `json:"directory,omitempty"`
-	// Node is a node that stores the backups, instead of a directory. Since 0.2.
+	// Node is a node that stores the backups, instead of a directory.
 	Node string `json:"node,omitempty"`
-	// Passphrase refers to the passphrase that encrypts the backups. Since 0.2.
+	// Passphrase refers to the passphrase that encrypts the backups.
 	Passphrase BackupPassphrase `json:"passphrase,omitzero"`
 }
 
-// BackupPassphrase refers to a passphrase in a Secret. Since 0.2.
+// BackupPassphrase refers to a passphrase in a Secret.
 type BackupPassphrase struct {
-	// Secret is the name of a Secret that holds the passphrase. Since 0.2.
+	// Secret is the name of a Secret that holds the passphrase.
 	Secret string `json:"secret,omitempty"`
-	// Key is the key under which the passphrase is stored. Since 0.2.
+	// Key is the key under which the passphrase is stored.
 	Key string `json:"key,omitempty"`
 }
 
 // VolumeBackupStatus is the state of the scheduled backups.
 type VolumeBackupStatus struct {
-	// Time of the data in the last backup. Since 0.2.
+	// Time of the data in the last backup.
 	Time time.Time `json:"time,omitzero"`
-	// File with the last backup, on the node that stores it. Since 0.2.
+	// File with the last backup, on the node that stores it.
 	File string `json:"file,omitempty"`
-	// Conditions: BackedUp is True if the last backup succeeded. Since 0.2.
+	// Conditions: BackedUp is True if the last backup succeeded.
 	Conditions meta.Conditions `json:"conditions,omitempty"`
 }
 
@@ -50,7 +50,7 @@ const (
 	ReasonSameDisk = "SameDisk"
 )
 
-// BackupFile is the newest backup of a volume in a directory of a node. Since 0.2.2.
+// BackupFile is the newest backup of a volume in a directory of a node.
 type BackupFile struct {
 	// Data is the name and the UID of the volume, like db-17.
 	Data string `json:"data"`
@@ -108,11 +108,11 @@ func (b VolumeBackup) validate(p *meta.Problems, at string) {
 	}
 }
 
-// VolumeSnapshots schedules snapshots of a volume. Its node takes them, even when it is disconnected. Since 0.2.
+// VolumeSnapshots schedules snapshots of a volume. Its node takes them, even when it is disconnected.
 type VolumeSnapshots struct {
-	// Every is the interval, like 6h; at least 1m. Since 0.2.
+	// Every is the interval, like 6h; at least 1m.
 	Every meta.Duration `json:"every,omitempty"`
-	// Keep is the number of snapshots to keep. Manual ones do not count. Default 8. Since 0.2.
+	// Keep is the number of snapshots to keep. Manual ones do not count. Default 8.
 	Keep int `json:"keep,omitempty"`
 }
 

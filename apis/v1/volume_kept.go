@@ -8,15 +8,15 @@ import (
 )
 
 // KeptData is data on a node that no volume uses: that of a deleted volume, of a restore that was not completed, or of a volume
-// that the cluster has forgotten. Since 0.2.1.
+// that the cluster has forgotten.
 type KeptData struct {
 	// ID is the name of the volume and a number, like db-17.
 	ID string `json:"id"`
 	// Since is when the data was put aside.
 	Since time.Time `json:"since,omitzero"`
-	// Form is Stray for data that was never put aside, and Snapshots if only those are left. Since 0.2.1.
+	// Form is Stray for data that was never put aside, and Snapshots if only those are left.
 	Form KeptForm `json:"form,omitempty"`
-	// Records has the host names and versions of the services that have written the data, in an internal format. Since 0.2.6.
+	// Records has the host names and versions of the services that have written the data, in an internal format.
 	Records string `json:"records,omitempty"`
 }
 
@@ -29,7 +29,7 @@ const (
 	KeptSnapshots KeptForm = "Snapshots" // of data that has moved away
 )
 
-// VolumeStep is work on the data of a volume, during which no task may use it. Since 0.2.1.
+// VolumeStep is work on the data of a volume, during which no task may use it.
 type VolumeStep struct {
 	// Turn identifies the step. Later steps have higher numbers.
 	Turn int64 `json:"turn,omitempty"`
@@ -52,7 +52,7 @@ const (
 	ActionHold    VolumeAction = "Hold"    // only stop the tasks
 )
 
-// VolumeStepResult is what a node reports about a step. Since 0.2.1.
+// VolumeStepResult is what a node reports about a step.
 type VolumeStepResult struct {
 	// Turn and Data are those of the step.
 	Turn int64  `json:"turn,omitempty"`

@@ -11,15 +11,15 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// Share is a directory on a server, as the volume defined it when the task was created. Since 0.2.
+// Share is a directory on a server, as the volume defined it when the task was created.
 type Share struct {
-	// Driver, Source, Options, Path and Credentials are those of the volume. Since 0.2.
+	// Driver, Source, Options, Path and Credentials are those of the volume.
 	Driver      VolumeDriver `json:"driver"`
 	Source      string       `json:"source"`
 	Options     string       `json:"options,omitempty"`
 	Path        string       `json:"path,omitempty"`
 	Credentials string       `json:"credentials,omitempty"`
-	// Lease is set for the only writer: how long it may go on when no manager confirms its lease. Since 0.2.
+	// Lease is set for the only writer: how long it may go on when no manager confirms its lease.
 	Lease meta.Duration `json:"lease,omitempty"`
 }
 

@@ -8,19 +8,19 @@ import (
 )
 
 // VolumeStandby keeps a copy of a volume on another node. The copy is asynchronous: what was written since it was
-// made is lost with the volume's node. Since 0.2.2.
+// made is lost with the volume's node.
 type VolumeStandby struct {
-	// Every is the interval between copies, like 1m; at least 10s. Since 0.2.2.
+	// Every is the interval between copies, like 1m; at least 10s.
 	Every meta.Duration `json:"every,omitempty"`
 	// Node keeps the copy. While it has the volume itself, the volume's former node does. Default: a node on which the
-	// tasks of the volume can run. Since 0.2.2.
+	// tasks of the volume can run.
 	Node string `json:"node,omitempty"`
-	// Failover is Manual or Automatic. Default Manual: the standby takes over on warrenctl volume promote. Since 0.2.2.
+	// Failover is Manual or Automatic. Default Manual: the standby takes over on warrenctl volume promote.
 	Failover FailoverMode `json:"failover,omitempty"`
 	// MaxLoss is the longest period whose writes an automatic failover may lose. It is required for that, and at least
-	// 30s longer than every. Since 0.2.2.
+	// 30s longer than every.
 	MaxLoss meta.Duration `json:"maxLoss,omitempty"`
-	// LeaseDuration is how long writers go on without a renewal of their lease, from 6s to 20s. Default 20s. Since 0.2.4.
+	// LeaseDuration is how long writers go on without a renewal of their lease, from 6s to 20s. Default 20s.
 	LeaseDuration meta.Duration `json:"leaseDuration,omitempty"`
 }
 
@@ -50,76 +50,76 @@ const (
 const StandbyLeaseExpired = "the lease of the writers has expired"
 
 // VolumeStandbyStatus is written by the scheduler, Copy and MissingImages by the standby, and Writer by the volume's
-// node. Since 0.2.2.
+// node.
 type VolumeStandbyStatus struct {
-	// Node keeps the copy. Since 0.2.2.
+	// Node keeps the copy.
 	Node string `json:"node,omitempty"`
-	// Former is the previous standby, which keeps its last copy until node has a whole one. Since 0.2.3.
+	// Former is the previous standby, which keeps its last copy until node has a whole one.
 	Former string `json:"former,omitempty"`
-	// Turn grows whenever node, maxLoss or the volume's node changes. Since 0.2.2.
+	// Turn grows whenever node, maxLoss or the volume's node changes.
 	Turn int64 `json:"turn,omitempty"`
-	// MaxLoss is that of the spec while the cluster can fail over by itself. Writers then need a lease. Since 0.2.2.
+	// MaxLoss is that of the spec while the cluster can fail over by itself. Writers then need a lease.
 	MaxLoss meta.Duration `json:"maxLoss,omitempty"`
-	// Obstacle is why there is no standby, or why it could not take over as the spec asks. Since 0.2.2.
+	// Obstacle is why there is no standby, or why it could not take over as the spec asks.
 	Obstacle string `json:"obstacle,omitempty"`
-	// SilentSince is set while the standby is not Ready: copy is what it reported before. Since 0.2.2.
+	// SilentSince is set while the standby is not Ready: copy is what it reported before.
 	SilentSince time.Time `json:"silentSince,omitzero"`
-	// Images are those of the tasks that use the volume. The standby keeps them. Since 0.2.2.
+	// Images are those of the tasks that use the volume. The standby keeps them.
 	Images []string `json:"images,omitempty"`
-	// MissingImages are those that the standby does not have yet. Since 0.2.2.
+	// MissingImages are those that the standby does not have yet.
 	MissingImages []string `json:"missingImages,omitempty"`
-	// Left is the spec.node that the volume has left for its standby. It does not return there unasked. Since 0.2.2.
+	// Left is the spec.node that the volume has left for its standby. It does not return there unasked.
 	Left string `json:"left,omitempty"`
-	// Failover is the last time that a standby took over without the volume's node. Since 0.2.2.
+	// Failover is the last time that a standby took over without the volume's node.
 	Failover VolumeFailover `json:"failover,omitzero"`
-	// Copy is what the standby has. Since 0.2.2.
+	// Copy is what the standby has.
 	Copy StandbyCopy `json:"copy,omitzero"`
-	// Writer is what the volume's node guarantees. Since 0.2.2.
+	// Writer is what the volume's node guarantees.
 	Writer StandbyWriter `json:"writer,omitzero"`
 }
 
-// StandbyCopy is the report of a standby. It does not change while copies arrive on time. Since 0.2.2.
+// StandbyCopy is the report of a standby. It does not change while copies arrive on time.
 type StandbyCopy struct {
-	// Turn is the status.standby.turn that the report is for. Since 0.2.2.
+	// Turn is the status.standby.turn that the report is for.
 	Turn int64 `json:"turn,omitempty"`
-	// Within is set while copies arrive on time: the newest is never older than this. Since 0.2.2.
+	// Within is set while copies arrive on time: the newest is never older than this.
 	Within meta.Duration `json:"within,omitempty"`
-	// Time is set otherwise: the copy has all that was written before it. Without both there is no copy. Since 0.2.2.
+	// Time is set otherwise: the copy has all that was written before it. Without both there is no copy.
 	Time time.Time `json:"time,omitzero"`
 	// Set is the same number for volumes whose copies are from one instant, or 0. Since 0.2.7.
 	Set int64 `json:"set,omitempty"`
-	// Outdated means that the volume's node has told the standby that it writes beyond maxLoss. Since 0.2.2.
+	// Outdated means that the volume's node has told the standby that it writes beyond maxLoss.
 	Outdated bool `json:"outdated,omitempty"`
-	// Message is why the last copy has failed. Since 0.2.2.
+	// Message is why the last copy has failed.
 	Message string `json:"message,omitempty"`
 }
 
-// StandbyWriter is the report of the volume's node for automatic failover. Since 0.2.2.
+// StandbyWriter is the report of the volume's node for automatic failover.
 type StandbyWriter struct {
-	// Turn is the status.standby.turn in which the node lets nothing write the volume without a lease. Since 0.2.2.
+	// Turn is the status.standby.turn in which the node lets nothing write the volume without a lease.
 	Turn int64 `json:"turn,omitempty"`
-	// Unleased are tasks that were started without a lease. Those of services are replaced. Since 0.2.2.
+	// Unleased are tasks that were started without a lease. Those of services are replaced.
 	Unleased []string `json:"unleased,omitempty"`
 	// Behind is set while the standby may lack more than maxLoss. It is another number each time, and negative
-	// until the standby has copied the data that a restore or reset has put in place. Since 0.2.2.
+	// until the standby has copied the data that a restore or reset has put in place.
 	Behind int64 `json:"behind,omitempty"`
 	// Lost is the last status.standby.turn in which a snapshot took the place of lost data, unless the standby has kept
-	// its copy in that turn. A copy from then or earlier is kept before it is brought up to date. Since 0.2.3.
+	// its copy in that turn. A copy from then or earlier is kept before it is brought up to date.
 	Lost int64 `json:"lost,omitempty"`
 	// Delegation is positive while the node takes leases only from the standby, which then knows when the last one ends.
-	// It is another number each time, and is negated when the node turns to the managers again. Since 0.2.4.
+	// It is another number each time, and is negated when the node turns to the managers again.
 	Delegation int64 `json:"delegation,omitempty"`
 }
 
-// VolumeFailover records that a standby took over without the volume's node. Since 0.2.2.
+// VolumeFailover records that a standby took over without the volume's node.
 type VolumeFailover struct {
-	// Turn is the move.turn of the failover. Data from before it is never overwritten or removed. Since 0.2.2.
+	// Turn is the move.turn of the failover. Data from before it is never overwritten or removed.
 	Turn int64 `json:"turn,omitempty"`
-	// From is the node that had the volume. Since 0.2.2.
+	// From is the node that had the volume.
 	From string `json:"from,omitempty"`
-	// Time is when the standby took over. Since 0.2.2.
+	// Time is when the standby took over.
 	Time time.Time `json:"time,omitzero"`
-	// CopyTime is the time of its copy. What was written later is only on the former node. Since 0.2.2.
+	// CopyTime is the time of its copy. What was written later is only on the former node.
 	CopyTime time.Time `json:"copyTime,omitzero"`
 }
 

@@ -11,8 +11,7 @@ const (
 	StorageOwnDisk VolumeStorage = "OwnDisk" // it cannot, since the volume is a mounted disk with no place for clones
 )
 
-// ConditionStorage has the VolumeStorage as its reason. It is no field, since every volume has it: after a downgrade,
-// release 0.2.2 could not back up a field that it does not know.
+// ConditionStorage has the VolumeStorage as its reason.
 const ConditionStorage = "Storage"
 
 // Storage returns what the data is on, or "" if its node has not said.
@@ -21,7 +20,7 @@ func (s *VolumeStatus) Storage() VolumeStorage {
 }
 
 // VolumeConversion is the state of a VolumeOperation of type Convert. The node first copies the data while the tasks
-// run, and then the rest during a step of the action Hold. Since 0.2.3.
+// run, and then the rest during a step of the action Hold.
 type VolumeConversion struct {
 	// Operation is the UID of the operation.
 	Operation int64 `json:"operation,omitempty"`

@@ -9,14 +9,14 @@ import (
 )
 
 // VolumeOperation is a one-time operation on the data of a volume. The warrenctl volume verbs create it, so that they never change a spec that
-// a manifest owns. It is deleted a day after it has ended. Since 0.2.1.
+// a manifest owns. It is deleted a day after it has ended.
 type VolumeOperation = meta.Resource[VolumeOperationSpec, VolumeOperationStatus]
 
 // VolumeOperationSpec is written by whoever asks for the operation.
 type VolumeOperationSpec struct {
 	// Volume is the name of the volume.
 	Volume string `json:"volume"`
-	// Type is Restore, Reset, Move, Backup, Promote or, from release 0.2.3 on, Convert.
+	// Type is Restore, Reset, Move, Backup, Promote or Convert.
 	Type VolumeOperationType `json:"type"`
 	// Node is where the data is to be afterwards. A Backup has none.
 	Node string `json:"node,omitempty"`

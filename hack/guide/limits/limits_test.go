@@ -95,7 +95,7 @@ var enforcedBy = map[string]string{
 	"Steps of a canary":                       "apis/v1.MaxUpdateSteps",
 	"Tasks that an update replaces at once":   "apis/v1.MaxParallelism",
 	"minHealthyTime and monitor of an update": "apis/v1.MaxHealthyTime",
-	"stopGracePeriod":                         "apis/v1.MaxStopGrace",
+	"stopGracePeriod":                         "apis/v1.maxGracePeriod",
 	"Wait for requests before a stop signal":  "controllers/agent/tasks.maxRequestWait",
 	"Command of a check":                      "apis/v1.MaxCheckCommand",
 	"Path of an HTTP check":                   "apis/v1.MaxCheckPath",

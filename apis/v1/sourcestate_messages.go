@@ -7,11 +7,10 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// The reasons Refused and Unconfirmed each stand for two cases, and released clients depend on both reasons. What tells
-// the cases apart is where a message was copied from. Only SyncFailed depends on the wording.
+// The reasons Refused and Unconfirmed each stand for two cases. What tells them apart is where a message was copied
+// from. Only SyncFailed depends on the wording, which nodes and clients therefore have to agree on.
 
-// SyncFailed returns the condition that a GitSource has while a request of warrenctl gitops sync was tried, but not carried out. It is
-// no field, because managers of release 0.2 know conditions, but cannot back up new fields.
+// SyncFailed returns the condition that a GitSource has while a request of warrenctl gitops sync was tried, but not carried out.
 func SyncFailed(request string) meta.Condition {
 	return meta.Condition{Type: "Synced", Status: meta.False, Reason: "Failed", Message: "the request of " + request + " is tried again"}
 }
@@ -31,9 +30,3 @@ func quotesFailure(c meta.Condition, failures []FailedRevision) bool {
 func quotes(c, original meta.Condition) bool { return strings.HasPrefix(c.Message, original.Message) }
 
 func isCopyOf(c, original meta.Condition) bool { return c.Message == original.Message }
-
-// SetIsOutdated reports whether a leader of release 0.2, which knows no sets, has applied another revision of a repository.
-func SetIsOutdated(set *Set, of *GitSource) bool {
-	applied := of.Metadata.Annotations[AnnotationAppliedRevision]
-	return applied != "" && applied != set.Status.Applied.Name && (set.Spec.Wanted.Number != 0 || set.Status.Applied.Number != 0)
-}

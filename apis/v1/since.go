@@ -3,12 +3,13 @@ package v1
 import (
 	_ "embed"
 	"reflect"
+	"slices"
 	"sync"
 
 	"warren.io/warren/apis/meta"
 )
 
-// newerFields are the fields of all specs that came after the first release, by kind.
+// newerFields are the fields of all specs that came after the last release, by kind.
 var newerFields = sync.OnceValue(func() map[string]meta.NewerFields {
 	out := map[string]meta.NewerFields{}
 	for _, k := range Kinds {
@@ -27,13 +28,33 @@ func UnsupportedFields(o meta.Object, release string) []string {
 		return []string{"the kind " + o.Key().Kind}
 	}
 	unknown := newerFields()[o.Key().Kind].UnknownTo(reflect.ValueOf(o.SpecOf()), "spec", release)
-	if n, ok := o.(*Notification); ok {
-		unknown = append(unknown, n.Spec.topicsUnknownTo(release)...)
+	if meta.IsOlder(release, meta.Release) {
+		unknown = append(unknown, newerValues(o)...)
 	}
-	if op, ok := o.(*VolumeOperation); ok && op.Spec.Type == OperationConvert && !meta.Supports(release, "Since 0.2.3.") {
-		unknown = append(unknown, "the type Convert")
+	return unknown
+}
+
+// newerValues names the values in an object that the last release considers invalid, although it knows their fields.
+func newerValues(o meta.Object) []string {
+	var role Role
+	t := TemplateOf(o)
+	switch o := o.(type) {
+	case *User:
+		role = o.Spec.Role
+	case *Token:
+		role = o.Spec.Role
+	case *Task:
+		t = &o.Spec.TaskTemplate
+	case *Revision:
+		t = &o.Spec.Template
 	}
-	return append(unknown, valuesUnknownTo(o, release)...)
+	switch {
+	case role == RoleMetrics:
+		return []string{"the role metrics"}
+	case t != nil && t.HasPrivateChecks():
+		return []string{"a private value in a check"}
+	}
+	return nil
 }
 
 // RestoreUnsupported restores the fields of a task that a node of an earlier release has dropped.
@@ -63,4 +84,24 @@ func KeepUnsupported(old, written meta.Object, release string) {
 	old = old.Clone()
 	newerFields()[old.Key().Kind].Keep(reflect.ValueOf(old.SpecOf()), reflect.ValueOf(written.SpecOf()), release)
 	newerStatusFields()[old.Key().Kind].Keep(reflect.ValueOf(old.StatusOf()), reflect.ValueOf(written.StatusOf()), release)
+}
+
+// newerObjectFields are like newerFields, for whole objects.
+var newerObjectFields = sync.OnceValue(func() map[string]meta.NewerFields {
+	out := map[string]meta.NewerFields{}
+	for _, k := range Kinds {
+		out[k.Name] = docs().NewerFields(reflect.TypeOf(k.New()))
+	}
+	return out
+})
+
+// UnreadableFields is like UnsupportedFields, but also looks at the metadata and the status.
+func UnreadableFields(o meta.Object, release string) []string {
+	unknown := UnsupportedFields(o, release)
+	for _, path := range newerObjectFields()[o.Key().Kind].UnknownTo(reflect.ValueOf(o), "", release) {
+		if !slices.Contains(unknown, path) {
+			unknown = append(unknown, path)
+		}
+	}
+	return unknown
 }
