@@ -27,7 +27,7 @@ HELLO := .build/hello-$(GOARCH).tar
 endif
 
 .DEFAULT_GOAL := help
-.PHONY: help deps assets build package install warrenctl size hello run lint vuln test test-changed test-all test-rest test-long test-race test-unit test-e2e test-vm sim sim-long mutants linear bench bench-peers clean
+.PHONY: help deps assets build package install warrenctl size hello run lint vuln test test-changed test-ci test-long test-unit test-e2e sim mutants linear bench bench-peers clean
 
 help: ## print this
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
@@ -83,38 +83,24 @@ test-changed: ## run the tests that your changes can affect, or those since the 
 	@hack/deps test
 	@SINCE='$(SINCE)' LIST='$(LIST)' $(GO_HERE) run ./hack/tiers changed
 
-test-all: ## run make test, then the linter, vet, the simulation's scenarios, the race detector, mutants and the other end-to-end tests (as root)
+test-ci: ## run what CI does: make test, then the linter, vet and more end-to-end tests (as root)
 	@$(MAKE) --no-print-directory test
-	@$(MAKE) --no-print-directory test-rest
-
-test-rest: # what test-all adds to test
 	@hack/deps all
-	@$(GO_HERE) run ./hack/tiers rest
+	@$(GO_HERE) run ./hack/tiers ci
 
-test-long: ## run the soak tests and 1,000 seeds of the simulation, and build for all systems (as root)
+test-long: ## run all other tests, also on virtual machines; it continues where its last run has ended (as root; installs QEMU)
 	@hack/deps all
 	@$(GO_HERE) run ./hack/tiers long
-
-test-race: ## run the tests of test-all that use the race detector (as root)
-	@hack/deps test
-	@$(GO_HERE) run ./hack/tiers race
 
 test-unit: ## run the unit tests, without root and containers
 	@$(GO_HERE) run ./hack/tiers unit
 
-test-e2e: ## run the end-to-end tests of test-all, or those that match RUN='TestReset|e2e/secrets' (as root)
+test-e2e: ## run the end-to-end tests of CI, or any that match RUN='TestReset|e2e/secrets' (as root)
 	@hack/deps all
 	@$(GO_HERE) run ./hack/tiers e2e '$(RUN)'
 
-test-vm: build hello ## test on virtual machines: reboots, a tunnel, arm64, POWER_CUTS=2 rounds of power cuts (as root; installs QEMU); WARREN_KVM=no emulates
-	@hack/deps all
-	@WARREN_POWER_CUTS=$(or $(POWER_CUTS),2) hack/vm/test
-
 sim: ## simulate SEEDS=200 small clusters with faults, and a large one; SEED=n repeats one
 	@SEEDS=$(SEEDS) $(GO_HERE) test -count=1 -timeout 4h -run '$(if $(SEED),Seeds,.)' ./runtime/sim
-
-sim-long: ## simulate 1,000 seeds
-	@$(MAKE) --no-print-directory sim SEEDS=1000
 
 mutants: ## break the controllers on purpose and check that the simulation notices
 	@$(GO_HERE) run ./hack/mutants

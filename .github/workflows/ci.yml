@@ -32,7 +32,7 @@ jobs:
     steps:
       - uses: actions/checkout@v6
         with:
-          fetch-depth: 0 # tests build earlier releases
+          fetch-depth: 0 # tests build the last release
           persist-credentials: false
       - name: Let root use the runner's clone
         run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
@@ -56,8 +56,6 @@ jobs:
       - name: Forget the results of earlier tests
         run: go clean -testcache
       - run: .ci/run
-        env:
-          SINCE: ${{ github.event.pull_request.base.sha || github.event.before }} # the long tests that these commits affect run first
       # Also after a failure, since the run with the fix needs the cache most. Pull requests read that of main.
       - name: Save the modules and the build cache
         if: ${{ !cancelled() && github.ref == 'refs/heads/main' && steps.restored.outputs.cache-hit != 'true' }}

@@ -6,29 +6,24 @@ import (
 	"slices"
 )
 
-// causesSince returns how the changes since a commit affect tests.
-func (r *runner) causesSince(ctx context.Context, commit string) ([]cause, error) {
-	files, err := repository(".").changedSince(ctx, commit)
-	if err != nil {
-		return nil, err
-	}
-	g, err := newGraph(os.DirFS("."), r.tests, subjectsFile)
-	if err != nil {
-		return nil, err
-	}
-	r.report.printf("Files that have changed since %s: %d\n", commit, len(files))
-	return g.causesOfAll(files), nil
-}
-
 // chooseChanged prints and returns the tests that the changes since a commit can affect. Without one it takes defaultBase.
 func (r *runner) chooseChanged(ctx context.Context, since string) (selection, error) {
 	if since == "" {
 		since = repository(".").defaultBase(ctx)
 	}
-	causes, err := r.causesSince(ctx, since)
-	chosen := choose(causes)
+	files, err := repository(".").changedSince(ctx, since)
+	if err != nil {
+		return selection{}, err
+	}
+	// Virtual machines would add an hour to nearly every change.
+	g, err := newGraph(os.DirFS("."), slices.DeleteFunc(slices.Clone(r.tests), (*test).isOnVirtualMachine), subjectsFile)
+	if err != nil {
+		return selection{}, err
+	}
+	r.report.printf("Files that have changed since %s: %d\n", since, len(files))
+	chosen := choose(g.causesOfAll(files))
 	chosen.explain(r.report.out)
-	return chosen, err
+	return chosen, nil
 }
 
 // stage is a part of make test-changed.
@@ -96,5 +91,5 @@ func (r *runner) endToEndStages(ctx context.Context, tests []*test) []stage {
 	}
 	return append(stages,
 		stage{"end-to-end tests", func(name string) { r.endToEnd(ctx, name, usual, plain) }},
-		stage{"long tests", func(name string) { r.soak(ctx, name, long) }})
+		stage{"long tests", func(name string) { r.onNodes(ctx, name, long) }})
 }

@@ -3,20 +3,24 @@ package main
 import (
 	"context"
 	"fmt"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 )
 
 // repository is the directory of a git clone.
 type repository string
 
 func (r repository) git(ctx context.Context, args ...string) (string, error) {
+	return r.gitWith(ctx, nil, args...)
+}
+
+func (r repository) gitWith(ctx context.Context, env []string, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, "git", args...)
 	var said strings.Builder
-	cmd.Dir, cmd.Stderr = string(r), &said
+	cmd.Dir, cmd.Env, cmd.Stderr = string(r), append(os.Environ(), env...), &said
 	out, err := cmd.Output()
 	if err != nil {
 		return "", fmt.Errorf("git %s: %w: %s", strings.Join(args, " "), err, strings.TrimSpace(said.String()))
@@ -55,18 +59,22 @@ func (r repository) defaultBase(ctx context.Context) string {
 	return "HEAD~1"
 }
 
-// recent is how long before the last commit CI looks for changes, unless it is told what it has tested before.
-const recent = 6 * time.Hour
+// workingTree returns the git tree that a commit of all files would have.
+func (r repository) workingTree(ctx context.Context) (string, error) {
+	dir, err := os.MkdirTemp("", "warren-tiers-")
+	if err != nil {
+		return "", err
+	}
+	defer os.RemoveAll(dir)
+	ownIndex := []string{"GIT_INDEX_FILE=" + filepath.Join(dir, "index")}
+	if _, err := r.gitWith(ctx, ownIndex, "add", "--all"); err != nil {
+		return "", err
+	}
+	return r.gitWith(ctx, ownIndex, "write-tree")
+}
 
-// beforeRecentCommits returns the newest commit that is not recent, or "" if the clone has none.
-func (r repository) beforeRecentCommits(ctx context.Context) (string, error) {
-	text, err := r.git(ctx, "log", "-1", "--format=%ct")
-	if err != nil {
-		return "", err
-	}
-	last, err := strconv.ParseInt(text, 10, 64)
-	if err != nil {
-		return "", err
-	}
-	return r.git(ctx, "rev-list", "-1", "--first-parent", "--before="+time.Unix(last, 0).Add(-recent).Format(time.RFC3339), "HEAD")
+// changedBetween returns the files in which two trees differ.
+func (r repository) changedBetween(ctx context.Context, a, b string) ([]string, error) {
+	out, err := r.git(ctx, "diff-tree", "-r", "--name-only", "-z", "--end-of-options", a, b)
+	return strings.FieldsFunc(out, func(c rune) bool { return c == 0 }), err
 }

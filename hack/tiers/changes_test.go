@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
-	"time"
 )
 
 // clone is a repository for tests.
@@ -76,22 +75,5 @@ func TestChangedFiles(t *testing.T) {
 		if got, err := c.changedSince(t.Context(), bad); err == nil {
 			t.Errorf("since %q: got %q, want an error", bad, got)
 		}
-	}
-}
-
-func TestRecentCommits(t *testing.T) {
-	c, began := newClone(t), time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
-	commitAt := func(after time.Duration) string {
-		t.Setenv("GIT_COMMITTER_DATE", began.Add(after).Format(time.RFC3339))
-		return c.commit(after.String())
-	}
-	old := commitAt(0)
-	if got, err := c.beforeRecentCommits(t.Context()); got != "" || err != nil {
-		t.Errorf("in a clone with one commit: got %q, %v", got, err)
-	}
-	commitAt(recent)
-	commitAt(recent + time.Hour)
-	if got, err := c.beforeRecentCommits(t.Context()); got != old || err != nil {
-		t.Errorf("got %q, %v; want %s", got, err, old)
 	}
 }

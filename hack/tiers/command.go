@@ -59,10 +59,7 @@ func (r *runner) step(ctx context.Context, name string, c command) bool {
 	s := r.report.begin(name)
 	var out strings.Builder
 	cpu, err := c.run(ctx, &out)
-	if err != nil && ranOutOfTime(ctx) {
-		r.report.stepLeftOut(name, outOfTime)
-		s.name += " (stopped)"
-	} else if err != nil {
+	if err != nil {
 		s.fail(strings.Join(c.args, " ")+": "+err.Error(), out.String())
 	}
 	return s.end(cpu)

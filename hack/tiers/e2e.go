@@ -16,16 +16,22 @@ import (
 type variant int
 
 const (
-	plain     variant = iota
-	race              // against a warren with the race detector
-	shortened         // with shortSoaks
+	plain variant = iota
+	race          // against a warren with the race detector
 )
+
+// nameOf returns the name of a test in the journal.
+func (v variant) nameOf(t *test) string {
+	if v == race {
+		return t.String() + " -race"
+	}
+	return t.String()
+}
 
 // result is how one run of a test went.
 type result struct {
 	output    string
 	passed    bool
-	stopped   bool // for lack of time
 	took, cpu time.Duration
 }
 
@@ -49,9 +55,19 @@ func (r *runner) endToEnd(ctx context.Context, name string, tests []*test, v var
 	defer os.RemoveAll(dir)
 	cpu, ok := compile(ctx, s, dir, tests)
 	if ok {
-		cpu += r.runAll(ctx, s, tests, func(ctx context.Context, t *test) result { return runTest(ctx, dir, t, v) })
+		cpu += r.runAll(ctx, s, tests, v, func(ctx context.Context, t *test) result { return runTest(ctx, dir, t, v) })
 	}
 	s.end(cpu)
+}
+
+// notYetPassed returns the tests that the journal lacks, and counts the others as passed.
+func (r *runner) notYetPassed(tests []*test, v variant) []*test {
+	left := slices.DeleteFunc(slices.Clone(tests), func(t *test) bool { return r.journal.hasTest(t, v) })
+	if n := len(tests) - len(left); n > 0 {
+		r.report.passed.Add(int64(n))
+		r.report.printf("%d tests have passed in an earlier run; remove %s to repeat them\n", n, journalFile)
+	}
+	return left
 }
 
 func binary(dir, pkg string) string {
@@ -84,9 +100,6 @@ func runTest(ctx context.Context, dir string, t *test, v variant) result {
 	}
 	c := command{args: []string{binary(dir, t.pkg), "-test.v", "-test.timeout=" + timeout, "-test.run=^" + t.name + "$"}, dir: t.pkg}
 	races := binary(dir, t.pkg) + "." + t.name + ".race"
-	if v == shortened {
-		c.env = shortSoaks
-	}
 	if v == race {
 		bin, _ := filepath.Abs("bin/race/warren") // if that fails, so does the test
 		// Reports go to files, since nobody reads the output of some of a node's processes.
@@ -105,36 +118,24 @@ func runTest(ctx context.Context, dir string, t *test, v variant) result {
 }
 
 // runAll runs the tests, then repeats failed ones where that is allowed. It returns the processor time of all runs.
-func (r *runner) runAll(ctx context.Context, s *step, tests []*test, run func(context.Context, *test) result) (cpu time.Duration) {
+func (r *runner) runAll(ctx context.Context, s *step, tests []*test, v variant,
+	run func(context.Context, *test) result) (cpu time.Duration) {
 	var mu sync.Mutex
 	var again []*test
-	runOnce := func(ctx context.Context, t *test) result {
+	runOnce := func(t *test) result {
 		res := run(ctx, t)
-		res.stopped = ranOutOfTime(ctx) && !res.passed && !hasCrashed(res)
 		mu.Lock()
 		defer mu.Unlock()
 		cpu += res.cpu
-		if !res.stopped {
-			r.report.test(t, res)
-		}
+		r.report.test(t, res)
 		return res
 	}
-	limited, cancel := r.untilOvertime(ctx)
-	defer cancel()
 	schedule(ctx, tests, r.slots, func(t *test) {
-		res := result{stopped: true}
-		switch {
-		case t.rotates() && r.isPastCutoff():
-		case t.rotates():
-			res = runOnce(limited, t)
-		case t.strict || t.smoke || !ranOutOfTime(limited): // a machine with empty caches may get that late
-			res = runOnce(ctx, t)
-		}
-		switch {
-		case res.stopped:
-			r.report.leftOut([]*test{t}, outOfTime)
+		switch res := runOnce(t); {
 		case res.passed:
 			r.succeeded(s, t, res.output)
+			r.record(v.nameOf(t))
+		case ctx.Err() != nil: // it was interrupted
 		case r.ci && mayRepeat(t, res):
 			r.report.printf("%s\n", res.output)
 			mu.Lock()
@@ -149,9 +150,9 @@ func (r *runner) runAll(ctx context.Context, s *step, tests []*test, run func(co
 			s.fail(fmt.Sprintf("%s (not repeated, since more than %d tests failed)", t, maxRepeated), "")
 			continue
 		}
-		res := runOnce(ctx, t)
-		if res.passed && !r.isPastCutoff() {
-			res = runOnce(ctx, t)
+		res := runOnce(t)
+		if res.passed {
+			res = runOnce(t)
 		}
 		if !res.passed {
 			s.fail(t.String(), res.output)

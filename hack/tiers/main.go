@@ -1,17 +1,14 @@
 // Command tiers runs Warren's tests in tiers, and prints how long each step took and what was skipped. The Makefile calls it.
 //
 //	tiers quick       unit tests, random clusters of the simulation, and the smoke tests
-//	tiers rest        the linter, vet, the simulation's scenarios, mutants, the race detector and the other end-to-end tests
-//	tiers long        soak tests, more unit tests with the race detector, and builds for all systems
-//	tiers race        the part of rest that uses the race detector
+//	tiers ci          what CI adds to quick: the linter, vet, and the end-to-end tests that are not long
+//	tiers long        all other tests, also on virtual machines; it leaves out what has passed in an earlier run
 //	tiers unit        the unit tests
 //	tiers changed     the tests that the changes since the commit in SINCE can affect; with LIST=1 it only names them
-//	tiers e2e [RE]    the end-to-end tests of quick and rest, or all whose "package Test" matches RE
+//	tiers e2e [RE]    the end-to-end tests of quick and ci, or all whose "package Test" matches RE
 //
 // tests.txt says which test belongs to which tier. With CI=true a skip that it does not list is a failure, and an end-to-end test that
-// has failed is repeated, unless it is strict. With a time in TIERS_CUTOFF, in Unix seconds, rest ends with the rotation: the extra
-// and long tests, the mutants and new seeds, in an order that depends on the commit. It names those that it has left out.
-// The extra and long tests that recent commits affect, or those since SINCE, come before the rotation.
+// has failed is repeated, unless it is strict.
 package main
 
 import (
@@ -22,9 +19,7 @@ import (
 	"os/signal"
 	"regexp"
 	"runtime"
-	"strconv"
 	"syscall"
-	"time"
 
 	"warren.io/warren/hack/machine"
 )
@@ -47,7 +42,7 @@ var errFailed = errors.New("tests failed")
 
 func run(ctx context.Context, args []string) error {
 	if len(args) == 0 {
-		return errors.New("name a tier: quick, rest, long, race, unit, changed or e2e")
+		return errors.New("name a tier: quick, ci, long, unit, changed or e2e")
 	}
 	all, err := findTests(os.DirFS("."))
 	if err != nil {
@@ -57,13 +52,6 @@ func run(ctx context.Context, args []string) error {
 		return err
 	}
 	r := &runner{tests: all, report: newReport(os.Stdout), ci: os.Getenv("CI") == "true", slots: 2 * runtime.GOMAXPROCS(0)}
-	if text := os.Getenv("TIERS_CUTOFF"); text != "" {
-		seconds, err := strconv.ParseInt(text, 10, 64)
-		if err != nil {
-			return fmt.Errorf("TIERS_CUTOFF is %q, want a time in Unix seconds", text)
-		}
-		r.cutoff = time.Unix(seconds, 0)
-	}
 	noNodes := machine.CannotRunNodes()
 	needsNodes := args[0] != "unit" && args[0] != "changed" && (args[0] != "quick" || r.ci)
 	if noNodes != "" && needsNodes {
@@ -72,13 +60,11 @@ func run(ctx context.Context, args []string) error {
 	switch args[0] {
 	case "quick":
 		r.quick(ctx, noNodes)
-	case "rest":
-		r.rest(ctx)
+	case "ci":
+		r.restOfCI(ctx)
 	case "long":
-		r.long(ctx)
-	case "race":
-		if r.build(ctx) {
-			r.race(ctx)
+		if err := r.long(ctx); err != nil {
+			return err
 		}
 	case "unit":
 		r.unit(ctx)
@@ -94,10 +80,11 @@ func run(ctx context.Context, args []string) error {
 			return err
 		}
 		if r.build(ctx) {
-			r.endToEnd(ctx, "end-to-end tests", chosen, plain)
+			r.onNodes(ctx, "end-to-end tests", chosen)
+			r.onVirtualMachines(ctx, chosen)
 		}
 	default:
-		return fmt.Errorf("unknown tier %q; there are quick, rest, long, race, unit, changed and e2e", args[0])
+		return fmt.Errorf("unknown tier %q; there are quick, ci, long, unit, changed and e2e", args[0])
 	}
 	if ctx.Err() != nil {
 		r.report.add(&r.report.failure, "interrupted")

@@ -19,10 +19,12 @@ type test struct {
 	file      string // e2e/node/stop_test.go
 	tagged    bool   // its file has the build tag e2e
 
-	smoke, race, extra, long, slow, early, alone, strict, skip bool
+	smoke, race, long, slow, early, alone, strict, skip bool
 }
 
 func (t *test) String() string { return t.pkg + " " + t.name }
+
+func (t *test) isOnVirtualMachine() bool { return t.pkg == "e2e/vm" }
 
 // suite is all tests of the module, in the order of their files.
 type suite []*test
@@ -32,14 +34,14 @@ var (
 	e2eTag   = regexp.MustCompile(`(?m)^//go:build e2e\b`)
 )
 
-// findTests reads the names of the tests below root. Those on virtual machines have a target of their own.
+// findTests reads the names of the tests below root.
 func findTests(root fs.FS) (suite, error) {
 	var all suite
 	err := fs.WalkDir(root, ".", func(path string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && path != "." && (d.Name()[0] == '.' || d.Name() == "testdata" || path == "e2e/vm"):
+		case d.IsDir() && path != "." && (d.Name()[0] == '.' || d.Name() == "testdata"):
 			return fs.SkipDir
 		case !strings.HasSuffix(path, "_test.go"):
 			return nil
@@ -47,7 +49,9 @@ func findTests(root fs.FS) (suite, error) {
 		text, err := fs.ReadFile(root, path)
 		head, _, _ := bytes.Cut(text, []byte("\npackage "))
 		for _, m := range testFunc.FindAllSubmatch(text, -1) {
-			all = append(all, &test{pkg: filepath.Dir(path), name: string(m[1]), file: path, tagged: e2eTag.Match(head)})
+			t := &test{pkg: filepath.Dir(path), name: string(m[1]), file: path, tagged: e2eTag.Match(head)}
+			t.long = t.isOnVirtualMachine()
+			all = append(all, t)
 		}
 		return err
 	})
@@ -87,11 +91,11 @@ func (s suite) markLine(words []string) error {
 		if t == nil {
 			return fmt.Errorf("%s has no test %s", words[1], name)
 		}
-		marks := map[string]*bool{"smoke": &t.smoke, "race": &t.race, "extra": &t.extra, "early": &t.early,
+		marks := map[string]*bool{"smoke": &t.smoke, "race": &t.race, "early": &t.early,
 			"long": &t.long, "slow": &t.slow, "alone": &t.alone, "strict": &t.strict, "skip": &t.skip}
 		mark, ok := marks[words[0]]
 		if !ok {
-			return fmt.Errorf("unknown mark %q; there are smoke, race, extra, long, slow, early, alone, strict and skip", words[0])
+			return fmt.Errorf("unknown mark %q; there are smoke, race, long, slow, early, alone, strict and skip", words[0])
 		}
 		*mark = true
 	}

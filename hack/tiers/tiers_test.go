@@ -27,8 +27,7 @@ func allTests(t *testing.T) suite {
 func TestMarksNameTests(t *testing.T) {
 	all := allTests(t)
 	for _, x := range all {
-		isExtraAndMore := x.extra && (x.smoke || x.long || x.strict)
-		if isExtraAndMore || x.smoke && x.long || (x.smoke || x.extra || x.long || x.alone || x.strict) && !x.tagged && !x.slow {
+		if x.smoke && x.long || (x.smoke || x.long || x.alone || x.strict) && !x.tagged && !x.slow {
 			t.Errorf("the marks of %s contradict each other or have no effect", x)
 		}
 	}
@@ -67,7 +66,7 @@ func TestRepeats(t *testing.T) {
 			var out strings.Builder
 			r := &runner{tests: suite{{pkg: "p", name: "TestA", strict: c.strict}}, report: newReport(&out), ci: c.ci, slots: 2}
 			runs := 0
-			r.runAll(t.Context(), r.report.begin("step"), r.tests, func(context.Context, *test) result { runs++; return c.runs[runs-1] })
+			r.runAll(t.Context(), r.report.begin("step"), r.tests, plain, func(context.Context, *test) result { runs++; return c.runs[runs-1] })
 			failed, flaky := !r.report.summary("tier"), strings.Contains(out.String(), "Flaky")
 			if runs != len(c.runs) || failed != c.failed || flaky != c.flaky {
 				t.Errorf("%d runs, failed %v, flaky %v:\n%s", runs, failed, flaky, &out)
@@ -124,32 +123,6 @@ func TestLeftOutTestsAreNamed(t *testing.T) {
 	if got := out.String(); !passed || !strings.Contains(got, "no moon\n    p TestA\n") || !strings.HasSuffix(got, "\n0 passed, 0 failed, 1 skipped\n") {
 		t.Errorf("passed = %t, with this output:\n%s", passed, got)
 	}
-}
-
-func TestOnlyExtrasAreLeftOutAfterTheCutoff(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var out strings.Builder
-		tests := suite{{pkg: "p", name: "TestEarly", extra: true}, {pkg: "p", name: "TestLate", extra: true}, {pkg: "p", name: "TestAlways"}}
-		r := &runner{report: newReport(&out), ci: true, slots: 1, cutoff: time.Now().Add(time.Second)}
-		hadTime := r.hasTimeFor("early step")
-		var ran []string
-		s := r.report.begin("step")
-		r.runAll(t.Context(), s, tests, func(_ context.Context, x *test) result {
-			time.Sleep(2 * time.Second) // of the fake clock
-			ran = append(ran, x.name)
-			return result{passed: true}
-		})
-		s.end(0)
-		if want := []string{"TestEarly", "TestAlways"}; !slices.Equal(ran, want) {
-			t.Errorf("ran %v, want %v", ran, want)
-		}
-		if hasTime := r.hasTimeFor("late step"); !hadTime || hasTime {
-			t.Errorf("time for a step: %t before the cutoff, and %t after it", hadTime, hasTime)
-		}
-		if !r.report.summary("tier") || !strings.Contains(out.String(), outOfTime+"\n    p TestLate\n    late step\n") {
-			t.Errorf("the summary does not pass, or does not name what was left out:\n%s", &out)
-		}
-	})
 }
 
 func TestSilentStepShowsProgress(t *testing.T) {

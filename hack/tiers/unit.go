@@ -19,10 +19,10 @@ type event struct {
 	Elapsed                                   float64
 }
 
-// goTest runs go test -short as a step, with the arguments of c.
-func (r *runner) goTest(ctx context.Context, name string, c command) {
+// goTest runs go test -short as a step, with the arguments of c. It reports whether that succeeded.
+func (r *runner) goTest(ctx context.Context, name string, c command) bool {
 	if ctx.Err() != nil {
-		return
+		return false
 	}
 	s := r.report.begin(name)
 	events, out := io.Pipe()
@@ -37,7 +37,7 @@ func (r *runner) goTest(ctx context.Context, name string, c command) {
 	if err != nil && !s.failed {
 		s.fail("go test: "+err.Error(), "")
 	}
-	s.end(cpu)
+	return s.end(cpu)
 }
 
 // readEvents reports the results in the output of go test -json as they arrive.
