@@ -44,8 +44,8 @@ func TestContentChangesOnlyWhenAsked(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			s := newContentStory(t, seed)
-			if seed%3 == 2 && !s.prefersCache { // the status then lacks the newer fields
-				s.nodes[0].machine.Info.FallbackVersion = "0.2.4"
+			if seed%3 == 2 && !s.prefersCache {
+				s.nodes[0].machine.Info.FallbackVersion = meta.LastRelease
 				s.RestartAgent(0, 0)
 				s.expect("upgrade a manager on trial", s.runs)
 			}

@@ -358,15 +358,11 @@ func TestBoundCronJobHandsOver(t *testing.T) {
 
 func TestBoundCronJobSaysWhatIsWrong(t *testing.T) {
 	s := newCronSite(t, Config{Seed: 1})
-	s.nodes[2].machine.Info.Version = "0.2.0"
-	s.reboot(2, false)
 	s.pass(5 * time.Second)
-	s.create("old", everyMinute, "quick", "n003", nil)
 	s.create("nowhere", everyMinute, "quick", "n009", nil)
 	s.create("x", everyMinute, "quick", "n001", nil)
 	s.create("typo", "@daily", "missing", "n002", nil)
 	s.minutes(1)
-	s.expect("old", "EarlierRelease", 0, v1.MissNodeUnavailable)
 	s.expect("nowhere", "NodeMissing", 0, v1.MissNodeUnavailable)
 	s.expect("typo", "NodeNotPrepared", 0)
 	s.ledgers[0].full = true
@@ -390,13 +386,11 @@ func TestBoundCronJobSaysWhatIsWrong(t *testing.T) {
 
 func TestBoundNodeLacksAField(t *testing.T) {
 	s := newCronSite(t, Config{Seed: 1})
-	s.nodes[2].machine.Info.Version = "0.2.1"
+	s.nodes[2].machine.Info.Version = meta.LastRelease
 	s.reboot(2, false)
 	s.pass(5 * time.Second)
 	s.create("plain", "@yearly", "quick", "n003", nil)
-	s.create("new", "@yearly", "quick", "n003", func(c *v1.CronJobSpec) {
-		c.JobTemplate.Mounts = []v1.Mount{{Path: "/a", Tmpfs: &v1.Tmpfs{Percent: 10}}}
-	})
+	s.create("new", "@yearly", "quick", "n003", func(c *v1.CronJobSpec) { addNewValue(&c.JobTemplate.TaskTemplate) })
 	s.minutes(1)
 	s.expect("plain", "Scheduled", 0)
 	s.expect("new", "EarlierRelease", 0)

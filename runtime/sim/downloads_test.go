@@ -201,17 +201,6 @@ func TestDownloadOfLateImage(t *testing.T) {
 	must(t, s.until(15*time.Minute, allOf(s.serving("api:2", "till:2"), s.reports(v1.SourceApplied, true))))
 }
 
-func TestDownloadSkipsEarlierRelease(t *testing.T) {
-	behindSlowLink(t, []string{byGit}, func(s *site) []func() error {
-		s.nodes[2].machine.Info.Version = "0.2.3"
-		s.RestartAgent(2, time.Second)
-		return []func() error{
-			func() error { return s.Run(time.Minute) },
-			s.gets(slow), s.soon(2*time.Minute, s.runs(slow), s.keeps("till:slow", "")),
-		}
-	})
-}
-
 // TestDownloadWithNewLogin has a revision bring the Secret without which its image cannot be had.
 func TestDownloadWithNewLogin(t *testing.T) {
 	behindSlowLink(t, []string{byKiosk}, func(s *site) []func() error {

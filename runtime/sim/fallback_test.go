@@ -2,7 +2,6 @@ package sim
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,15 +13,12 @@ import (
 	"warren.io/warren/runtime/store"
 )
 
-// fallbackRelease cannot upgrade itself, but it stands in for one that can: it lacks fields that exist today.
-const fallbackRelease = "0.2.1"
-
 // newUnconfirmedSite returns a site whose first node is a manager that can go back. As long as it can, the simulation
-// fails if anything is stored that the earlier release cannot read.
+// fails if anything is stored that the last release cannot read.
 func newUnconfirmedSite(t *testing.T, way string) *site {
 	s := newSite(1, way)
 	s.nodes[0].equip = func(a *registry.Agent) { a.Node.Role, a.Copies = v1.RoleManager, ignoredCopies{} }
-	s.setFallback(fallbackRelease)
+	s.setFallback(meta.LastRelease)
 	if err := s.Run(10 * time.Second); err != nil {
 		t.Fatal(err)
 	}
@@ -52,8 +48,7 @@ func (s *site) checkReadable(after store.Revision) {
 			if c.Object == nil {
 				continue
 			}
-			fields := v1.UnreadableFields(c.Object, fallbackRelease)
-			if slices.ContainsFunc(fields, func(path string) bool { return path != "status.fallbackVersion" }) {
+			if fields := v1.UnreadableFields(c.Object, meta.LastRelease); len(fields) > 0 {
 				s.fail("%s gets %v before the upgrade is confirmed", c.Key, fields)
 			}
 		}
@@ -81,16 +76,27 @@ func TestUnconfirmedUpgradeStoresNothingNew(t *testing.T) {
 	}
 }
 
+// addNewValue gives a template something that the last release does not know.
+func addNewValue(t *v1.TaskTemplate) {
+	name := v1.PrivateVariable(1)
+	t.Env = append(t.Env, v1.EnvVar{Name: name, Value: "password"})
+	t.PreStop = &v1.PreStop{Exec: &v1.ExecCheck{Command: []string{"logout", "$(" + name + ")"}}}
+}
+
 func TestCommitWithNewFieldWaitsForConfirmation(t *testing.T) {
 	s := newUnconfirmedSite(t, byGit)
 	if err := s.succeeds(first); err != nil {
 		t.Fatal(err)
 	}
 	before := s.set().Spec.Wanted.Number
-	s.update = "forwardOnly: true"
-	if err := s.deliver(second); err != nil {
-		t.Fatal(err)
+	objects, err := s.manifests(second)
+	must(t, err)
+	for _, o := range objects {
+		if o.Key() == keyOfService("web") {
+			addNewValue(v1.TemplateOf(o))
+		}
 	}
+	must(t, s.submit(objects, nil))
 	namesTheRemedy := func() error {
 		o, err := s.store.Get(t.Context(), meta.Key{Kind: v1.GitSourceKind.Name, Name: "site"})
 		if err != nil {
@@ -106,7 +112,7 @@ func TestCommitWithNewFieldWaitsForConfirmation(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s.set().Spec.Wanted.Number != before {
-		t.Error("the manifests are stored, so the earlier release would apply them without the field")
+		t.Error("the manifests are stored, so the last release would apply them without the value")
 	}
 	s.setFallback("")
 	if err := s.until(10*time.Minute, allOf(s.runs(second), s.reports(v1.SourceApplied, true))); err != nil {

@@ -76,11 +76,6 @@ func (w *Cluster) assessChange(service string) health.Assessment {
 	return health.AssessChange(in, w.check.services[service])
 }
 
-func (w *Cluster) runRelease(node int, version string) {
-	w.nodes[node].machine.Info.Version = version
-	w.RestartAgent(node, time.Second)
-}
-
 func fenceCluster(t *testing.T, replicas int, change func(*v1.Service)) *Cluster {
 	t.Helper()
 	w := New(Config{Seed: 7, Nodes: 3, Lag: 50 * time.Millisecond, StepTime: time.Second})
@@ -162,49 +157,6 @@ func TestNoRollbackAroundTheFence(t *testing.T) {
 	must(t, s.ship(next), s.Run(10*time.Minute), s.neverStarted("till:1"))
 	if r := s.check.services["till"].Status.Rollout; !r.Failed || !strings.Contains(r.Message, "would not hold with the hostNetwork of revision 1") {
 		t.Errorf("rollout = %+v, want it stopped because of the fence", r)
-	}
-}
-
-func TestFenceAndAnEarlierNode(t *testing.T) {
-	w := fenceCluster(t, 3, nil)
-	w.runRelease(2, "0.2.5")
-	must(t, w.Run(time.Minute))
-	onOldNode := func() *v1.Task {
-		for _, t := range w.check.tasks {
-			if t.Spec.Node == "n003" {
-				return t
-			}
-		}
-		return nil
-	}
-	before := onOldNode()
-	must(t, w.editService("web", withFence(internal)), w.Run(time.Second))
-	if now := w.check.tasks[before.Metadata.Name]; now != nil && now.Spec.Internal {
-		t.Error("internal was changed in place on a node of 0.2.5")
-	}
-	must(t, w.Run(5*time.Minute), w.fenced("web", internal))
-	if w.check.tasks[before.Metadata.Name] != nil || onOldNode() == nil {
-		t.Fatalf("the task on the earlier node was not replaced there: %v", meta.SortedKeys(w.check.tasks))
-	}
-
-	w.Configure(func(c *v1.ClusterSpec) { c.ClosedRanges = plcClosed })
-	must(t, w.Run(5*time.Second))
-	if a := w.assessChange("web"); a.Health != health.Progressing || !strings.Contains(a.Message, "node n003 runs release 0.2.5") {
-		t.Errorf("assessment = %+v, want a wait that names the node", a)
-	}
-	must(t, w.User(store.DeleteOp(onOldNode())), w.Run(time.Minute))
-	if task := onOldNode(); task != nil {
-		t.Fatalf("%s got the earlier node, although a range is closed to it", task.Metadata.Name)
-	}
-
-	w.Configure(func(c *v1.ClusterSpec) { c.ClosedRanges = nil })
-	must(t, w.editService("web", func(s *v1.Service) { s.Spec.Replicas = new(6) }), w.Run(time.Minute))
-	if onOldNode() == nil {
-		t.Fatal("the earlier node gets no task after the range was opened")
-	}
-	must(t, w.editService("web", withFence(onlyERP)), w.Run(5*time.Minute), w.fenced("web", onlyERP))
-	if task := onOldNode(); task != nil {
-		t.Errorf("%s has egress, and stays on the earlier node", task.Metadata.Name)
 	}
 }
 

@@ -25,13 +25,6 @@ func TestRouteKeepsItsPort(t *testing.T) {
 	}
 	f.becomes("shop", v1.IngressServing, "")
 
-	for _, c := range []struct{ version, reason string }{
-		{"0.2.3", v1.IngressPortMissing}, {f.nodes[0].machine.Info.Version, v1.IngressServing},
-	} {
-		f.nodes[0].machine.Info.Version = c.version
-		f.RestartAgent(0, time.Second)
-		f.becomes("shop", c.reason, "")
-	}
 	setPorts("{port: 22}, {port: 9090}")
 	f.becomes("shop", v1.IngressPortMissing, "name one in the rule")
 }

@@ -214,10 +214,6 @@ func TestIngressSaysWhyItIsNotReady(t *testing.T) {
 	if r := f.nodes[1].proxy.Config.Routes[0]; r.Ingress != "shop" {
 		t.Errorf("the first route is %+v", r)
 	}
-
-	f.nodes[0].machine.Info.Version = "0.2.0"
-	f.RestartAgent(0, time.Second)
-	f.becomes("idle", v1.IngressOldNode, "node n001 runs release 0.2.0")
 }
 
 func TestIngressAndPublishedPort(t *testing.T) {
@@ -355,11 +351,11 @@ func TestIngressInSet(t *testing.T) {
 	f.nodes[0].proxy.Error = ""
 
 	// What waits for something outside is not healthy, and yet the revision to return to.
-	f.nodes[0].machine.Info.Version = "0.2.0"
-	f.RestartAgent(0, time.Second)
-	f.becomes("b", v1.IngressOldNode, "")
-	if st := submit(80, route("d", 80)); st.Applied.Name != fmt.Sprint(number) || st.Conditions.Find(v1.ConditionHealthy).Status != meta.False {
-		t.Fatalf("beside an old node: %+v", st)
+	f.Reboot(0, 2*time.Hour)
+	must(t, f.Run(time.Minute))
+	onDeadNode := strings.Replace(route("d", 80), "{rules:", "{nodes: {constraints: [node.name == n001]}, rules:", 1)
+	if st := submit(80, onDeadNode); st.Applied.Name != fmt.Sprint(number) || st.Conditions.Find(v1.ConditionHealthy).Status != meta.False {
+		t.Fatalf("on a node that is down: %+v", st)
 	}
 	if st := submit(80, route("d", 81)); st.Applied.Name != fmt.Sprint(number-1) {
 		t.Fatalf("release %d has failed: %+v", number, st)

@@ -243,45 +243,6 @@ func TestWaitingJobFollowsACorrectedDependency(t *testing.T) {
 	}
 }
 
-// A node of 0.2.1 would ignore the services that a task waits for. It need not know about awaited jobs.
-func TestJobDependenciesBesideAnEarlierRelease(t *testing.T) {
-	s := newCronSite(t, Config{Seed: 1})
-	install := func(version string) {
-		s.nodes[2].machine.Info.Version = version
-		s.reboot(2, false)
-		s.minutes(2)
-	}
-	expect := func(job, want string) {
-		t.Helper()
-		o, err := s.store.Get(t.Context(), meta.Key{Kind: v1.JobKind.Name, Name: job})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := v1.JobResult(o.(*v1.Job)).Type; got != want {
-			t.Errorf("result of %s = %q, want %q", job, got, want)
-		}
-	}
-	install("0.2.1")
-	s.commit(store.CreateOp(Service("db", "db", 1, nil)))
-	onDB := []v1.Dependency{{Service: "db"}}
-	for name, on := range map[string][]v1.Dependency{"init": nil, "after-init": {{Job: "init"}}, "after-db": onDB} {
-		job := meta.New[v1.Job](name)
-		job.Spec.Image = "quick"
-		job.Spec.DependsOn = on
-		job.Spec.Placement.Constraints = []string{"node.name == n003"}
-		s.commit(store.CreateOp(job))
-	}
-	s.create("report", "@yearly", "quick", "n003", func(c *v1.CronJobSpec) { c.JobTemplate.DependsOn = onDB })
-	s.minutes(2)
-	expect("after-init", v1.ConditionComplete)
-	expect("after-db", "")
-	s.expect("report", "EarlierRelease", 0)
-
-	install(meta.Release)
-	expect("after-db", v1.ConditionComplete)
-	s.expect("report", "Scheduled", 0)
-}
-
 // The job may have done its work after the backup, so the next commit of a set must not run it again.
 func TestRestoredJobStaysHeldAfterItFails(t *testing.T) {
 	l, run := calm(t, 1)

@@ -102,10 +102,6 @@ func TestLogShipping(t *testing.T) {
 		t.Error("the changed Secret has not reached the nodes")
 	}
 
-	w.nodes[2].machine.Info.Version = "0.2.1"
-	w.RestartAgent(2, time.Second)
-	becomes("OldRelease 2/3 node " + w.nodes[2].name + ": sends no logs: it runs release 0.2.1")
-
 	w.mustCommit(store.Op{Verb: store.Delete, Key: target.Key(), Guard: store.Any})
 	mustAll(t, w.Run(time.Minute))
 	if len(hosts[0].shippers) > 0 {

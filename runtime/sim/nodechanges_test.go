@@ -38,7 +38,7 @@ func TestChangeOfWorkerConcernsOnlyItsServices(t *testing.T) {
 	}
 	check("label", update(func(n *v1.Node) { n.Metadata.Labels = map[string]string{"zone": "roof"} }), 1)
 	check("cordon", update(func(n *v1.Node) { n.Spec.Unschedulable = true }), 1)
-	check("release", update(func(n *v1.Node) { n.Status.Version = "0.2.3" }), 1)
+	check("release", update(func(n *v1.Node) { n.Status.Version = meta.LastRelease }), 1)
 	check("join", store.CreateOp(meta.New[v1.Node]("new")), 0)
 	check("removal", store.DeleteOp(w.check.nodes["new"]), 0)
 

@@ -193,18 +193,6 @@ func TestManifestNeitherSetsNorClearsOverride(t *testing.T) {
 	must(t, err, s.submit(append(objects, cluster), nil), s.Run(3*time.Minute), s.runs(second)(), s.showsOverride("service/till"))
 }
 
-func TestOverrideNeedsNewManagers(t *testing.T) {
-	s := newSite(1, byGit)
-	must(t, s.succeeds(first))
-	old := meta.CloneOf(s.check.nodes["n001"])
-	old.Status.Role, old.Status.Version, old.Status.Features = v1.RoleManager, "0.2.4", v1.AnnouncedFeatures("0.2.4")
-	_, err := s.store.Commit(t.Context(), store.UpdateOp(old))
-	must(t, err)
-	if err := manifest.Override(t.Context(), s.store, "", keyOfService("web")); err == nil || !strings.Contains(err.Error(), "manager n001") {
-		t.Errorf("got %v, want a refusal that names the manager", err)
-	}
-}
-
 // The cluster and its nodes cannot be deleted, so reverting the commit that added their files has to leave them.
 func TestRevertOfUndeletableObjects(t *testing.T) {
 	fromEverySource(t, func(t *testing.T, way string) {

@@ -56,7 +56,7 @@ func TestUpgradeConfinesNothingUntilADeployment(t *testing.T) {
 	aloneAndInSet(t, func(t *testing.T, way string) {
 		till, db := app{name: "till", version: 1}, app{name: "db", version: 1}
 		s := runningSite(t, way, till, db)
-		_, err := store.Admit(s.store, v1.Kinds, s.Now).Commit(t.Context(), store.CreateOp(limitedUser(s))) // as an earlier release
+		_, err := store.Admit(s.store, v1.Kinds, s.Now).Commit(t.Context(), store.CreateOp(limitedUser(s))) // as the last release
 		s.publish()
 		must(t, err, s.Run(10*time.Minute), s.ship(till, db), s.Run(10*time.Minute), s.areConfined(false), s.neverStarted("till:1", "db:1"))
 		must(t, s.ship(till.next("")), s.Run(10*time.Minute), s.serving("till:2", "db:1")(), s.areConfined(true))

@@ -98,7 +98,7 @@ func TestAnUpdateMakesRoomUnderTheCeiling(t *testing.T) {
 	}
 }
 
-// An earlier release has stored what an admin deployed beyond the limits, without a record.
+// The last release has stored what an admin deployed beyond the limits, without a record.
 func TestWhatRanBeyondTheLimitsSurvivesAnUpgrade(t *testing.T) {
 	s := newLimitedShop(t)
 	s.must(s.settings("shop", []string{secretInEnv.grant}, 32))

@@ -103,7 +103,7 @@ func (f *fenceWatch) claim(t *v1.Task) fence.Fence {
 	case gap.Kind == fence.Pending:
 		f.lagging[t.Metadata.UID] = t.Status.Fence
 		return fence.Fence{}
-	case hasLagged && was == t.Status.Fence, gap.Kind == fence.OldNode, t.Spec.HostNetwork:
+	case hasLagged && was == t.Status.Fence, t.Spec.HostNetwork:
 		return fence.Fence{}
 	case t.Status.Fence == "": // its node has not reported it yet
 		return fence.Fence{}

@@ -171,7 +171,6 @@ func TestRebalancePlacement(t *testing.T) {
 		}, []int{2, 2, 4}},
 		"cordoned destination": {func(w *Cluster, _ *v1.Service) { w.setNodeSpec(1, v1.NodeSpec{Unschedulable: true}) }, []int{4, 0, 4}},
 		"cordoned source":      {func(w *Cluster, _ *v1.Service) { w.setNodeSpec(0, v1.NodeSpec{Unschedulable: true}) }, []int{8, 0, 0}},
-		"earlier release":      {func(w *Cluster, _ *v1.Service) { w.nodes[1].machine.Info.Version = "0.2"; w.RestartAgent(1, 0) }, []int{4, 0, 4}},
 		"no room": {func(w *Cluster, _ *v1.Service) {
 			put(t, w, Service("large", "hello:1", 1, func(s *v1.Service) {
 				s.Spec.Placement.Constraints, s.Spec.Resources.Reservations.CPU = []string{"node.name == n002"}, w.nodes[1].machine.Info.Capacity.CPU

@@ -135,7 +135,7 @@ func (s *routingSite) checkRoutes(from int, service string, want ...string) {
 func TestRoutingByOutdatedAddresses(t *testing.T) {
 	eachRoutingSite(t, func(s *routingSite) {
 		const onSecond = "node.name == n002"
-		s.loss = 1000 // as with a neighbour of an earlier release
+		s.loss = 1000 // so that no node hears from its neighbours
 		for _, name := range []string{"old", "db", "cache"} {
 			s.deploy(name, "hello:1", 1, onSecond)
 			s.wait(10 * time.Second)

@@ -160,7 +160,7 @@ func TestRollbackPassesNoVersionWithData(t *testing.T) {
 	}
 }
 
-// A version that a leader of 0.2.5 has rolled out is in no record of its volume. Its revision still protects its data.
+// A version may be in no record of its volume. Its revision still protects its data.
 func TestRollbackPassesNoUnrecordedVersion(t *testing.T) {
 	db, sign := app{name: "db", version: 1, volume: true, data: "rows", schema: 1}, app{name: "sign", version: 1}
 	s := runningSite(t, byGit, db, sign)

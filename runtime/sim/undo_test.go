@@ -10,7 +10,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/policy/health"
 	"warren.io/warren/runtime/store"
@@ -154,34 +153,6 @@ func TestNextCommitIsNotBlamed(t *testing.T) {
 			must(t, s.serving("api:1", "prices:2")(), s.neverStarted("prices:1"), s.namesWhatRuns())
 			must(t, s.says("commit 2: service api"))
 		})
-	}
-}
-
-// While a manager may run release 0.2.3, the status has only its fields. They are enough to carry on afterwards.
-func TestUndoBesideEarlierManager(t *testing.T) {
-	api, front, stock := webShop()
-	s := runningSite(t, byGit, api, front, stock)
-	s.nodes[0].equip = func(a *registry.Agent) { a.Node.Role, a.Copies = v1.RoleManager, ignoredCopies{} }
-	s.setFallback("0.2.3")
-	s.onSecond = func() {
-		if fields := v1.UnreadableFields(s.set(), "0.2.3"); len(fields) > 0 {
-			s.fail("the set has %v", fields)
-		}
-	}
-	stock = stock.next("")
-	stock.renamed = true
-	must(t, s.Run(10*time.Second), s.ship(api.next(crashesSoon), front.next(""), stock), s.Run(5*time.Minute))
-	must(t, s.serving("api:1", "front:1", "stock:2")(), s.says("except for service/stock"))
-	s.builds["api:2"].starts = 0
-	stock = stock.next("")
-	must(t, s.ship(stock), s.Run(time.Minute), s.serving("front:1", "stock:3")(), s.says("gitops sync --retry"))
-
-	s.onSecond = nil
-	s.setFallback("")
-	must(t, s.Run(time.Minute), s.ship(stock.next("")), s.Run(time.Minute), s.serving("front:1", "stock:4")())
-	must(t, s.neverStarted("api:2"), s.says("this failure: commit 2: service api"))
-	if got := s.set().Status.Services["api"]; got != "an earlier revision" {
-		t.Errorf("api is said to have %q, although that was never recorded", got)
 	}
 }
 

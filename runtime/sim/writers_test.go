@@ -130,7 +130,7 @@ func TestHostPathStays(t *testing.T) {
 	apply("hello:1", v1.ComposeStandalone, 0)
 	stays("scaled to 0", "")
 	apply("hello:2", "", 1)
-	stays("applied by an earlier release", "its host path is on node n001, which is drained")
+	stays("applied without Compose", "its host path is on node n001, which is drained")
 	w.setNodeSpec(0, v1.NodeSpec{})
 	stays("uncordoned", "")
 	w.Cut(0, 90*time.Second)
