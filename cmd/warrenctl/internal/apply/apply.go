@@ -129,7 +129,7 @@ func prepareApply(p *ctl.Program, c *cli.Context, read *loader.Result, o *manife
 		return nil, nil, err
 	}
 	o.Inherits = manifest.Orphans(c.Context, s)
-	return s, objects, keepFormerImages(p, c.Context, s, read.Project, objects)
+	return s, objects, nil
 }
 
 // waitForPlan waits until everything that was applied runs and everything that was pruned is gone.

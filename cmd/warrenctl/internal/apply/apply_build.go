@@ -11,6 +11,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/build"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
@@ -39,9 +40,6 @@ func checkBuildFlag(c *cli.Context, x *change) error {
 	case len(x.read.Projects) == 0:
 		return ctl.WithHint(ctl.Usagef("--build needs a Compose file"), "docker save IMAGE | warrenctl image import -, then apply --pull")
 	}
-	if x.read.Project != nil {
-		x.read.Project.FormerImages = nil // the cluster is about to have Docker's names
-	}
 	return nil
 }
 
@@ -49,7 +47,7 @@ func checkBuildFlag(c *cli.Context, x *change) error {
 func (x *change) buildImages(c *cli.Context) (*build.Images, error) {
 	services := resource.All[*v1.Service](x.objects)
 	builds := slices.DeleteFunc(x.read.Builds(), func(b compose.Build) bool {
-		return !slices.ContainsFunc(services, func(svc *v1.Service) bool { return isBuiltBy(svc, b) })
+		return !slices.ContainsFunc(services, func(svc *v1.Service) bool { return build.Uses(svc, b) })
 	})
 	if len(builds) == 0 {
 		return &build.Images{}, nil
@@ -65,9 +63,8 @@ func (x *change) buildImages(c *cli.Context) (*build.Images, error) {
 		r.Nodes = resource.All[*v1.Node](state)
 		r.ClusterID = cmp.Or(resource.Find[*v1.Cluster](state, v1.ClusterName), &v1.Cluster{}).Spec.ID
 		r.Wanted = slices.DeleteFunc(slices.Clone(builds), func(b compose.Build) bool {
-			isUsed := slices.ContainsFunc(services, func(svc *v1.Service) bool { return build.Uses(svc, b) }) // and not its former name
-			if !isUsed || c.Bool("build") || b.IsAlways {
-				return !isUsed
+			if c.Bool("build") || b.IsAlways {
+				return false
 			}
 			return hasImage(state, b.Image) || !b.IsUnnamed && x.mayPull(c.Context, b, services)
 		})
@@ -110,9 +107,18 @@ func (x *change) mayPull(ctx context.Context, b compose.Build, services []*v1.Se
 	return false
 }
 
-// isBuiltBy also holds for a service that keeps the name that release 0.2 gave to its image.
-func isBuiltBy(svc *v1.Service, b compose.Build) bool {
-	return svc.Metadata.Name == b.Service || build.Uses(svc, b)
+// hasImage reports whether the cluster has imported an image, or a node has it.
+func hasImage(all []meta.Object, ref string) bool {
+	name := v1.ImageName(ref)
+	return slices.ContainsFunc(all, func(o meta.Object) bool {
+		switch o := o.(type) {
+		case *v1.ImageCopy:
+			return v1.ImageName(o.Spec.Name) == name
+		case *v1.Node:
+			return slices.Contains(o.Status.Images, name)
+		}
+		return false
+	})
 }
 
 // runBuilds first has the cluster check the change, so that a refusal costs no build and leaves no image.
@@ -165,7 +171,7 @@ func (x *change) pinBuilds(ctx context.Context, built *build.Images, pullsAll bo
 	}
 	for _, svc := range resource.All[*v1.Service](x.objects) {
 		tag := v1.Tag{Image: svc.Spec.Image}
-		if v1.ImageDigest(tag.Image) != "" || !slices.ContainsFunc(builds, func(b compose.Build) bool { return isBuiltBy(svc, b) }) {
+		if v1.ImageDigest(tag.Image) != "" || !slices.ContainsFunc(builds, func(b compose.Build) bool { return build.Uses(svc, b) }) {
 			continue
 		}
 		was := &v1.Service{}
