@@ -12,7 +12,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/chans"
-	"warren.io/warren/runtime/internal/compat"
+	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/store"
 )
 
@@ -32,7 +32,7 @@ func whyUnknown(n *v1.Node) string {
 	if n.Status.State != v1.NodeDown && ready.Reason != v1.ReasonRecovered && !v1.IsOverdue(n) {
 		return ""
 	}
-	return fmt.Sprintf("node %s is %s: %s", n.Metadata.Name, n.Status.State, compat.Silence(ready))
+	return fmt.Sprintf("node %s is %s: %s", n.Metadata.Name, n.Status.State, policy.Silence(ready))
 }
 
 // unknown returns a task as it is reported if its state is unknown.

@@ -15,7 +15,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/compat"
+	"warren.io/warren/runtime/internal/migrations"
 	"warren.io/warren/runtime/store"
 )
 
@@ -37,6 +37,8 @@ type Header struct {
 	Cluster  string         `json:"cluster"` // ID
 	Node     string         `json:"node"`    // that made the backup
 	Revision store.Revision `json:"revision"`
+	// Version is the oldest release that may restore the backup, or "" for any. Write sets it.
+	Version string `json:"version,omitempty"`
 }
 
 // File is one of the cluster's keys.
@@ -50,20 +52,14 @@ type Backup struct {
 	Header
 	Files   []File
 	Objects []store.RawObject
-	// Downgraded has a second form of some objects, which releases that would refuse them read in their place.
-	Downgraded map[meta.Key][]byte
 }
 
 // line is any line except the first.
 type line struct {
-	Name   string          `json:"file,omitempty"`
-	Data   []byte          `json:"data,omitempty"`
-	Object json.RawMessage `json:"object,omitempty"`
-	Whole  json.RawMessage `json:"whole,omitempty"`  // set if Object is downgraded
-	Latest json.RawMessage `json:"latest,omitempty"` // in place of Whole, if release 0.2.4 would refuse that
-	Newest json.RawMessage `json:"newest,omitempty"` // in place of Latest, if release 0.2.5 would refuse that
-	Full   json.RawMessage `json:"full,omitempty"`   // in place of Newest, if release 0.2.6 would refuse that
-	End    *end            `json:"end,omitempty"`
+	Name string `json:"file,omitempty"`
+	Data []byte `json:"data,omitempty"`
+	forms
+	End *end `json:"end,omitempty"`
 }
 
 type end struct {
@@ -76,12 +72,14 @@ func (b *Backup) Write(w io.Writer) error {
 	buffered := bufio.NewWriter(w)
 	out := json.NewEncoder(buffered)
 	out.SetEscapeHTML(false)
-	err := out.Encode(b.Header)
+	header := b.Header
+	header.Version = migrations.Version // the forms below are those of this release, whichever has made the backup
+	err := out.Encode(header)
 	for _, f := range b.Files {
 		err = errors.Join(err, out.Encode(line{Name: f.Name, Data: f.Data}))
 	}
 	for _, o := range b.Objects {
-		err = errors.Join(err, out.Encode(b.lineOf(o)))
+		err = errors.Join(err, out.Encode(line{forms: formsOf(o)}))
 	}
 	err = errors.Join(err, out.Encode(line{End: &end{len(b.Files), len(b.Objects)}}), buffered.Flush())
 	if err != nil {
@@ -103,6 +101,9 @@ func Read(r io.Reader) (*Backup, error) {
 	}
 	if b.Format != Format {
 		return nil, fmt.Errorf("read backup: it has format %d, but this version of warren reads format %d; use warren %s", b.Format, Format, b.Warren)
+	}
+	if err := migrations.Check(b.Version); err != nil {
+		return nil, fmt.Errorf("read backup: %w", err)
 	}
 	ended := false
 	for lines.Scan() {
@@ -145,7 +146,8 @@ func (b *Backup) readLine(text []byte) (ended bool, err error) {
 		if err := json.Unmarshal(l.Object, &head); err != nil {
 			return false, err
 		}
-		b.addObject(meta.Key{Kind: head.Kind, Name: head.Metadata.Name}, l)
+		key := meta.Key{Kind: head.Kind, Name: head.Metadata.Name}
+		b.Objects = append(b.Objects, store.RawObject{Key: key, JSON: l.fullest(b.Version)})
 		return false, nil
 	case !IsKeyFile(l.Name) || len(l.Data) > maxFile || len(b.Files) == maxFiles:
 		return false, fmt.Errorf("%.80q with %d bytes is not a cluster key", l.Name, len(l.Data))
@@ -159,7 +161,7 @@ var keyName = regexp.MustCompile(`^((ca|admin)\.(crt|key)|ca\.sealed|unlock\.key
 // IsKeyFile reports whether backups contain a file of the directory of keys: those of the cluster, not those of a node.
 func IsKeyFile(name string) bool { return keyName.MatchString(name) }
 
-// Decode decodes all resources strictly, and checks that they make a cluster.
+// Decode decodes all resources strictly, checks that they make a cluster, and gives them today's shape.
 func (b *Backup) Decode(kinds meta.Kinds) ([]meta.Object, error) {
 	var (
 		out  []meta.Object
@@ -180,10 +182,13 @@ func (b *Backup) Decode(kinds meta.Kinds) ([]meta.Object, error) {
 	if all == nil && !seen[meta.Key{Kind: "Cluster", Name: v1.ClusterName}] {
 		all = errors.New("it has no Cluster")
 	}
+	if all != nil && meta.IsOlder(meta.Release, b.Warren) {
+		all = fmt.Errorf("%w\ntry: warren %s, which has made it", all, b.Warren)
+	}
 	if all != nil {
 		return nil, fmt.Errorf("read backup: %w", all)
 	}
-	return out, nil
+	return migrations.All.Store(out), nil
 }
 
 // decode refuses unknown fields, which would be lost.
@@ -197,7 +202,6 @@ func decode(kinds meta.Kinds, p store.RawObject) (meta.Object, error) {
 	if err := in.Decode(o); err != nil {
 		return nil, err
 	}
-	compat.Unmark(o) // release 0.2.1 backs up the marks, too
 	if o.Key() != p.Key || p.Key.Name == "" {
 		return nil, errors.New("it has no name")
 	}

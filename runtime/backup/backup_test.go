@@ -13,6 +13,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/encryption"
+	"warren.io/warren/runtime/internal/migrations"
 	"warren.io/warren/runtime/store"
 )
 
@@ -34,7 +35,7 @@ func example(t testing.TB) *Backup {
 	web.Spec.Image, web.Spec.Env = "hello:1", v1.Env{{Name: "PASSWORD", Value: "hunter2hunter2"}}
 	web.SetDefaults()
 	return &Backup{
-		Header:  Header{Format: Format, Warren: "0.1", Created: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), Cluster: "C1", Node: "n1", Revision: 40},
+		Header:  Header{Format: Format, Warren: "0.1", Version: migrations.Version, Created: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), Cluster: "C1", Node: "n1", Revision: 40},
 		Files:   []File{{"ca.crt", []byte("cert")}, {"ca.key", []byte("key")}},
 		Objects: []store.RawObject{packed(t, cluster, 2, 2), packed(t, web, 7, 40)},
 	}
@@ -101,6 +102,7 @@ func TestReadRefuses(t *testing.T) {
 		"a line is lost": {lines[0] + lines[1] + strings.Join(lines[3:], ""), "but its trailer lists"},
 		"more":           {whole + "{}\n", "unexpected data after its end"},
 		"newer":          {strings.Replace(whole, `"format":1`, `"format":2`, 1), "format 2"},
+		"a later one":    {strings.Replace(whole, migrations.Version, "9.1", 1), "upgrade warren to 9.1"},
 		"a path":         {strings.Replace(whole, "ca.key", "../ca.key", 1), "not a cluster key"},
 		"a node's key":   {strings.Replace(whole, "ca.key", "node.key", 1), "not a cluster key"},
 		"no JSON":        {lines[0] + "x\n", "invalid"},
@@ -120,6 +122,7 @@ func TestDecode(t *testing.T) {
 		"is listed twice":       func(b *Backup) { b.Objects = append(b.Objects, b.Objects[1]) },
 		"belongs to cluster C1": func(b *Backup) { b.Cluster = "C2" },
 		"revision 40 are":       func(b *Backup) { b.Revision = 39 },
+		"try: warren 9.1":       func(b *Backup) { b.Warren, b.Objects[1].Key.Kind = "9.1", "LaterKind" },
 		"unknown field": func(b *Backup) {
 			b.Objects[1].JSON = bytes.Replace(b.Objects[1].JSON, []byte(`"image"`), []byte(`"imago"`), 1)
 		},

@@ -32,10 +32,9 @@ type Index struct {
 	Files []File `json:"files"`
 	// There are image layers that the bundle omits, since the site has them.
 	There []File `json:"there,omitempty"`
-	// Deltas are those Files that stand for a layer. Releases before 0.2.5 refuse a bundle that has any.
+	// Deltas are those Files that stand for a layer.
 	Deltas []Delta `json:"deltas,omitempty"`
-	// Tree says how to read the files below Manifests. If it is nil, each of them is a manifest of Warren. Release 0.2 refuses a bundle
-	// that has one.
+	// Tree says how to read the files below Manifests. If it is nil, each of them is a manifest of Warren.
 	Tree *Tree `json:"tree,omitempty"`
 }
 

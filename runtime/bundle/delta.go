@@ -40,10 +40,6 @@ func (x *Index) checkDeltas() error {
 // which must not be compressed. It reads the layers from the OCI layout in dir, and adds the deltas to it. It calls
 // keepsWhole for what gets no delta.
 func (x *Index) UseDeltas(ctx context.Context, dir string, r *Receipt, earlier []*io.SectionReader, keepsWhole func(what string, cause error)) error {
-	if !r.Deltas {
-		keepsWhole("each layer", errors.New("the site takes no deltas until its upgrade to 0.2.5 or later is confirmed"))
-		return nil
-	}
 	bases := slices.DeleteFunc(layerdelta.Bases(earlier), func(b layerdelta.Blob) bool {
 		return !slices.ContainsFunc(r.Images, func(i Image) bool { return slices.Contains(i.Layers, b.Digest.String()) })
 	})

@@ -28,7 +28,7 @@ type Receipt struct {
 	Digest  string    `json:"digest"`
 	// Images are the images of services. The cluster keeps them.
 	Images []Image `json:"images,omitempty"`
-	// Deltas says that every manager reads bundles with deltas, also if its upgrade is rolled back.
+	// Deltas is for the warrenctl of the last release, which makes no deltas without it.
 	Deltas bool `json:"deltas,omitempty"`
 }
 

@@ -5,11 +5,8 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strings"
 
 	"golang.org/x/term"
-
-	"warren.io/warren/runtime/textfile"
 )
 
 // PassphraseVariable is the environment variable that is used if no file is named.
@@ -18,31 +15,13 @@ const PassphraseVariable = "WARREN_PASSPHRASE"
 // minPassphrase is the minimum length of a new passphrase: rounds do not help against one that is guessed at once.
 const minPassphrase = 8
 
-// maxPassphraseFile is how much of a file is read: more than a Secret holds. 0.2 read only maxPassphraseFile02.
-const maxPassphraseFile, maxPassphraseFile02 = 4 << 20, 64 << 10
+// maxPassphraseFile is how much of a file is read: more than a Secret holds.
+const maxPassphraseFile = 4 << 20
 
 var errEmptyPassphrase = errors.New("the passphrase is empty")
 
 // ErrNoPassphrase means that there is no passphrase.
 var ErrNoPassphrase = errors.New("a passphrase is required, and there is no terminal to ask for it")
-
-// ParsePassphrase returns the passphrase in the content of a file, a Secret or a variable. Text means the same in every encoding and without the
-// newlines at its end, which editors and echo add. Anything else may be random bytes, and loses only one line ending.
-func ParsePassphrase(data []byte) string {
-	if text, err := textfile.Decode(data); err == nil {
-		return strings.TrimRight(string(text), "\n")
-	}
-	return strings.TrimSuffix(strings.TrimSuffix(string(data), "\n"), "\r")
-}
-
-// parseFile is ParsePassphrase, except that a text file may have notes after its first line. A Secret has none: its first line may be the header of
-// a PEM key, which everybody knows.
-func parseFile(data []byte) string {
-	if text, err := textfile.Decode(data); err == nil {
-		return textfile.FirstLine(text)
-	}
-	return ParsePassphrase(data)
-}
 
 // NewPassphrase reads a new passphrase from a file, or from the environment, or from the terminal, which asks twice and does not show it.
 // It fails if the passphrase is too short.

@@ -34,6 +34,7 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/internal/machine/reserve"
+	"warren.io/warren/runtime/internal/migrations"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/etcdstore"
 )
@@ -218,6 +219,9 @@ func (srv *Server) run(ctx context.Context, settings config.ServerConfig) error 
 	}
 	srv.startIndex = start.committedIndex
 	srv.openStore(etcdstore.Options{CheckCommit: srv.dir.checkCommit, AwaitLeader: srv.watch.awaitLeader, OnCommit: srv.config.OnCommit})
+	if err := srv.checkVersion(ctx); err != nil {
+		return err
+	}
 	srv.disk.revision.Store(srv.server.KV().Rev())
 	srv.background.Go(func() { srv.watchDisk(srv.peers) })
 	srv.background.Go(srv.maintenance.run)
@@ -241,6 +245,15 @@ func (i *instance) openStore(o etcdstore.Options) {
 	}
 	i.client = v3client.New(i.server)
 	i.store = etcdstore.New(i.client, i.config.Kinds, o)
+}
+
+// checkVersion fails if the store is too new for this release.
+func (i *instance) checkVersion(ctx context.Context) error {
+	version, err := i.store.Version(ctx)
+	if err != nil {
+		return err
+	}
+	return migrations.Check(version)
 }
 
 // awaitRemoval ends this member when the others have removed it.

@@ -11,15 +11,16 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"warren.io/warren/runtime/internal/migrations"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/etcdstore"
 )
 
-// leaderKey is overwritten by each new leader. Its revision fences everything that the leader commits.
-const leaderKey = etcdstore.Root + "lead"
+const leaderKey = etcdstore.LeaderKey
 
-// leaderRecord is the value of leaderKey, for people who look at it.
+// leaderRecord is the value of leaderKey. Member is for people who look at it.
 type leaderRecord struct {
+	etcdstore.Stamp
 	Member string `json:"member"`
 	Nonce  string `json:"nonce"`
 }
@@ -133,13 +134,13 @@ func (l *Leadership) awaitElection(ctx context.Context) error {
 	}
 }
 
-// claim writes the leader's key, which fences earlier leaders. It replaces only the key that this member has seen, so that one
-// that was away and does not know yet cannot take the lead from its successor.
+// claim migrates the store, and writes the leader's key, which records that and fences earlier leaders. It replaces only the
+// key that this member has seen, so that one that was away and does not know yet cannot take the lead from its successor.
 func (l *Leadership) claim(ctx context.Context) (store.Revision, error) {
 	if err := errors.Join(l.checkRunning(), l.checkFit()); err != nil {
 		return 0, err
 	}
-	value, err := json.Marshal(leaderRecord{l.config.Name, rand.Text()})
+	value, err := json.Marshal(leaderRecord{etcdstore.Stamp{Version: migrations.Version}, l.config.Name, rand.Text()})
 	if err != nil {
 		return 0, err
 	}
@@ -148,13 +149,20 @@ func (l *Leadership) claim(ctx context.Context) (store.Revision, error) {
 		return 0, err
 	}
 	defer release()
-	seen, err := l.client.Get(ctx, leaderKey, clientv3.WithSerializable(), clientv3.WithKeysOnly())
+	seen, err := l.client.Get(ctx, leaderKey, clientv3.WithSerializable())
 	if err != nil {
 		return 0, fmt.Errorf("read %s: %w", leaderKey, err)
 	}
-	rev := int64(0)
+	rev, version := int64(0), ""
 	for _, kv := range seen.Kvs {
-		rev = kv.ModRevision
+		rev, version = kv.ModRevision, etcdstore.VersionIn(kv.Value)
+	}
+	if err := migrations.Check(version); err != nil {
+		l.stop(fmt.Errorf("the store: %w", err)) // so that raft elects another member
+		return 0, err
+	}
+	if err := l.store.Migrate(ctx, version); err != nil {
+		return 0, err
 	}
 	resp, err := l.client.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(leaderKey), "=", rev)).
 		Then(clientv3.OpPut(leaderKey, string(value))).Commit()

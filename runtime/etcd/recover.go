@@ -114,5 +114,5 @@ func (st *startup) runAlone(ctx context.Context) error {
 		return errors.New("it fails to start")
 	}
 	st.openStore(etcdstore.Options{})
-	return nil
+	return st.checkVersion(ctx)
 }

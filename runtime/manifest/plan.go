@@ -12,7 +12,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/compat"
 	"warren.io/warren/runtime/internal/customkinds"
 	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/internal/trust/rights"
@@ -48,7 +47,7 @@ type Options struct {
 	KeepData bool
 	// MayStartEmpty lets a new volume take the place of data that exists. Otherwise that is refused, see ErrStartsEmpty.
 	MayStartEmpty bool
-	// Stored says that an earlier release may have read the objects and filled in defaults, as in a bundle or a revision
+	// Stored says that the objects were read before and may have defaults filled in, as in a bundle or a revision
 	// of a set. Default networks of a Cluster then count as omitted.
 	Stored bool
 	// Revisions are those that some of the objects must have now. Otherwise the error is a *store.ConflictError.
@@ -328,7 +327,7 @@ func (o Options) checkRevisions(objects []meta.Object, there map[meta.Key]meta.O
 
 func compare(want, have meta.Object, how Options) (Step, error) {
 	if how.Stored {
-		want = compat.WithoutDefaultNetworks(want)
+		want = withoutDefaultNetworks(want)
 	}
 	o, set := want.Clone(), how.Set
 	meta.SetInputDefaults(o)

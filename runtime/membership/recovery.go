@@ -22,6 +22,7 @@ import (
 	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/internal/backup/site"
+	"warren.io/warren/runtime/internal/migrations"
 	"warren.io/warren/runtime/internal/sites/succession"
 	"warren.io/warren/runtime/internal/trust/former"
 	"warren.io/warren/runtime/internal/trust/removal"
@@ -106,6 +107,9 @@ func (r Recovery) locked(do func() error) error {
 		return err
 	}
 	defer lock.Close()
+	if err := migrations.CheckDirectory(r.DataDir); err != nil {
+		return err
+	}
 	return do()
 }
 

@@ -15,6 +15,7 @@ import (
 	"warren.io/warren/runtime/host/containerd"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/machine/datadisk"
+	"warren.io/warren/runtime/internal/migrations"
 	"warren.io/warren/runtime/internal/upgrade/guard"
 	"warren.io/warren/runtime/internal/volume/pool"
 	"warren.io/warren/runtime/membership"
@@ -128,6 +129,9 @@ func PrepareVolumePool(ctx context.Context, cfg Config) error {
 		return err
 	}
 	defer lock.Close()
+	if err := migrations.CheckDirectory(cfg.DataDir); err != nil {
+		return err
+	}
 	return pool.At(cfg.DataDir).Prepare(ctx, cfg.VolumePool, cfg.Log)
 }
 

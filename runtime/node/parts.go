@@ -9,6 +9,7 @@ import (
 
 	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/internal/migrations"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/agent"
 	"warren.io/warren/runtime/node/internal/machine"
@@ -178,7 +179,10 @@ func (n *node) tryOpenData(ctx context.Context) (*os.File, error) {
 		return nil, err
 	}
 	machine.MarkDisks(n.DataDir, n.Log)
-	if err = n.id.Load(n.NodeName); err == nil {
+	if err = migrations.All.Directory(n.DataDir); err == nil {
+		err = n.id.Load(n.NodeName)
+	}
+	if err == nil {
 		err = n.pool.Open(ctx)
 	}
 	if err == nil {
@@ -207,6 +211,9 @@ func (n *node) findData(ctx context.Context) error {
 	}
 	if n.upgrades.Upgrader.MissedState() {
 		return runner.ProgramChange{}
+	}
+	if err := migrations.CheckDirectory(n.DataDir); err != nil {
+		return err
 	}
 	if err := n.retiree.Resume(ctx); err != nil {
 		return err

@@ -153,7 +153,7 @@ func (c *Clock) setEstimate(fresh *x509.Certificate) {
 	}
 }
 
-// Files with a time in RFC 3339. Release 0.2 takes the estimate for a floor.
+// Files with a time in RFC 3339.
 const (
 	estimateFile = "clock"
 	floorFile    = "clock.floor"

@@ -2,11 +2,13 @@ package pki
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/listwatch"
+	"warren.io/warren/runtime/internal/trust/rights"
 	"warren.io/warren/runtime/policy/projects"
 	"warren.io/warren/runtime/store"
 )
@@ -25,4 +27,27 @@ func (d *Issuer) invite(ctx context.Context, t *v1.Token) error {
 	}
 	_, err := d.store.Commit(ctx, store.CreateOp(t))
 	return err
+}
+
+// withLimit puts the projects of a limited user into a token for that user. So it gives no more even if the user
+// is removed before it is used.
+func (d *Issuer) withLimit(ctx context.Context, spec v1.TokenSpec) (v1.TokenSpec, error) {
+	spec.Default()
+	if spec.User == "" || spec.Project != "" {
+		return spec, nil
+	}
+	old, err := d.findUser(ctx, spec.User)
+	if errors.Is(err, store.ErrNotFound) {
+		return spec, nil
+	}
+	if err != nil {
+		return spec, err
+	}
+	u := meta.New[v1.User](spec.User)
+	u.Spec.Role = spec.Role
+	rights.KeepProject(old, u)
+	if u.Spec.Role.IsLimited() {
+		spec.Role, spec.Project = u.Spec.Role, u.Spec.Project
+	}
+	return spec, nil
 }

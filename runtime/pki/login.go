@@ -85,7 +85,7 @@ func (d *Issuer) admitUser(ctx context.Context, token Token, name string, key *e
 	before := meta.CloneOf(u)
 	u.Spec = v1.UserSpec{Role: t.Spec.Role, Project: t.Spec.Project}
 	rights.KeepProject(before, u)
-	// A project that 0.2.2 has dropped must not default to all.
+	// A stored technician without a project must not get all of them by default.
 	if staysTechnician := before.Spec.Role == v1.RoleTechnician && u.Spec.Role == v1.RoleTechnician; !staysTechnician {
 		u.Spec.Default()
 	}

@@ -113,8 +113,8 @@ func Expired(c *x509.Certificate) bool { return Now().After(c.NotAfter) }
 
 // RefuseExpired returns the error for the call of a node whose certificate has expired.
 func RefuseExpired(c *x509.Certificate) error {
-	return fmt.Errorf("%w: the certificate of node %s expired at %s; %s",
-		store.ErrCertificateExpired, c.Subject.CommonName, c.NotAfter.UTC().Format(time.RFC3339), onlyRenew)
+	return fmt.Errorf("%w: the certificate of node %s expired at %s; the node can only renew it, which it does by itself",
+		store.ErrCertificateExpired, c.Subject.CommonName, c.NotAfter.UTC().Format(time.RFC3339))
 }
 
 // IsRefusedAsExpired reports whether a manager has answered with RefuseExpired.
@@ -244,7 +244,7 @@ func serverTemplate(node string, hosts []string) *x509.Certificate {
 }
 
 // asOldAs dates a template back to the start of its authority. Such a certificate says nothing about the clock of its signer: etcd accepts
-// it if that is ahead, and nodes of 0.2 do not take their time from it.
+// it if that is ahead.
 func asOldAs(ca, t *x509.Certificate) *x509.Certificate {
 	if ca.NotBefore.Before(t.NotBefore) {
 		t.NotBefore = ca.NotBefore

@@ -49,8 +49,8 @@ func (t ProgramToken) Encode() string {
 	return strings.TrimSuffix(ProgramTokenPrefix+t.Pin+"."+t.Name+"."+t.Secret+"~"+t.Route, "~")
 }
 
-// hashed returns the token whose hash is stored. No secret of a join or a login has a dot, so no release can take a
-// credential for one of those.
+// hashed returns the token whose hash is stored. No secret of a join or a login has a dot, so a
+// credential cannot pass for one of those.
 func (t ProgramToken) hashed() Token { return Token{Secret: t.Secret + ".program"} }
 
 // Matches reports whether a stored token is this credential.

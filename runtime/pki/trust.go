@@ -108,8 +108,7 @@ func findSigner(cert *x509.Certificate, all []*x509.Certificate) *x509.Certifica
 	return nil
 }
 
-// certPool returns authorities as roots. They count from the beginning of time, since those of 0.2 are dated by a clock that may have been
-// ahead.
+// certPool returns authorities as roots. They count from the beginning of time, since one may be dated by a clock that was ahead.
 func certPool(all ...*x509.Certificate) *x509.CertPool {
 	p := x509.NewCertPool()
 	for _, c := range all {

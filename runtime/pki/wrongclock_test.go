@@ -86,8 +86,8 @@ func TestOneStartAhead(t *testing.T) {
 	}
 }
 
-// TestPoisonedByRelease02: the time that 0.2 has saved is dropped, also from the file, and the manager's own certificate is replaced.
-func TestPoisonedByRelease02(t *testing.T) {
+// TestSavedTimeFromAhead: a time from a clock that was ahead is dropped, also from the file, and the manager's own certificate is replaced.
+func TestSavedTimeFromAhead(t *testing.T) {
 	r := newReception(t)
 	r.start(t, hundredDays)
 	if _, _, err := OpenPeerCert(r.dir, "m"); err != nil {
@@ -112,7 +112,7 @@ func TestPoisonedByRelease02(t *testing.T) {
 	}
 }
 
-// TestAuthorityFromAhead: 0.2 has dated the authority by a clock that was ahead.
+// TestAuthorityFromAhead: the authority is dated by a clock that was ahead.
 func TestAuthorityFromAhead(t *testing.T) {
 	r := newReception(t)
 	dated := authorityTemplate()

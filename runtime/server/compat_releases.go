@@ -85,7 +85,7 @@ func commitAs(ctx context.Context, to store.Store, release string, ops []store.O
 		complete := make([]store.Op, len(ops))
 		for i, op := range ops {
 			var err error
-			if complete[i], err = keepUnsupported(ctx, to, release, keepNetworks(release, op)); err != nil {
+			if complete[i], err = keepUnsupported(ctx, to, release, op); err != nil {
 				return 0, err
 			}
 		}

@@ -14,7 +14,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/encryption"
-	"warren.io/warren/runtime/internal/compat"
+	"warren.io/warren/runtime/internal/migrations"
 	"warren.io/warren/runtime/store"
 )
 
@@ -38,7 +38,7 @@ func (s Store) encode(objects []meta.Object) (c content, err error) {
 		c.text = []byte(limitedHeader)
 	}
 	for _, o := range objects {
-		line, err := meta.Encode(compat.Marked(o))
+		line, err := meta.Encode(o)
 		if err != nil {
 			return c, err
 		}
@@ -88,7 +88,7 @@ func (s Store) write(ctx context.Context, set *v1.Set, v *v1.SetVersion, c conte
 	return nil
 }
 
-// read returns the text of a revision.
+// read returns the text of a revision, as encode would write it today.
 func (s Store) read(ctx context.Context, v v1.SetVersion) ([]byte, error) {
 	var packed []byte
 	for i := range v.Parts {
@@ -115,7 +115,11 @@ func (s Store) read(ctx context.Context, v v1.SetVersion) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("its manifests are damaged: %w", err)
 	}
-	return text, nil
+	lines := bytes.Split(text, []byte("\n"))
+	for i, line := range lines {
+		lines[i] = migrations.All.JSON(line)
+	}
+	return bytes.Join(lines, []byte("\n")), nil
 }
 
 // objects returns the objects of a revision.
@@ -126,7 +130,6 @@ func (s Store) objects(ctx context.Context, v v1.SetVersion) (all []meta.Object,
 		if err != nil {
 			return nil, errors.New("its manifests are damaged") // the error may quote a secret
 		}
-		compat.Unmark(o)
 		all = append(all, o)
 	}
 	return all, err

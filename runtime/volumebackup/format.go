@@ -46,7 +46,7 @@ type About struct {
 	Snapshot string    `json:"snapshot"` // that it was created from; an interrupted transfer can only continue with the same one
 	Created  time.Time `json:"created"`  // time of the data
 	// Ancestors are the sources of earlier volumes that the data is known to descend from: by kept data, or by a restore. Spaces
-	// separate them: with a slice, About would not be comparable, as it is in 0.2.
+	// separate them: with a slice, About would not be comparable.
 	Ancestors string `json:"ancestors,omitempty"`
 	// Records has the host names and versions of the services that have written the data, in an internal format.
 	Records string `json:"records,omitempty"`

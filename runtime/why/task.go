@@ -10,7 +10,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
-	"warren.io/warren/runtime/internal/compat"
 	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/policy/fold"
@@ -227,7 +226,7 @@ func (s *explainer) readyMessage(n *v1.Node) string {
 	if !c.TransitionTime.IsZero() && s.Now.Sub(c.TransitionTime) >= time.Minute {
 		return "no heartbeat for more than " + v1.Age(c.TransitionTime, s.Now)
 	}
-	return compat.Silence(c)
+	return policy.Silence(c)
 }
 
 // addLogLines adds the last log lines of a task with a problem.

@@ -47,9 +47,6 @@ func New(ctx context.Context, s store.Store, keysDir string, h backup.Header) (*
 	if err := matchKeys(b.Files, keysDir, objects); err != nil {
 		return nil, fmt.Errorf("backup: %w", err)
 	}
-	if b.Downgraded, err = downgrade(objects); err != nil {
-		return nil, fmt.Errorf("backup: %w", err)
-	}
 	return b, nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/internal/migrations"
 )
 
 // entry is an object.
@@ -24,6 +25,7 @@ func (c Config) newEntry(key meta.Key, r record) (e *entry, err error) {
 		if e.base, err = objectOf(c.Kinds, key, r.Base); err != nil {
 			return nil, err
 		}
+		migrations.All.Object(e.base)
 	}
 	_, err = e.merged(c.Kinds, key)
 	return e, err

@@ -9,6 +9,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/chans"
+	"warren.io/warren/runtime/internal/migrations"
 	"warren.io/warren/runtime/store"
 )
 
@@ -64,11 +65,22 @@ func (o *objects) applyRemote(keys []meta.Key, theirs map[meta.Key]meta.Object, 
 	var changes []store.Change
 	for _, key := range keys {
 		if e := o.entries[key]; e != nil || theirs[key] != nil {
-			changes = append(changes, o.rebase(key, e, theirs[key])...)
+			changes = append(changes, o.rebase(key, e, migrated(theirs[key]))...)
 		}
 	}
 	o.publishIfAny(changes)
 	chans.Notify(o.unsent)
+}
+
+// migrated returns an object, which may be nil, without the shapes that managers of the last release send. Older ones
+// stay: such a manager would take their conversion for a change by this node.
+func migrated(theirs meta.Object) meta.Object {
+	pending := migrations.All.From(meta.LastRelease)
+	if theirs != nil && pending.Concerns(theirs.Key().Kind) {
+		theirs = theirs.Clone() // it is the base of the next delta
+		pending.Object(theirs)
+	}
+	return theirs
 }
 
 // rebase applies the local changes of an object to the managers' present version.

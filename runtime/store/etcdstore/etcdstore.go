@@ -29,7 +29,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/internal/compat"
+	"warren.io/warren/runtime/internal/migrations"
 	"warren.io/warren/runtime/store"
 )
 
@@ -37,6 +37,9 @@ const (
 	// Root is the prefix of all keys. A watch covers all of them, so that each revision gives a batch.
 	Root         = "/warren/"
 	objectPrefix = Root + "v1/"
+	// LeaderKey is overwritten by each new leader. Its revision fences everything that the leader commits, and its value
+	// includes a Stamp.
+	LeaderKey = Root + "lead"
 	// turnKey has no value. Its revision is that of the last commit with a store.TurnOp.
 	turnKey = Root + "turn"
 	// pageSize is how many objects List reads at once. A longer list is read in several steps at one revision.
@@ -194,13 +197,23 @@ func keyOf(path string) (meta.Key, bool) {
 
 // encode returns an object without the metadata that etcd keeps itself.
 func encode(o meta.Object) ([]byte, error) {
-	return meta.Encode(meta.WithRevision(compat.Marked(o), 0, 0))
+	return meta.Encode(meta.WithRevision(o, 0, 0))
 }
 
 // lenient accepts what the first version of encoding/json does, which takes twice the time.
 var lenient = json.JoinOptions(jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 
+// decode returns an object in today's shape. It is read before a leader has migrated the store, too, and beside managers
+// of the last release.
 func (s *Store) decode(key meta.Key, value []byte, uid, rev store.Revision) (meta.Object, error) {
+	o, err := s.decodeAsStored(key, value, uid, rev)
+	if err == nil {
+		migrations.All.Object(o)
+	}
+	return o, err
+}
+
+func (s *Store) decodeAsStored(key meta.Key, value []byte, uid, rev store.Revision) (meta.Object, error) {
 	k, ok := s.kinds.ByName(key.Kind)
 	if !ok {
 		return nil, errUnknownKind
@@ -212,7 +225,6 @@ func (s *Store) decode(key meta.Key, value []byte, uid, rev store.Revision) (met
 	if o.Key() != key {
 		return nil, fmt.Errorf("the stored object is %s", o.Key())
 	}
-	compat.Unmark(o)
 	m := o.Meta()
 	m.UID, m.Revision = uid, rev
 	return o, nil

@@ -8,6 +8,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/migrations"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/etcdstore"
 )
@@ -99,7 +100,9 @@ func TestStoreKeepsNoTaskAlive(t *testing.T) {
 
 func TestCostOfRawList(t *testing.T) {
 	const tasks, most = 1000, 1500
-	s := store.Redact(etcdstore.New(etcd(t), v1.Kinds, etcdstore.Options{}), v1.Kinds)
+	client := etcd(t)
+	put(t, client, etcdstore.LeaderKey, `{"version":"`+migrations.Version+`"}`)
+	s := store.Redact(etcdstore.New(client, v1.Kinds, etcdstore.Options{}), v1.Kinds)
 	putTasks(t, s, make([]string, tasks)...)
 	list := func() []store.RawObject {
 		all, _, err := store.ListRaw(t.Context(), s, "Task")

@@ -13,7 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/internal/compat"
+	"warren.io/warren/runtime/internal/migrations"
 	"warren.io/warren/runtime/store"
 )
 
@@ -39,6 +39,11 @@ func (s *Store) listRawOnce(ctx context.Context, kinds []string) ([]store.RawObj
 			prefixes = append(prefixes, objectPrefix+k+"/")
 		}
 	}
+	version, err := s.Version(ctx)
+	if err != nil {
+		return nil, 0, fmt.Errorf("list: %w", err)
+	}
+	pending := migrations.All.From(version) // to decode the other kinds would cost more than the rest of the list
 	var all []store.RawObject
 	var rev store.Revision
 	for _, prefix := range prefixes {
@@ -55,6 +60,7 @@ func (s *Store) listRawOnce(ctx context.Context, kinds []string) ([]store.RawObj
 				return nil, 0, err
 			}
 			if ok {
+				p.JSON = pending.JSON(p.JSON)
 				all = append(all, p)
 			}
 		}
@@ -76,7 +82,7 @@ func (s *Store) rawObject(kv *mvccpb.KeyValue) (store.RawObject, bool, error) {
 		fields = strconv.AppendInt(append(fields, `"uid":`...), kv.CreateRevision, 10)
 		fields = strconv.AppendInt(append(fields, `,"revision":`...), kv.ModRevision, 10)
 		kv.Value = insert(kv.Value, len(head), append(fields, ','))
-		return store.RawObject{Key: key, JSON: compat.UnmarkJSON(key.Kind, kv.Value)}, true, nil
+		return store.RawObject{Key: key, JSON: kv.Value}, true, nil
 	}
 	var bad UnreadableError
 	o, err := s.read(kv)

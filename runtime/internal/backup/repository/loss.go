@@ -95,7 +95,7 @@ func (w *Writer) CountLost(ctx context.Context, inv Inventory, scope string, dis
 	if err != nil {
 		return l.Lost, err
 	}
-	// The ledger lacks backups from here if a disk without an ID of its own is back, or an earlier release has run.
+	// The ledger lacks backups from here if a disk without an ID of its own is back, or its file is outdated.
 	isUnrecorded := func(u upload) bool {
 		_, seen := l.Seen[u.String()]
 		is := now[u.String()]

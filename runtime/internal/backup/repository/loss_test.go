@@ -100,7 +100,7 @@ func TestDisksTakeTurns(t *testing.T) {
 	}
 }
 
-func TestPruningByEarlierReleaseIsNoLoss(t *testing.T) {
+func TestOutdatedLedgerIsNoLoss(t *testing.T) {
 	m, n := new(targettest.Memory), newNode(t, 1, 2)
 	n.backups(m, 2)
 	n.lost(m, "a")
@@ -109,7 +109,7 @@ func TestPruningByEarlierReleaseIsNoLoss(t *testing.T) {
 	n.prune(m, 1)
 	n.restart()
 	if got := n.lost(m, "a"); got != 0 {
-		t.Errorf("%d lost after a downgrade and an upgrade", got)
+		t.Errorf("%d lost with an outdated ledger", got)
 	}
 }
 

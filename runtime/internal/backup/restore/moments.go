@@ -10,8 +10,8 @@ import (
 	"warren.io/warren/runtime/policy/ties"
 )
 
-// group returns the volumes that are to have the data of one moment with v, sorted by name. The tasks tell them in the
-// state of a release that has not recorded them.
+// group returns the volumes that are to have the data of one moment with v, sorted by name. The tasks tell them where
+// the state has no record yet.
 func (p *Plan) group(v *v1.Volume) []*v1.Volume {
 	if p.volumes == nil {
 		beside := ties.WrittenBeside(filter(objectsOf[*v1.Task](p.objects), func(t *v1.Task) bool { return t.Spec.Job == "" }))

@@ -82,7 +82,7 @@ func (p *Plan) SettleSurvivors(ctx context.Context, objects []meta.Object, self 
 		case name == self:
 			o.LostNodes = append(slices.Clip(o.LostNodes), name)
 			p.warn("a machine answers at %s; if it is the old %s, it keeps what it has written since the backup, and "+
-				"will stand down unless it has release 0.2.4 or a newer authority than the backup", address, name)
+				"will stand down unless it has a newer authority than the backup", address, name)
 		default:
 			o.KeepNodes = append(slices.Clip(o.KeepNodes), name)
 			p.warn("a machine answers at %s, so node %s counts as alive, and keeps its volumes; if it is lost: "+

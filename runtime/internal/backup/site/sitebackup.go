@@ -54,30 +54,20 @@ func BeforeReplacements(newestFirst []repository.Backup) (last []repository.Back
 // Recovered returns the objects of a recovered store without what they say about backups, which is outdated.
 // With the new epoch, the cluster prunes none of the backups that it came from. With 0, it continues them.
 func Recovered(all []meta.Object, epoch int64) (out []meta.Object) {
-	hasTarget := false
-	var nodes []*v1.Node
 	for _, o := range all {
 		switch x := o.(type) {
-		case *v1.Node:
-			nodes = append(nodes, x)
+		case *v1.Cluster:
+			x = meta.CloneOf(x)
+			x.Status.Epoch = max(x.Status.Epoch, epoch)
+			o = x
 		case *v1.BackupSeries:
 			continue
 		case *v1.BackupTarget:
 			x = meta.CloneOf(x)
 			x.Status = v1.BackupTargetStatus{Request: x.Metadata.Annotations[v1.AnnotationBackupAt]}
-			o, hasTarget = x, true
+			o = x
 		}
 		out = append(out, o)
-	}
-	if !hasTarget && v1.ManagerLacking(nodes, v1.FeatureBackupTargets) != nil {
-		return out // the leader sets the epoch before the first backup
-	}
-	for i, o := range out {
-		if cluster, ok := o.(*v1.Cluster); ok {
-			cluster = meta.CloneOf(cluster)
-			cluster.Status.Epoch = max(cluster.Status.Epoch, epoch)
-			out[i] = cluster
-		}
 	}
 	return out
 }

@@ -17,11 +17,4 @@ func TestRecovered(t *testing.T) {
 	if epoch := Recovered(all, 0)[0].(*v1.Cluster).Status.Epoch; epoch != 7 {
 		t.Errorf("epoch after a takeover = %d, want 7", epoch)
 	}
-	for version, want := range map[string]int64{"0.2.1": 0, "0.2.2": 7} {
-		node := meta.New[v1.Node]("m")
-		node.Status.Role, node.Status.Version = v1.RoleManager, version
-		if epoch := Recovered([]meta.Object{cluster, node}, 7)[0].(*v1.Cluster).Status.Epoch; epoch != want {
-			t.Errorf("epoch without a target, with a manager of %s = %d, want %d", version, epoch, want)
-		}
-	}
 }

@@ -19,11 +19,8 @@ import (
 const (
 	// Prefix and the ID of the data name the directory of a restore among the volumes.
 	Prefix = ".restore-"
-	// CheckpointsFile is a series of JSON objects. 0.2.5 does not know it, and removes a restore without LegacyFile
-	// when it starts.
+	// CheckpointsFile is a series of JSON objects.
 	CheckpointsFile = "checkpoints"
-	// LegacyFile has the one checkpoint of 0.2.5 and earlier, which resume only backup files and record no pieces.
-	LegacyFile = "progress.json"
 	// obsoleteSuffix marks a directory that is being removed.
 	obsoleteSuffix = "~"
 )
@@ -110,7 +107,7 @@ func (l Leftover) CanResume() bool {
 	if l.Name == "" {
 		return !strings.HasSuffix(l.ID, obsoleteSuffix)
 	}
-	return osfile.Exists(filepath.Join(l.Dir, CheckpointsFile)) || osfile.Exists(filepath.Join(l.Dir, LegacyFile))
+	return osfile.Exists(filepath.Join(l.Dir, CheckpointsFile))
 }
 
 // Remove removes the directory, unless a restore is using it, or has done so since it was listed.

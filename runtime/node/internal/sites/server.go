@@ -14,6 +14,7 @@ import (
 	"github.com/go-logr/logr"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/migrations"
 	"warren.io/warren/runtime/internal/sites/relay"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/internal/part"
@@ -50,6 +51,9 @@ func RunRelay(ctx context.Context, cfg RelayConfig, version string) error {
 		return fmt.Errorf("relay: --data-dir: %w", err)
 	}
 	defer lock.Close()
+	if err := migrations.All.Directory(cfg.DataDir); err != nil {
+		return fmt.Errorf("relay: %w", err)
+	}
 	l, err := net.Listen("tcp", cfg.Listen)
 	if err != nil {
 		return fmt.Errorf("relay: %w; choose another port with --listen", err)

@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/internal/volume/unfinished"
 	"warren.io/warren/runtime/volumebackup"
@@ -91,11 +90,7 @@ func lastIntact(ctx context.Context, file io.Reader, source []byte, dir string) 
 
 // rewind drops the checkpoints that cannot be trusted, and returns the last of the others, if there is one.
 func rewind(ctx context.Context, dir string, source []byte) (last checkpoint, found bool, err error) {
-	file := filepath.Join(dir, unfinished.CheckpointsFile)
-	if err := osfile.IgnoreMissing(durable.Rename(filepath.Join(dir, unfinished.LegacyFile), file)); err != nil {
-		return last, false, err
-	}
-	f, err := os.OpenFile(file, os.O_RDWR|os.O_CREATE, 0o600)
+	f, err := os.OpenFile(filepath.Join(dir, unfinished.CheckpointsFile), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return last, false, err
 	}

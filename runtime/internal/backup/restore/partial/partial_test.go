@@ -400,23 +400,6 @@ func TestLastingFailuresLeaveNothing(t *testing.T) {
 	}
 }
 
-// TestResumesRelease025 continues from the checkpoint of 0.2.5, and leaves none that this release would trust or keep.
-func TestResumesRelease025(t *testing.T) {
-	v, d := newVolume(t, 1), &disk{dir: t.TempDir()}
-	r := d.open("db")
-	_, _ = fromFile(v, r, 0.5)
-	old := fmt.Sprintf(`{"head":"ZGI=","next":%d,"ended":false,"entries":%d,"bytes":%d}`, r.at.Next, r.at.Entries, r.at.Bytes)
-	legacy := filepath.Join(d.dir, "progress.json")
-	check(errors.Join(os.Remove(filepath.Join(d.dir, unfinished.CheckpointsFile)), os.WriteFile(legacy, []byte(old), 0o600)))
-	fetched := must(fromFile(v, d.open("db"), 1))
-	if fetched > v.backup.Bytes*2/3 || v.capture(dataIn(r.dir)).Changed {
-		t.Errorf("fetched %d of %d bytes, want the second half and the same tree", fetched, v.backup.Bytes)
-	}
-	if osfile.Exists(legacy) {
-		t.Error("0.2.5 would keep the directory")
-	}
-}
-
 // A write that fails may have lost earlier ones, which the checkpoint at the end would vouch for.
 func TestFailedWriteLeavesNothing(t *testing.T) {
 	v := newVolume(t, 1)

@@ -24,7 +24,7 @@ func (d directory) Get(ctx context.Context, name string, offset, length int64) (
 	return data, err
 }
 
-// disk returns "" for a server, and for a node of an earlier release.
+// disk returns "" for a server.
 func (r *round) disk(ctx context.Context) (string, error) {
 	if r.link.location.Kind != target.Node {
 		return "", nil

@@ -17,7 +17,7 @@ import (
 )
 
 // otherClusters names the clusters whose backups a site finds where it has never backed up its state, or returns "".
-// So neither a recovered site reports any, nor one that has shared its target since an earlier release.
+// So neither a recovered site reports any, nor one that has backed up beside them before.
 func (r *round) otherClusters(ctx context.Context, has repository.Inventory) string {
 	s := r.Series
 	isNew := len(has.Kept)+len(has.Foreign)+has.Unreadable+has.Archived == 0 && s.Status.Found.ID == ""

@@ -1,0 +1,69 @@
+package migrations
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/durable"
+	"warren.io/warren/runtime/internal/osfile"
+)
+
+// Version is that of the stores, data directories and backups that this release writes. A version is the oldest release
+// that may use the data. Data from before there were versions has "".
+const Version = meta.LastRelease
+
+// ErrNewer means that a later release has written data that this one must not use.
+var ErrNewer = errors.New("it was written by a later release of warren")
+
+// Check fails with ErrNewer if this release must not use data of a version.
+func Check(version string) error {
+	if meta.IsOlder(meta.Release, version) {
+		return fmt.Errorf("%w, and this is %s; upgrade warren to %s or later", ErrNewer, meta.Release, version)
+	}
+	return nil
+}
+
+// versionFile has the version of a data directory.
+const versionFile = "version"
+
+func readVersion(dir string) (string, error) {
+	text, err := os.ReadFile(filepath.Join(dir, versionFile))
+	return strings.TrimSpace(string(text)), osfile.IgnoreMissing(err)
+}
+
+// CheckDirectory is Check for a data directory, which need not exist. It changes nothing.
+func CheckDirectory(dir string) error {
+	version, err := readVersion(dir)
+	if err == nil {
+		err = Check(version)
+	}
+	if err != nil {
+		return fmt.Errorf("data directory %s: %w", dir, err)
+	}
+	return nil
+}
+
+// Directory converts a data directory that the caller has locked, and records its version. It looks for the files of all
+// releases, whatever the version is: those that know no versions may have run here since, and leave it as it is.
+func (l List) Directory(dir string) error {
+	if err := CheckDirectory(dir); err != nil {
+		return err
+	}
+	for _, m := range l {
+		if m.directory == nil {
+			continue
+		}
+		if err := m.directory(dir); err != nil {
+			return fmt.Errorf("convert the files of release %s in %s: %w", m.through, dir, err)
+		}
+	}
+	if version, _ := readVersion(dir); version != Version {
+		// A full disk must not keep a node from starting. The next start tries again.
+		_ = durable.Write(filepath.Join(dir, versionFile), []byte(Version+"\n"))
+	}
+	return nil
+}
