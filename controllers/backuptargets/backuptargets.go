@@ -28,7 +28,7 @@ type Grants func(content v1.BackupContent, volume string) (v1.Values, error)
 type Controller struct {
 	// Unlock checks settings and derives their key, which is slow. It does not contact the target.
 	Unlock func(Settings) (Grants, error)
-	// Epoch is that of the last recovery on the leader's machine, which older managers may have kept out of the Cluster.
+	// Epoch is that of the last recovery on the leader's machine, which the Cluster may not have yet.
 	Epoch int64
 	// Seal and Intact are those of the controller secrets.
 	Seal   func(key string, plain, about []byte) (string, error)
@@ -97,7 +97,7 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 		return control.Result{}, nil
 	}
 	p := &plan{Controller: c, tx: tx, target: target, cluster: cluster, nodes: control.List[v1.Node](tx)}
-	if cluster.Status.Epoch < c.Epoch && v1.ManagerLacking(p.nodes, v1.FeatureBackupTargets) == nil {
+	if cluster.Status.Epoch < c.Epoch {
 		control.Modify(tx, cluster, func(cluster *v1.Cluster) { cluster.Status.Epoch = c.Epoch })
 		return control.Result{}, nil
 	}

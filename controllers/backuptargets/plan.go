@@ -141,7 +141,7 @@ func (p *plan) complete(s *v1.BackupSeriesSpec, old *v1.BackupSeries) error {
 	s.Target, s.URL, s.Epoch = t.Metadata.Name, p.url, p.cluster.Status.Epoch
 	s.Site, s.Every, s.Keep, s.Bandwidth = t.Spec.Site, t.Spec.Every, t.Spec.Keep, t.Spec.Bandwidth
 	if t.Spec.AppendOnly {
-		s.Keep = v1.BackupRetention{} // with which nodes of every release keep all
+		s.Keep = v1.BackupRetention{} // which keeps all
 	}
 	if p.storedOn != nil {
 		s.StoredOn = p.storedOn.Metadata.Name
@@ -182,7 +182,7 @@ const handOverAfter = 5 * time.Minute
 // volumeNode returns the node of a volume, if it can report on backups.
 func (p *plan) volumeNode(name string) *v1.Node {
 	n, exists := control.Get[v1.Node](p.tx, name)
-	if !exists || v1.Lacks(n, v1.FeatureBackupTargets) {
+	if !exists {
 		return nil
 	}
 	since := n.Status.Conditions.Find(v1.ConditionReady).TransitionTime

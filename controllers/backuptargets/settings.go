@@ -56,18 +56,11 @@ func (p *plan) accept() meta.Condition {
 				other.Metadata.Name)
 		}
 	}
-	outdated := v1.ManagerLacking(p.nodes, v1.FeatureBackupTargets)
 	if u, err := url.Parse(p.url); err == nil && u.Scheme == "node" {
 		var exists bool
 		if p.storedOn, exists = control.Get[v1.Node](p.tx, u.Host); !exists {
 			return refused("NodeMissing", "node %s, which is to store the backups, is not in the cluster", u.Host)
 		}
-		if v1.Lacks(p.storedOn, v1.FeatureBackupTargets) {
-			outdated = p.storedOn
-		}
-	}
-	if outdated != nil {
-		return refused("OldRelease", "node %s runs a release without backup targets; upgrade it", outdated.Metadata.Name)
 	}
 	settings, err := SettingsOf(p.target, p.cluster.Spec.ID, p.url, func(name string) (*v1.Secret, bool) {
 		s, ok := control.Get[v1.Secret](p.tx, name)

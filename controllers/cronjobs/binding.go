@@ -3,6 +3,7 @@ package cronjobs
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -31,8 +32,8 @@ func (p *pass) followNode() {
 	switch n, ok := control.Get[v1.Node](p.tx, b.Node); {
 	case current && report.Released:
 		p.tx.Event(p.cronJob, "Released", "node %s no longer starts runs", b.Node)
-	case !ok || n.Metadata.UID != b.NodeUID || runsEarlierRelease(n):
-		p.tx.Warn(p.cronJob, "NodeLost", "node %s was removed or downgraded; runs that it had not reported are lost", b.Node)
+	case !ok || n.Metadata.UID != b.NodeUID:
+		p.tx.Warn(p.cronJob, "NodeLost", "node %s was removed; runs that it had not reported are lost", b.Node)
 		st.RunRecord = timetable.Lost(p.cronJob, st.RunRecord, p.tx.Now())
 	default:
 		if current {
@@ -42,8 +43,6 @@ func (p *pass) followNode() {
 	}
 	*b = v1.CronBinding{}
 }
-
-func runsEarlierRelease(n *v1.Node) bool { return v1.Lacks(n, v1.FeatureJobs) }
 
 // showRuns gives each reported run a Job, once, and tells the node which ones it may forget.
 func (p *pass) showRuns(runs []v1.ReportedRun) {
@@ -98,10 +97,6 @@ func (p *pass) bind() meta.Condition {
 	if st.Binding.Node != "" {
 		return meta.Condition{}
 	}
-	nodes := control.List[v1.Node](p.tx)
-	if old := v1.ManagerLacking(nodes, v1.FeatureJobs); old != nil {
-		return notReady("EarlierRelease", "manager %s runs an earlier release; upgrade it", old.Metadata.Name)
-	}
 	n, ok := control.Get[v1.Node](p.tx, c.Spec.Node)
 	active := timetable.Active(p.jobs)
 	switch {
@@ -111,8 +106,6 @@ func (p *pass) bind() meta.Condition {
 		return scheduled("the leader")
 	case !ok:
 		return notReady("NodeMissing", "node %s does not exist", c.Spec.Node)
-	case runsEarlierRelease(n):
-		return notReady("EarlierRelease", "node %s runs release %s, which knows no CronJobs; upgrade it", c.Spec.Node, n.Status.Version)
 	case n.Status.State != v1.NodeReady || n.Status.Version == "":
 		return notReady("NodeNotReady", "node %s takes over when it is ready", c.Spec.Node)
 	case len(active) > 0 && c.Spec.ConcurrencyPolicy == v1.ConcurrencyForbid:
@@ -150,8 +143,6 @@ func (p *pass) supplyNode() meta.Condition {
 	case refused != "":
 		return notReady("HostPathRefused", "node %s does not allow hostPath %s; %s", b.Node, refused,
 			nodesettings.HostPathHint(b.Node, refused))
-	case len(c.Spec.JobTemplate.DependsOn) > 0 && v1.Lacks(n, v1.FeatureJobDependencies):
-		return notReady("EarlierRelease", "node %s runs release %s, which ignores dependsOn; upgrade it", b.Node, n.Status.Version)
 	case unknown != "":
 		return notReady("EarlierRelease", "node %s %s", b.Node, v1.ExplainUnsupported(n, unknown))
 	case report.Turn != b.Turn || report.Generation != c.Metadata.Generation:
@@ -219,4 +210,12 @@ func (p *pass) describeTemplate() (problem string) {
 		}
 	}
 	return problem
+}
+
+// unknownFields lists what the release of a node does not know of a CronJob, or returns "".
+func unknownFields(c *v1.CronJob, n *v1.Node) string {
+	if n.Status.Version == "" {
+		return ""
+	}
+	return strings.Join(v1.UnsupportedFields(c, v1.EffectiveRelease(n)), ", ")
 }

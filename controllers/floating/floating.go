@@ -18,7 +18,6 @@ import (
 const (
 	reasonHeld           = "Held"
 	reasonPending        = "Pending"
-	reasonOldManager     = "OldManager"
 	reasonNoNode         = "NoNode"
 	reasonUnhealthy      = "Unhealthy"
 	reasonInUse          = "InUse"
@@ -53,8 +52,7 @@ func (Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (con
 	if !ok {
 		return control.Result{}, nil
 	}
-	nodes := control.List[v1.Node](tx)
-	s := survey(tx, a, nodes)
+	s := survey(tx, a, control.List[v1.Node](tx))
 	node, ready := s.verdict()
 	ready.Type = v1.ConditionReady
 	switch {
@@ -65,22 +63,17 @@ func (Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (con
 	}
 	control.Modify(tx, a, func(a *v1.FloatingAddress) {
 		a.Status = v1.FloatingAddressStatus{ObservedGeneration: a.Metadata.Generation, Node: node, Standby: s.standby,
-			Conditions: a.Status.Conditions.With(ready, tx.Now())}
-		if v1.ManagerLacking(nodes, v1.FeatureFloatingIngress) == nil {
-			a.Status.MissingIngress = s.missingIngress
-		}
+			MissingIngress: s.missingIngress, Conditions: a.Status.Conditions.With(ready, tx.Now())}
 	})
 	return control.Result{}, nil
 }
 
 // reports are those of the nodes that an address selects.
 type reports struct {
-	address    *v1.FloatingAddress
-	was        meta.Condition
-	oldManager string
-	selected   []*v1.Node
-	byMAC      map[string]*v1.Node
-	// missingIngress also counts for nodes of 0.2.1, which do not report it.
+	address        *v1.FloatingAddress
+	was            meta.Condition
+	selected       []*v1.Node
+	byMAC          map[string]*v1.Node
 	missingIngress map[string]string
 
 	// These are about the nodes that are Ready.
@@ -94,9 +87,6 @@ type reports struct {
 func survey(tx *control.Tx, a *v1.FloatingAddress, nodes []*v1.Node) *reports {
 	s := &reports{address: a, was: a.Status.Conditions.Find(v1.ConditionReady), byMAC: map[string]*v1.Node{}}
 	constraints := a.Spec.Nodes.Parse()
-	if old := v1.ManagerLacking(nodes, v1.FeatureFloatingAddresses); old != nil {
-		s.oldManager = old.Metadata.Name
-	}
 	for _, n := range nodes {
 		for _, r := range n.Status.FloatingAddresses { // a node that is cut off goes on with an earlier spec
 			if r.Name == a.Metadata.Name && r.MAC != "" {
@@ -118,7 +108,7 @@ func survey(tx *control.Tx, a *v1.FloatingAddress, nodes []*v1.Node) *reports {
 			if r.Answering != "" {
 				s.answering = append(s.answering, r.Answering)
 			}
-		case r.State == "" && !v1.Lacks(n, v1.FeatureFloatingAddresses):
+		case r.State == "":
 			s.awaited = true
 		}
 	}
@@ -134,8 +124,6 @@ func condition(status meta.ConditionStatus, reason, format string, args ...any) 
 // verdict returns the node that holds the address, and the condition Ready.
 func (s *reports) verdict() (string, meta.Condition) {
 	switch {
-	case s.oldManager != "":
-		return "", condition(meta.Unknown, reasonOldManager, "manager %s runs an earlier release, so nodes cannot report; upgrade it", s.oldManager)
 	case len(s.holders) > 1:
 		return s.severalHolders()
 	case len(s.holders) == 0:

@@ -21,26 +21,23 @@ func node(name string, state v1.NodeState, does v1.FloatingState, answering, pro
 
 func TestStatus(t *testing.T) {
 	const ready, down, holding, standby = v1.NodeReady, v1.NodeDown, v1.FloatingHolding, v1.FloatingStandby
-	outdated, old, oldManager := node("a", ready, holding, "", ""), node("o", ready, "", "", ""), node("m", ready, "", "", "")
+	outdated := node("a", ready, holding, "", "")
 	outdated.Status.FloatingAddresses[0].Generation = 1
 	ofDeleted := node("a", ready, holding, "", "")
 	ofDeleted.Status.FloatingAddresses[0].UID = 7
-	old.Status.Version, oldManager.Status.Version, oldManager.Status.Role = "0.2", "0.2", v1.RoleManager
 	for want, nodes := range map[string][]meta.Object{ // status, reason, holder, standby and a part of the message
-		"True Held a b: holds it":                     {node("a", ready, holding, "", ""), node("b", ready, standby, "a", ""), node("c", ready, standby, "a", "sick")},
-		"True Held b : holds it":                      {node("a", down, holding, "", ""), node("b", ready, holding, "", "")},
-		"False Unhealthy a : last resort: sick":       {node("a", ready, holding, "", "sick")},
-		"Unknown SeveralHolders b : a and b":          {node("a", ready, holding, "", ""), node("b", ready, holding, "", "")},
-		"Unknown HolderSilent a b: a answers":         {node("a", down, holding, "", ""), node("b", ready, standby, "a", "")},
-		"Unknown HolderSilent  : a held it":           {node("a", down, holding, "", "")},
-		"False InUse  a: hardware address printer":    {node("a", ready, standby, "printer", ""), old},
-		"False Pending  a: no node has taken":         {node("a", ready, standby, "b", ""), node("b", ready, "", "", "")},
-		"False Pending  : no node has taken":          {outdated},
-		"False Pending  : no node has":                {ofDeleted},
-		"False NoNode  : a cannot hold it: no link":   {node("a", ready, v1.FloatingUnable, "", "no link")},
-		"False NoNode  : o runs release 0.2":          {old},
-		"False NoNode  : no node matches":             {node("unselected", ready, holding, "", "")},
-		"Unknown OldManager  : manager m runs an ear": {oldManager},
+		"True Held a b: holds it":                   {node("a", ready, holding, "", ""), node("b", ready, standby, "a", ""), node("c", ready, standby, "a", "sick")},
+		"True Held b : holds it":                    {node("a", down, holding, "", ""), node("b", ready, holding, "", "")},
+		"False Unhealthy a : last resort: sick":     {node("a", ready, holding, "", "sick")},
+		"Unknown SeveralHolders b : a and b":        {node("a", ready, holding, "", ""), node("b", ready, holding, "", "")},
+		"Unknown HolderSilent a b: a answers":       {node("a", down, holding, "", ""), node("b", ready, standby, "a", "")},
+		"Unknown HolderSilent  : a held it":         {node("a", down, holding, "", "")},
+		"False InUse  a: hardware address printer":  {node("a", ready, standby, "printer", "")},
+		"False Pending  a: no node has taken":       {node("a", ready, standby, "b", ""), node("b", ready, "", "", "")},
+		"False Pending  : no node has taken":        {outdated},
+		"False Pending  : no node has":              {ofDeleted},
+		"False NoNode  : a cannot hold it: no link": {node("a", ready, v1.FloatingUnable, "", "no link")},
+		"False NoNode  : no node matches":           {node("unselected", ready, holding, "", "")},
 	} {
 		a := meta.New[v1.FloatingAddress]("shop")
 		a.Metadata.Generation, a.Status.Node = 2, "a"

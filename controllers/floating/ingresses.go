@@ -11,7 +11,7 @@ import (
 // spec.service is a last resort itself: if it demoted the others, the address would no longer follow the service.
 func candidatesOf(tx *control.Tx, a *v1.FloatingAddress, selected []*v1.Node) []*v1.Node {
 	able := slices.DeleteFunc(slices.Clone(selected), func(n *v1.Node) bool {
-		return v1.Lacks(n, v1.FeatureFloatingAddresses) || v1.FloatingReport(n, a).State == v1.FloatingUnable
+		return v1.FloatingReport(n, a).State == v1.FloatingUnable
 	})
 	if a.Spec.Service == "" {
 		return able

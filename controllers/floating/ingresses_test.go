@@ -12,11 +12,11 @@ import (
 
 func TestHolderWithoutIngress(t *testing.T) {
 	for _, c := range []struct {
-		name             string
-		ingresses        []string // their constraints on the name of the node
-		service, release string
-		withoutTask      string // a node
-		want             string
+		name        string
+		ingresses   []string // their constraints on the name of the node
+		service     string
+		withoutTask string // a node
+		want        string
 	}{
 		{name: "everywhere", ingresses: []string{"!= x"}, want: "Held [b] map[]"},
 		{name: "on the holder", ingresses: []string{"== a"}, want: "Held [] map[b:i0]"},
@@ -28,13 +28,11 @@ func TestHolderWithoutIngress(t *testing.T) {
 		{name: "away from its service", ingresses: []string{"== b"}, service: "web", withoutTask: "b",
 			want: "Held [b] map[]"},
 		{name: "to another service", ingresses: []string{"== b"}, service: "db", want: "Held [b] map[]"},
-		{name: "old manager", ingresses: []string{"== b"}, release: "0.2.1", want: "Unhealthy [b] map[]"},
 	} {
 		a := meta.New[v1.FloatingAddress]("shop")
 		a.Metadata.Generation = 2
 		a.Spec = v1.FloatingAddressSpec{Address: "192.0.2.50", Service: c.service}
 		far := node("far", v1.NodeReady, v1.FloatingUnable, "", "no link")
-		far.Status.Role, far.Status.Version = v1.RoleManager, c.release
 		objects := []meta.Object{a, far,
 			node("a", v1.NodeReady, v1.FloatingHolding, "", ""), node("b", v1.NodeReady, v1.FloatingStandby, "a", "")}
 		for i, constraint := range c.ingresses {

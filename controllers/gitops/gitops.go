@@ -51,7 +51,7 @@ func (Controller) Contract() control.Contract {
 		Reads: []control.Input{
 			{Kind: "GitSource"}, {Kind: "Set", Items: sourceOf}, {Kind: "Config", Dependents: users}, {Kind: "Secret", Dependents: users},
 		},
-		Writes:  []string{"GitSource.status", "Set"},
+		Writes:  []string{"GitSource.status"},
 		Commits: []string{"Set.spec", "SetRevision"},
 	}
 }
@@ -81,8 +81,6 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	set, hasSet := control.Get[v1.Set](tx, v1.GitSetPrefix+name)
 	switch {
 	case hasSet && set.Metadata.Owner.UID != s.Metadata.UID: // it is about to be collected
-	case hasSet && v1.SetIsOutdated(set, s):
-		tx.Delete(set) // the next one begins with what the cluster has
 	case !v1.IsSuspended(s):
 		report(tx, s, st, set, c.sync(tx, s, set))
 	case hasSet && set.Status.Applied.Number != 0: // its services may fail while it is suspended

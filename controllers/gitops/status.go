@@ -8,7 +8,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/internal/rollback"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy/health"
 )
@@ -77,7 +76,7 @@ func mirror(tx *control.Tx, st *v1.GitSourceStatus, set *v1.Set) {
 	if hasRun := healthy.Status == meta.True || health.IsSetback(healthy); hasRun {
 		good = v
 	}
-	if !rollback.IsPartial(good) {
+	if !good.Partial {
 		st.Healthy = good.Name
 	}
 	if healthy.Reason != "" {

@@ -55,9 +55,6 @@ func (Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (con
 		if t.Metadata.UID <= newest {
 			continue
 		}
-		if n, ok := control.Get[v1.Node](tx, t.Spec.Node); ok && !v1.Supports(n, v1.FeatureFreshTags) {
-			continue // release 0.2 takes a tag from its cache, and does not say so
-		}
 		if d := resolved(t).Digest(record.Spec.Name); d != "" {
 			newest, digest = t.Metadata.UID, d
 		}

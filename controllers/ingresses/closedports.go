@@ -7,7 +7,7 @@ import (
 )
 
 // closedPort returns what the nodes have found out about the port of a target. Tasks that may still be starting are no
-// fault. Their reason is Pending, for which the clients of all releases go on waiting.
+// fault. Their reason is Pending, for which clients go on waiting.
 func closedPort(ing *v1.Ingress, target v1.IngressRule, port int, nodes []*v1.Node) (fault, pending problem) {
 	if !forwards(ing, target) && !authenticates(ing, target) {
 		return problem{}, problem{}

@@ -32,7 +32,7 @@ func (History) Contract() control.Contract {
 
 func servicesOfRules(old, new meta.Object) (names []string) {
 	for _, r := range slices.Concat(routing.Rules(old), routing.Rules(new)) {
-		names = append(names, r.BareService())
+		names = append(names, r.Service)
 	}
 	slices.Sort(names)
 	return slices.Compact(names)

@@ -50,17 +50,12 @@ func routedTo(s *control.Snapshot, key meta.Key) []string {
 	return namesWhere(s, v1.ByService, key.Name)
 }
 
-// withRivals returns an Ingress, those that have or had one of its routes, and those that may be above a rule
-// that it protects or protected.
+// withRivals returns an Ingress, and those that have or had one of its routes.
 func withRivals(s *control.Snapshot, key meta.Key) []string {
 	names := append(namesWhere(s, v1.ByReason, v1.IngressConflict), key.Name)
-	names = append(names, namesWhere(s, v1.ByReason, v1.IngressOldNode)...)
 	if o, ok := s.Get(key); ok {
 		for _, r := range o.(*v1.Ingress).Spec.Rules {
 			names = append(names, namesWhere(s, v1.ByRoute, r.Route())...)
-			if r.IsProtected() {
-				names = append(names, namesWhere(s, v1.ByService, r.Service)...)
-			}
 		}
 	}
 	slices.Sort(names)
@@ -73,7 +68,7 @@ func sameNode(a, b *v1.Node) bool {
 	was, is := *cmp.Or(a.Status.Ingress, &v1.NodeIngress{}), *cmp.Or(b.Status.Ingress, &v1.NodeIngress{})
 	was.Turn = max(was.Turn, is.Turn)
 	sameState := a.Status.State == b.Status.State && addressOf(a) == addressOf(b)
-	return reflect.DeepEqual(was, is) && sameState && v1.SameFeatures(a, b) && v1.SamePlacementAttributes(a, b)
+	return reflect.DeepEqual(was, is) && sameState && v1.SamePlacementAttributes(a, b)
 }
 
 func awaitingNodes(s *control.Snapshot, _ meta.Key) []string {
@@ -101,7 +96,7 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	st.Certificates, st.Challenges = certs.served, v1.IngressChallenges(ing)
 	withChecks, held := asServed(tx, ing)
 	passwords := pinPasswords(tx, ing, withChecks, firstBack(tx, held) != nil, &st)
-	st.Addresses = nodes.addresses(tx)
+	st.Addresses = nodes.addresses()
 	if inputs := digest(&st, services.reachable, nodes.chosen, held); inputs != st.Inputs {
 		st.Inputs, st.Turn = inputs, max(int64(tx.Revision())+1, st.Turn+1)
 	}
@@ -172,25 +167,18 @@ type services struct {
 }
 
 func servicesOf(tx *control.Tx, ing *v1.Ingress, nodes []*v1.Node) (s services) {
-	keepsPorts := !slices.ContainsFunc(nodes, func(n *v1.Node) bool { return v1.Lacks(n, v1.FeatureDefaultPort) })
 	var targets []v1.IngressRule
 	for _, r := range ing.Spec.Rules {
 		targets = append(targets, r.Targets()...)
 	}
 	for _, r := range targets {
-		if r.LostSteps() {
-			s.fault = cmp.Or(s.fault, problemf(v1.IngressOldNode,
-				"%s answers 503, since an older manager has dropped its steps; upgrade it, and apply the Ingress again",
-				r.Route()))
-			continue
-		}
 		svc, ok := control.Get[v1.Service](tx, r.Service)
 		if !ok {
 			s.fault = cmp.Or(s.fault, problemf(v1.IngressServiceMissing, "service %s does not exist, so %s answers 503", r.Service, r.Route()))
 			continue
 		}
 		ports, isSettled := portsOf(svc), true
-		if vip, ok := control.Get[v1.VIP](tx, r.Service); ok && r.Port == 0 && keepsPorts {
+		if vip, ok := control.Get[v1.VIP](tx, r.Service); ok && r.Port == 0 {
 			ports.DefaultPort, isSettled = vip.Spec.DefaultPort, sameTargets(&vip.Spec, ports)
 		}
 		port, err := r.TargetPort(ports)

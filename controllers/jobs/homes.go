@@ -18,15 +18,11 @@ func homeOf(tx *control.Tx, j *v1.Job, t *v1.Task) string {
 	if len(paths) == 0 || runsInParallel(j) || followsVolume(tx, t) {
 		return ""
 	}
-	nodes := control.List[v1.Node](tx)
-	if v1.ManagerLacking(nodes, v1.FeatureHostData) != nil {
-		return ""
-	}
 	last := nodeOfLastWriter(tx, j, paths)
 	rules := j.Spec.Placement.ParseConstraints()
 	isServiceData := func(data v1.HostData) bool { return slices.Contains(paths, data.Path) && isInUse(tx, data) }
 	var available, unavailable, own string
-	for _, n := range nodes {
+	for _, n := range control.List[v1.Node](tx) {
 		if rules.FirstUnmet(n) != "" || !platform.Fits(t, n) || v1.LacksDevice(n, t, nil) != nil {
 			continue
 		}

@@ -95,7 +95,7 @@ func (Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (con
 	if !j.Status.Finished() {
 		supplies, in.Nodes = jobplan.Supply(tx, &j.Spec.TaskTemplate), control.List[v1.Node](tx)
 		in.Nodes = append([]*v1.Node{}, in.Nodes...) // no node is not the same as unknown
-		in.Blocked = cmp.Or(oldManager(in.Nodes), limits.Lacking(), supplies.Missing)
+		in.Blocked = cmp.Or(limits.Lacking(), supplies.Missing)
 		if bounds.IsOrphan(tx, j) {
 			in.Blocked = "its CronJob is deleted"
 		}
@@ -114,7 +114,7 @@ func (Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (con
 	}
 	in.Needed = isNeeded(tx, j) || j.Status.Finished() && mayRunAgain(tx, j)
 	p := jobplan.Decide(in)
-	p.Status.FailedRun = failedRun(tx, j, &p.Status)
+	p.Status.FailedRun = failedRun(j, &p.Status)
 	if !j.Status.Finished() && !p.Status.CompletionTime.IsZero() {
 		p.Status.UndoneIn = ""
 	}

@@ -21,11 +21,8 @@ func startOver(tx *control.Tx, j *v1.Job) bool {
 
 // failedRun returns status.failedRun for the next status of a job. The run of a CronJob gets none: its retry is the
 // next run.
-func failedRun(tx *control.Tx, j *v1.Job, next *v1.JobStatus) string {
+func failedRun(j *v1.Job, next *v1.JobStatus) string {
 	if next.Conditions.Find(v1.ConditionFailed).Status != meta.True || j.Metadata.Owner.Kind != "" {
-		return ""
-	}
-	if v1.ManagerLacking(control.List[v1.Node](tx), v1.FeatureJobDependencies) != nil {
 		return ""
 	}
 	return v1.JobRun(j)

@@ -32,7 +32,7 @@ func (Controller) Contract() control.Contract {
 // Reconcile implements control.Controller. The shippers of a deleted target are collected with their owner.
 func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (control.Result, error) {
 	target, exists := control.Get[v1.LogTarget](tx, name)
-	if !exists || v1.ManagerLacking(control.List[v1.Node](tx), v1.FeatureLogShipping) != nil {
+	if !exists {
 		return control.Result{}, nil
 	}
 	accepted := meta.Condition{Status: meta.True, Reason: "Accepted", Message: "the settings are complete"}

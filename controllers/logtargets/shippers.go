@@ -24,8 +24,8 @@ func (c Controller) writeShippers(tx *control.Tx, target *v1.LogTarget) (unusabl
 	wanted := map[string]bool{}
 	for _, node := range health.NodesWithLogs(in) {
 		name := shipperName(target, node)
-		wanted[name] = !v1.Lacks(node, v1.FeatureLogShipping)
-		if !v1.Supports(node, v1.FeatureLogShipping) || tx.Room() == 0 {
+		wanted[name] = true
+		if hasReported := node.Status.Version != ""; !hasReported || tx.Room() == 0 {
 			continue
 		}
 		s, exists := control.Get[v1.LogShipper](tx, name)

@@ -37,7 +37,7 @@ func (Controller) Contract() control.Contract {
 // and joins again.
 func (c Controller) losesVote(n *v1.Node) bool {
 	members, ok := c.Members.(interface{ Voters() []string })
-	if !ok || n.Spec.ManagerMode != v1.ManagerStandby || !v1.Supports(n, v1.FeatureTakeover) {
+	if !ok || n.Spec.ManagerMode != v1.ManagerStandby || n.Status.Version == "" {
 		return false
 	}
 	voters := members.Voters()

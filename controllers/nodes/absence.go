@@ -44,7 +44,7 @@ func (c Controller) allowAbsence(n *v1.Node, is verdict, last, now time.Time, ti
 	case v1.HasUpgradeTurn(n) && now.Sub(last) < upgradeAbsence:
 		return suspect(v1.ReasonStopped, upgradeAbsence-now.Sub(last),
 			fmt.Sprintf("warren restarts there for an upgrade; its tasks are replaced if it stays away for %s", upgradeAbsence))
-	case stopped && v1.Supports(n, v1.FeaturePlannedStop) && left > 0:
+	case stopped && left > 0:
 		return suspect(v1.ReasonStopped, left,
 			fmt.Sprintf("warren was stopped there; its tasks keep running, and are replaced if it stays away for %s", grace))
 	case isolated:

@@ -21,12 +21,12 @@ func diskFaultCondition(n *v1.Node) (is meta.Condition, changed bool) {
 // reportDiskFault records when a disk fault begins and ends. The node itself does that for a full disk.
 func reportDiskFault(tx *control.Tx, n *v1.Node) {
 	is, changed := diskFaultCondition(n)
-	was := v1.DiskFaultReason(n.Status.Conditions.Find(v1.ConditionDiskFault).Reason) // Unfit from a leader of 0.2.2
+	was := v1.DiskFaultReason(n.Status.Conditions.Find(v1.ConditionDiskFault).Reason)
 	switch {
 	case !changed:
 	case is.Status == meta.True && v1.DiskFaultOf(n).PreventsTasks():
 		tx.Warn(n, v1.ConditionDiskFault, "%s; it gets no new tasks", is.Message)
-	case is.Status == meta.False && was != v1.DiskNoSpace && was != v1.DiskUnfit:
+	case is.Status == meta.False && was != v1.DiskNoSpace:
 		tx.Event(n, "DiskRecovered", "the disk works again")
 	}
 }

@@ -124,7 +124,7 @@ func withoutFutureTime(all meta.Conditions, now time.Time) meta.Conditions {
 	return all
 }
 
-// timesOf returns the times in the cluster's spec. A cluster of an earlier release has none.
+// timesOf returns the times in the cluster's spec, or their defaults.
 func timesOf(tx *control.Tx) v1.ClusterSpec {
 	var spec v1.ClusterSpec
 	if c, ok := control.Get[v1.Cluster](tx, v1.ClusterName); ok {

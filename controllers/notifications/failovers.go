@@ -22,10 +22,6 @@ func (r *run) failovers(known incidents) (alerts []v1.Alert) {
 	for _, v := range control.List[v1.Volume](r.tx) {
 		f, s := v.Status.Standby.Failover, subject{v1.TopicVolume, v.Key()}
 		was, turn := known[s], strconv.FormatInt(f.Turn, 10)
-		if postedByEarlierRelease(was, f, r.tx.Now()) {
-			was.Revision = turn // so that the incident covers no later failover
-			known[s] = was
-		}
 		isOld := r.tx.Now().Sub(f.Time).Abs() > failoverMemory
 		if isOld || was.Revision == turn || !isOpen(was) && known.room() <= 0 {
 			continue

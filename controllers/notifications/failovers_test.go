@@ -54,22 +54,3 @@ func TestCrowdedStandbyIsPostedWithItsRemedy(t *testing.T) {
 		}
 	})
 }
-
-func TestUpgradeRepeatsNoFailover(t *testing.T) {
-	spec := plain
-	spec.Topics = []v1.Topic{v1.TopicVolume}
-	for reason, began := range map[string]time.Duration{"FailedOver": -10 * time.Second, "StandbyDown": 10 * time.Second} {
-		inSite(t, spec, func(_ *testing.T, s *site) {
-			s.put(nodeIn(v1.NodeReady, "x"))
-			v, n, at := meta.New[v1.Volume]("db"), s.notification(), time.Now().Add(-time.Minute)
-			v.Status.Node = "x"
-			v.Status.Standby.Failover = v1.VolumeFailover{Turn: 10, From: "y", Time: at}
-			n.Status.Incidents = []v1.Incident{{Topic: v1.TopicVolume, About: v.Key(), Reason: reason, Began: at.Add(began)}}
-			s.put(n, v.Clone())
-			s.hears()
-			v.Status.Standby.Failover = v1.VolumeFailover{Turn: 20, From: "y", Time: time.Now()}
-			s.put(v)
-			s.hears("Failure Volume Volume/db FailedOver")
-		})
-	}
-}

@@ -67,18 +67,13 @@ func TestLesserFailureOfNodeHidesNoOutage(t *testing.T) {
 	})
 }
 
-// A manager of 0.2.1 cannot back up a status with a field that it does not know.
-func TestCauseNeedsUpgradedManagers(t *testing.T) {
-	for release, want := range map[string]string{"0.2.1": "", meta.Release: "x"} {
-		inSite(t, plain, func(t *testing.T, s *site) {
-			n := nodeIn(v1.NodeDown, "x")
-			n.Status.Role, n.Status.Version = v1.RoleManager, release
-			s.put(n, decode(t, "Volume", "data", `"status":{"node":"x"}`))
-			if a := s.sent[0].Alerts[1]; a.Cause.Name != want {
-				t.Errorf("with a manager of %s: got %+v, want the cause %q", release, a, want)
-			}
-		})
-	}
+func TestAlertNamesItsCause(t *testing.T) {
+	inSite(t, plain, func(t *testing.T, s *site) {
+		s.put(nodeIn(v1.NodeDown, "x"), decode(t, "Volume", "data", `"status":{"node":"x"}`))
+		if a := s.sent[0].Alerts[1]; a.Cause.Name != "x" {
+			t.Errorf("got %+v, want the cause x", a)
+		}
+	})
 }
 
 func TestChangingTasksCauseFewRuns(t *testing.T) {

@@ -9,7 +9,6 @@ import (
 	"unicode"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/policy/health"
 )
@@ -68,14 +67,13 @@ func (r *run) report(found findings) time.Duration {
 		return wait
 	}
 	var alerts []v1.Alert
-	mayStoreCause := v1.ManagerLacking(control.List[v1.Node](r.tx), v1.FeatureNotificationTopics) == nil
 	for _, s := range slices.SortedFunc(maps.Keys(due), compareSubjects) {
 		switch x, f := known[s], found[s]; {
 		case due[s].Sub(now) > delay: // what is due sooner comes along, so that an outage is one message
 		case f.Failed():
 			known[s] = opened(x, s, f, c.failing[s].began.UTC())
 			a := alert(v1.AlertFailure, s, f, c.failing[s].began)
-			if mayStoreCause && f.Cause != s.about {
+			if f.Cause != s.about {
 				a.Cause = f.Cause
 			}
 			alerts = append(alerts, a)

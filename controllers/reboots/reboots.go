@@ -76,7 +76,7 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (cont
 // nextOrder returns the node that has or gets the turn, or nil, and its order as far as this cluster decides it.
 func (c Controller) nextOrder(tx *control.Tx, nodes []*v1.Node) (*v1.Node, v1.RebootOrder) {
 	if i := slices.IndexFunc(nodes, v1.HasRebootTurn); i >= 0 {
-		return nodes[i], c.follow(tx, nodes[i], nodes)
+		return nodes[i], c.follow(tx, nodes[i])
 	}
 	*c.Memory = Memory{}
 	slices.SortStableFunc(nodes, func(a, b *v1.Node) int { return c.rank(a) - c.rank(b) })
@@ -147,10 +147,10 @@ func orderFor(tx *control.Tx, n *v1.Node) v1.RebootOrder {
 }
 
 // follow returns what becomes of the order of the node that has the turn.
-func (c Controller) follow(tx *control.Tx, n *v1.Node, nodes []*v1.Node) v1.RebootOrder {
+func (c Controller) follow(tx *control.Tx, n *v1.Node) v1.RebootOrder {
 	order, boot := n.Status.RebootOrder, n.Status.Reboot.Boot
 	switch {
-	case policy.IsNodeGivenUp(n), v1.Lacks(n, v1.FeatureReboots), v1.ManagerLacking(nodes, v1.FeatureReboots) != nil:
+	case policy.IsNodeGivenUp(n):
 		return v1.RebootOrder{}
 	case v1.IsRebooting(n):
 		if !order.Overdue && c.hasSeen(tx, sighting{boot: boot}, overdueAfter) {

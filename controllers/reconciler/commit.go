@@ -172,7 +172,7 @@ func (o *observed) markIncomplete(tx *control.Tx, t *v1.Task, failure string) {
 // labelTasks updates the label of the set, the host paths to create and the dependencies on existing tasks, in place.
 // It reports whether the commit had room for all of them.
 func labelTasks(tx *control.Tx, o *observed, removed []*v1.Task) bool {
-	set, paths := setOf(o.svc, o.managers), o.svc.Metadata.Annotations[v1.AnnotationCreateHostPaths]
+	set, paths := o.svc.Metadata.Labels[v1.SetLabel], o.svc.Metadata.Annotations[v1.AnnotationCreateHostPaths]
 	needs := dependencyList(o.svc)
 	for _, t := range o.live {
 		want := cmp.Or(set, t.Spec.Labels[v1.SetLabel])
@@ -224,7 +224,6 @@ func (o *observed) recordHomes(tx *control.Tx, homes []string) bool {
 			atHome[t.Spec.Node] = append(atHome[t.Spec.Node], t)
 		}
 	}
-	tracksPaths := o.tracksHostData()
 	for _, n := range o.nodes {
 		hasLeft := func(name string) bool { return nodeOf[name] != "" && nodeOf[name] != n.Metadata.Name }
 		names := slices.DeleteFunc(slices.Clone(n.Status.Homes), hasLeft)
@@ -235,9 +234,7 @@ func (o *observed) recordHomes(tx *control.Tx, homes []string) bool {
 			if name := homeName(t.Spec.Service, t.Spec.Slot); !slices.Contains(names, name) && len(names) < maxHomes {
 				names = append(names, name)
 			}
-			if tracksPaths {
-				data = o.withDataOf(t, data)
-			}
+			data = o.withDataOf(t, data)
 		}
 		names = withoutInherited(names, n.Status.HostData, data)
 		if slices.Equal(names, n.Status.Homes) && slices.Equal(data, n.Status.HostData) {

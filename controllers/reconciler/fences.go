@@ -6,14 +6,13 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/internal/fences"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy/fence"
 )
 
 // hashOf returns the hash for the tasks of a service. v1.TemplateHash includes internal, so each template has a twin.
 // Of the two, the one that the service has had last stays, and a change of internal replaces no task.
-func (s *references) hashOf(tx *control.Tx, svc *v1.Service, all *history) string {
+func (s *references) hashOf(svc *v1.Service, all *history) string {
 	own, running := s.exactHash(svc, all), svc.Status.Image.Template
 	if own == running {
 		return own
@@ -21,7 +20,7 @@ func (s *references) hashOf(tx *control.Tx, svc *v1.Service, all *history) strin
 	twin := s.twinHash(svc, all)
 	i := slices.IndexFunc(all.all, func(r *v1.Revision) bool { return r.Spec.Hash == own || r.Spec.Hash == twin })
 	isTwinLater := twin == running || i >= 0 && all.all[i].Spec.Hash == twin
-	if isTwinLater && keepsTasksForInternal(tx, svc) {
+	if isTwinLater {
 		return twin
 	}
 	return own
@@ -37,12 +36,6 @@ func (s *references) restoredHash(svc *v1.Service, all *history, r *v1.Revision)
 
 func (s *references) twinHash(svc *v1.Service, all *history) string {
 	return s.exactHash(fence.WithInternal(svc, !svc.Spec.Internal), all)
-}
-
-// keepsTasksForInternal is false if a change of internal has to be an update, as in release 0.2.5.
-func keepsTasksForInternal(tx *control.Tx, svc *v1.Service) bool {
-	isStuck := func(t *v1.Task) bool { return fences.IsStuck(tx, svc, t) }
-	return fences.ManagersKnow(tx) && !slices.ContainsFunc(liveTasksOf(tx, svc), isStuck)
 }
 
 // whyFenceBars returns why the fence of a service rules out a rollback to a revision, or "".

@@ -105,7 +105,7 @@ func desiredOf(tx *control.Tx, svc *v1.Service, tasks []*v1.Task, h history) des
 		refs.inputs = svc.Status.Inputs
 		return desired{svc: svc, refs: refs, history: h}
 	}
-	h.wanted = refs.hashOf(tx, svc, &h)
+	h.wanted = refs.hashOf(svc, &h)
 	h.hash = h.wanted
 	if refs.inputs != nil {
 		refs.inputs.Template = h.wanted
@@ -195,7 +195,7 @@ func placementOf(svc *v1.Service, live []*v1.Task, nodes *nodeset.Set) placement
 	p, wish := placement{map[string]string{}, map[string]string{}}, &svc.Spec.Placement
 	rules := wish.ParseConstraints()
 	mayBeUnfit := nodes.All
-	if len(rules) == 0 && svc.Spec.Egress == nil {
+	if len(rules) == 0 {
 		mayBeUnfit = nodes.Witnesses
 	}
 	for _, n := range mayBeUnfit {
@@ -203,8 +203,6 @@ func placementOf(svc *v1.Service, live []*v1.Task, nodes *nodeset.Set) placement
 			p.unfit[n.Metadata.Name] = fmt.Sprintf("node %s is a witness", n.Metadata.Name)
 		} else if rule := rules.FirstUnmet(n); rule != "" {
 			p.unfit[n.Metadata.Name] = fmt.Sprintf("node %s does not have %s", n.Metadata.Name, rule)
-		} else if svc.Spec.Egress != nil && v1.Lacks(n, v1.FeatureFences) {
-			p.unfit[n.Metadata.Name] = fmt.Sprintf("node %s %s", n.Metadata.Name, v1.ExplainUnsupported(n, "egress"))
 		}
 	}
 	if wish.MaxPerNode == 0 {

@@ -112,8 +112,7 @@ func restorable(tx *control.Tx, r *v1.Revision) bool {
 }
 
 // exactHash returns the hash for the template of a service. It is the hash that tasks with the same template and the same
-// used keys have had. Otherwise it covers all keys, as in release 0.2, so that a leader of either release keeps the
-// tasks of the other.
+// used keys have had. Otherwise it covers all keys.
 func (s *references) exactHash(svc *v1.Service, all *history) string {
 	if s.inputs != nil {
 		digest := v1.TemplateHash(svc, s.used...)

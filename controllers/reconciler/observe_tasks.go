@@ -260,7 +260,7 @@ func writesAny(t *v1.TaskTemplate, volumes []string) bool {
 // held back by the scheduler.
 func (o *observed) followsOnNode(t *v1.Task) bool {
 	n := o.named[t.Spec.Node]
-	if n == nil || !o.canWait(t.Spec.Node) || o.shouldLeaveDisk(t) {
+	if n == nil || o.shouldLeaveDisk(t) {
 		return false
 	}
 	if o.updatesInPlace() {
@@ -295,7 +295,7 @@ func (o *observed) hostPathElsewhere(next *v1.Task, node string) bool {
 		return false
 	}
 	isTied := v1.RequiredNode(next) != "" || o.nodeOfVolumes(next) != ""
-	if isTied || v1.ManagerLacking(o.nodes, v1.FeatureHostPaths) != nil {
+	if isTied {
 		return false
 	}
 	return slices.ContainsFunc(o.nodes, func(n *v1.Node) bool {

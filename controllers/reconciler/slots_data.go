@@ -27,18 +27,9 @@ func locateData(p *plan, sl *slots) slotData {
 // The home of a slot is the node on which it has written a host path. The service remembers it, in case the node is
 // removed. The node remembers the path, in case the service is deleted or renamed.
 
-// staysOnNodes reports whether each slot keeps the node on which it has run. Earlier releases of warrenctl remove the
-// annotation when they apply the same file, which must not release the slots.
+// staysOnNodes reports whether each slot keeps the node on which it has run.
 func (o *observed) staysOnNodes() bool {
-	if o.svc.Spec.Mode != v1.Replicated || ties.Of(o.svc, nil).HostPaths != ties.Holds {
-		return false
-	}
-	isCompose := o.svc.Metadata.Annotations[v1.AnnotationCompose] == v1.ComposeStandalone
-	return isCompose || len(o.svc.Status.Nodes) > 0 || o.tracksHostData()
-}
-
-func (o *observed) tracksHostData() bool {
-	return v1.ManagerLacking(o.nodes, v1.FeatureHostData) == nil
+	return o.svc.Spec.Mode == v1.Replicated && ties.Of(o.svc, nil).HostPaths == ties.Holds
 }
 
 // hasWritten reports whether a task may have written a host path. One that has never started does not count, so
@@ -205,7 +196,7 @@ func (sl *slots) homeOfChangedFiles(s slot) string {
 }
 
 // learnImageVolumes returns the volumes of the service's images. None is ever forgotten, since it may have data.
-// Mounts count, too: a leader of an earlier release drops the list.
+// The mounts of its tasks count, too.
 func (o *observed) learnImageVolumes(p *plan) []string {
 	known := o.knownImageVolumes()
 	for _, t := range o.live {
@@ -215,7 +206,8 @@ func (o *observed) learnImageVolumes(p *plan) []string {
 				paths = append(paths, m.Path)
 			}
 		}
-		// A task from a Kubernetes manifest is held back only if an earlier leader has not marked it. Its successor is marked.
+		// A task from a Kubernetes manifest is held back only if a leader of the last release has not marked it.
+		// Its successor is marked.
 		if o.lacksImageVolumes(t) && o.svc.Metadata.Annotations[v1.AnnotationKubernetes] == "" {
 			paths = append(paths, t.Status.Unmounted...)
 		}

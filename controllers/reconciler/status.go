@@ -24,9 +24,6 @@ func statusOf(p *plan, rs *replicas, result progress) v1.ServiceStatus {
 	st.Rollout = result.rollout
 	st.Dependencies = rs.dependenciesWith(result.wait)
 	st.Inputs = rs.refs.inputs
-	if rs.refs.inputsCanWait(rs.stored, rs.managers) {
-		st.Inputs = nil
-	}
 
 	n := rs.slots.countTasks(p)
 	st.Tasks, st.Updated, st.Ready, st.Unready, st.Completed = n.tasks, n.updated, n.ready, n.unready, n.completed
@@ -123,7 +120,7 @@ func (o *observed) reportMissing(p *plan, missing string) meta.Condition {
 // dependenciesWith returns status.dependencies with what the service waits for.
 func (o *observed) dependenciesWith(w wait) *v1.DependencyStatus {
 	isEmpty := len(w.services)+len(o.jobs.awaited)+len(o.jobs.completed) == 0
-	if isEmpty || v1.ManagerLacking(o.nodes, v1.FeatureJobDependencies) != nil {
+	if isEmpty {
 		return o.dependencies.status
 	}
 	st := *cmp.Or(o.dependencies.status, &v1.DependencyStatus{})

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/internal/fences"
 )
 
 // target adds to the facts what a task has to run to be up to date. No later stage changes it.
@@ -37,9 +36,6 @@ func resolveTarget(p *plan, o *observed) *target {
 		}
 	}
 	want.reportContent(p, change)
-	if want.imageChangesCanWait() {
-		image.Before, image.SupersededPulls, image.Healthcheck = nil, nil, ""
-	}
 	return want
 }
 
@@ -47,7 +43,6 @@ func resolveTarget(p *plan, o *observed) *target {
 func (want *target) outdated(t *v1.Task) bool {
 	isTakenBack := want.trial.rolledBack(t) && !want.trial.isUndoing(t)
 	differs := t.Spec.TemplateHash != want.hash || want.hasOtherImage(t) || want.predatesReturn(t) || isTakenBack
-	differs = differs || fences.IsStuck(want.tx, want.svc, t) // after a rollback, on a node of an earlier release
 	differs = differs || want.hasFormerShare(t)
 	return differs || want.predatesRestart(t) || want.predatesDependency(t) || want.failedInRollback(t)
 }

@@ -142,8 +142,6 @@ func (b *taskBuilder) pinImages(t *v1.Task) {
 		} else {
 			containers = containers.With(tag.Image, digest)
 		}
-		// Nodes before 0.2.5 do not know the default of Compose.
-		t.Metadata.Annotate(v1.PullPolicyKey(tag.Container), string(v1.PullPolicyOf(&b.svc.Metadata, tag.Container)))
 	}
 	for key, policy := range b.svc.Metadata.Annotations {
 		if strings.HasPrefix(key, v1.AnnotationPullPolicy) {

@@ -49,7 +49,7 @@ func (b *taskBuilder) newTask(s slot, count int64) *v1.Task {
 		Platforms: b.image.Platforms, Sources: b.refs.sources,
 	}
 	fence.Own(b.svc).Give(t)
-	if set := setOf(b.svc, b.nodes); set != "" {
+	if set := b.svc.Metadata.Labels[v1.SetLabel]; set != "" {
 		setLabel(t, set)
 	}
 	t.Metadata.Annotate(v1.AnnotationCreateHostPaths, b.svc.Metadata.Annotations[v1.AnnotationCreateHostPaths])
@@ -120,16 +120,6 @@ func dependencyList(svc *v1.Service) string {
 	return strings.Join(names, ",")
 }
 
-// setOf returns the set whose label the tasks of a service carry, or "". They carry none beside a manager of 0.2,
-// which would take them for members of the set, and prune them.
-func setOf(svc *v1.Service, nodes []*v1.Node) string {
-	set := svc.Metadata.Labels[v1.SetLabel]
-	if set == "" || v1.ManagerLacking(nodes, v1.FeatureSets) != nil {
-		return ""
-	}
-	return set
-}
-
 func setLabel(t *v1.Task, set string) {
 	switch {
 	case set == "":
@@ -144,7 +134,7 @@ func setLabel(t *v1.Task, set string) {
 // giveEarlier adds the earlier template to a task, with the volumes of its slot.
 func (o *observed) giveEarlier(t *v1.Task, s slot) {
 	if o.dependencies.oneShot { // its node must neither stop a migration, nor run an old one on newer data
-		setTriedRun(t, o.triedRun(s), o.nodes)
+		t.Spec.Tried = o.triedRun(s)
 		return
 	}
 	if o.trial.earlier == nil {
@@ -166,7 +156,7 @@ func (o *observed) triedRun(s slot) *v1.TriedRun {
 		return nil
 	}
 	for _, t := range o.all { // a user may have deleted the last one
-		switch run := triedRunOf(t); {
+		switch run := t.Spec.Tried; {
 		case slotOf(t) != s, t.Metadata.Owner.UID != o.svc.Metadata.UID:
 		case run != nil && run.Trial == o.trial.name:
 			return meta.CloneOf(run)
@@ -190,7 +180,7 @@ func (sl *slots) undoesTriedRun(s slot) bool {
 	if t == nil {
 		return false
 	}
-	run := triedRunOf(t)
+	run := t.Spec.Tried
 	return run != nil && sl.trial.all[run.Trial] && run.Completed == sl.hash
 }
 

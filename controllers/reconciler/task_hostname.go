@@ -121,15 +121,7 @@ func (o *observed) recordedNames(t *v1.Task) (names nodeNames, isArriving bool) 
 			names, isArriving, hasPredecessor = all[earlier[0]], arriving != "", true
 		}
 	}
-	if hasPredecessor {
-		return names, isArriving
-	}
-	for _, last := range o.all { // a manager of an earlier release may have let a write remove the record
-		if names, ok := parseNames(last.Metadata.Annotations[provenance.NamedAfter])[homeName(t.Spec.Service, t.Spec.Slot)]; ok {
-			return names, false
-		}
-	}
-	return nodeNames{}, false
+	return names, isArriving
 }
 
 // keepHostname gives a new task the host name under which its replica has written its data.
@@ -139,7 +131,7 @@ func (o *observed) keepHostname(t *v1.Task) {
 		return
 	}
 	names, isArriving := o.recordedNames(t)
-	// The record lags behind a first task, and behind one that a leader of an earlier release has created.
+	// The record lags behind a first task.
 	if last := o.namers()[t.Spec.Slot]; last != nil && last.Spec.Node != names.Name && !isArriving {
 		names = namesOfNode(o.named[last.Spec.Node])
 	}
@@ -189,9 +181,6 @@ func (o *observed) namesFor(t *v1.Task, isNamer bool, has nodeNames) nodeNames {
 		return names
 	}
 	if first := o.keptHostnames()[hostnameKey(t)]; first != "" {
-		if n := o.named[t.Spec.Node]; n != nil && names.Name == "" { // release 0.2.5 would expand empty names
-			names = namesOfNode(n)
-		}
 		names.Task = cmp.Or(t.Spec.Hostname, first) // restored data may have brought another name
 	}
 	return names

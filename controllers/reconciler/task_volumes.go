@@ -205,7 +205,7 @@ func (b *taskBuilder) home(s slot) string { return homeIn(b.data.homes, s.number
 // tieToHome lets a new task run only where its slot has data. A volume goes first, since only a user moves that. The
 // task then waits on the volume's node until the user has brought the rest.
 func (b *taskBuilder) tieToHome(t *v1.Task, s slot) {
-	t.Spec.HostData = b.expectedData(t, s)
+	t.Spec.HostData = b.expectedData(s)
 	switch home := b.home(s); {
 	case home == "", len(t.Spec.HostData) > 0 && b.dataElsewhere(t, home):
 	case b.stopsFirst(t):
@@ -216,12 +216,9 @@ func (b *taskBuilder) tieToHome(t *v1.Task, s slot) {
 }
 
 // expectedData returns the host paths at which the next task of a slot has to find data.
-func (b *taskBuilder) expectedData(next *v1.Task, s slot) []string {
+func (b *taskBuilder) expectedData(s slot) []string {
 	home := b.home(s)
-	if home == "" || !b.tracksHostData() {
-		return nil
-	}
-	if to := b.named[cmp.Or(b.nodeOfVolumes(next), home)]; to != nil && v1.Lacks(to, v1.FeatureHostData) {
+	if home == "" {
 		return nil
 	}
 	n := b.named[home]

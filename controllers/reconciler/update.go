@@ -245,7 +245,7 @@ func (u *update) replaceMisdirected() bool {
 			continue
 		}
 		followsInVain := on != u.replicas.builder.home(s) && (old == nil || u.mustMove(old) || u.shouldLeaveDisk(old))
-		mayFollowVolume := on != u.replicas.builder.home(s) || len(u.replicas.builder.expectedData(t, s)) > 0
+		mayFollowVolume := on != u.replicas.builder.home(s) || len(u.replicas.builder.expectedData(s)) > 0
 		if followsInVain || mayFollowVolume && u.dataElsewhere(t, on) {
 			u.replicas.replace(s, happened("the task that it was meant to replace does not stay on its node"))
 			return true

@@ -39,9 +39,7 @@ func (u *update) stopIfFailed() bool {
 	decision := rollback.Decide(c)
 	if decision.Action == rollback.GoBack {
 		u.rollout.Probation = true
-		if !c.Unrecorded {
-			u.rollout.Retry = rollback.AwaitImages(u.rollout.Retry, u.unready)
-		}
+		u.rollout.Retry = rollback.AwaitImages(u.rollout.Retry, u.unready)
 		return u.rollBack(failure)
 	}
 	if decision.Action == rollback.Wait {
@@ -140,7 +138,7 @@ func (u *update) caseOf(failure string) rollback.Case {
 			c.Missing = cmp.Or(referencesOf(u.tx, earlier, good).missing, u.replicas.refusalOfAll(earlier))
 		}
 	}
-	return c.WithRetry(r.Retry, u.managers)
+	return c.WithRetry(r.Retry)
 }
 
 // pauseLeavesItDown reports whether a pause would leave a service down, although neither its spec nor its data made

@@ -76,10 +76,7 @@ func (o *observed) hasWaitedFor(service string) bool {
 	if v1.AwaitedUpdates(o.svc) == "" || o.svc.Status.Image.Template != o.history.hash {
 		return false
 	}
-	was := jobplan.DependencyStatus(o.svc)
-	unrecorded := len(was.AwaitedServices)+len(was.AwaitedJobs) == 0 // beside a manager of an earlier release
-	awaitsMigration := o.svc.Status.Conditions.Find(policy.ConditionMigrating).Status == meta.True
-	return unrecorded && !awaitsMigration || slices.Contains(was.AwaitedServices, service)
+	return slices.Contains(jobplan.DependencyStatus(o.svc).AwaitedServices, service)
 }
 
 // recoveryTime is how long the old tasks of a service may take to serve again after a dependency is back.
@@ -106,7 +103,7 @@ func awaitedUpdate(tx *control.Tx, on v1.Dependency, s *v1.Service, hasWaited bo
 	}
 	subject := fmt.Sprintf("waits for the update of service %s", on.Service)
 	waits := fmt.Sprintf("%s, until that is %s", subject, strings.ToLower(string(on.Condition)))
-	if s.Status.ObservedGeneration != s.Metadata.Generation || refs.hashOf(tx, s, &all) != v1.WantedTemplate(s) {
+	if s.Status.ObservedGeneration != s.Metadata.Generation || refs.hashOf(s, &all) != v1.WantedTemplate(s) {
 		return waits
 	}
 	if c := s.Status.Conditions.Find(policy.ConditionMigrating); c.Status == meta.True {

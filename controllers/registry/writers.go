@@ -18,15 +18,14 @@ var otherWriters = []control.Contract{
 		Name: "identity", Runs: onManagers,
 		Reads: []control.Input{{Kind: "Node"}}, Commits: []string{"Node.status.identity"},
 	},
-	// The directories of --manifests and --bundles lie on one manager, which need not lead. While another one runs release 0.2, their
-	// manifests are applied directly.
+	// The directories of --manifests and --bundles lie on one manager, which need not lead.
 	{
 		Name: "kiosk", Runs: onManagers,
-		Reads: []control.Input{{Kind: "Set"}}, Commits: []string{"Set.spec", "SetRevision", control.Manifests},
+		Reads: []control.Input{{Kind: "Set"}}, Commits: []string{"Set.spec", "SetRevision"},
 	},
 	{
 		Name: "bundle-files", Runs: onManagers,
-		Reads: []control.Input{{Kind: "Set"}, {Kind: "Bundle"}}, Commits: []string{"Set.spec", "SetRevision", "Bundle.status", control.Manifests},
+		Reads: []control.Input{{Kind: "Set"}, {Kind: "Bundle"}}, Commits: []string{"Set.spec", "SetRevision", "Bundle.status"},
 	},
 	// Each manager has its own link to the relay, also without a leader, and may have been started with a site token.
 	{

@@ -160,7 +160,7 @@ func (r *balancing) whyFailed(svc *v1.Service, old, next *v1.Task) string {
 		switch st := &next.Status; {
 		case len(st.Pending) > 0:
 			return "does not fit there any more"
-		case mobility.HasData(next): // the node of the task has not reported that, since an earlier release started it
+		case mobility.HasData(next): // the node of the task has not reported that
 			return "shows that the image declares a volume, in which the task may have data"
 		case st.Restarts > 0 || st.Failures > 0 || st.Phase.Terminal() || st.Reason == v1.ReasonImagePull:
 			why := []rune("has failed: " + failureOf(next))

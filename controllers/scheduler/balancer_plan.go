@@ -31,8 +31,6 @@ type planning struct {
 	busy   map[string]bool // nodes that take part in a move
 	groups map[string]map[string][]string
 	begun  int
-	// oldManager is a manager of an earlier release, which would not finish a move if it became the leader.
-	oldManager string
 }
 
 // move is a task with a better node.
@@ -53,9 +51,6 @@ func (r *balancing) plan(moving []*v1.Service) {
 	for _, n := range cluster.nodes {
 		if p.nodes[n.name] = n; whyClosed(n.node) == "" {
 			p.open = append(p.open, n)
-		}
-		if n.node.Status.Role == v1.RoleManager && v1.Lacks(n.node, v1.FeatureRebalance) {
-			p.oldManager = n.name
 		}
 	}
 	slices.SortStableFunc(p.open, func(a, b *nodeInfo) int { return a.tasks - b.tasks })
@@ -296,9 +291,7 @@ func (p *planning) begin(x *spreading, m move) {
 		return
 	}
 	why := cmp.Or(mobility.WhyStays(p.tx, x.svc, m.task), p.whyRestless(x.svc, x.tasks))
-	if p.oldManager != "" {
-		why = fmt.Sprintf("manager %s runs an earlier release", p.oldManager)
-	} else if why == "" && (p.busy[m.from.name] || p.busy[m.to.name] || p.begun == maxNewMoves || p.tx.Room() == 0) {
+	if why == "" && (p.busy[m.from.name] || p.busy[m.to.name] || p.begun == maxNewMoves || p.tx.Room() == 0) {
 		why = "other moves go first"
 	}
 	if why != "" {

@@ -17,8 +17,6 @@ func whyClosed(n *v1.Node) string {
 		return "is not ready"
 	case n.Spec.Unschedulable:
 		return "is cordoned"
-	case !v1.Supports(n, v1.FeatureRebalance):
-		return "runs an earlier release" // and would not report the volumes of an image
 	case n.Status.DiskFull != "":
 		return "has a full disk"
 	case v1.DiskFaultOf(n).Reason == v1.DiskUnfit:

@@ -28,14 +28,12 @@ type clusterInfo struct {
 
 // clusterRules are what decides where a task fits, and is part of neither the task nor the node.
 type clusterRules struct {
-	ports              *ports
-	placements         placements
-	priorities         priorities
-	awaitedJobs        awaitedJobs
-	byService          serviceIndex
-	volumes            volumes.Index  // not filled by update: the balancer reads no volumes
-	mayReportHostPaths bool           // no manager drops them from the status of nodes
-	closed             v1.ClusterSpec // has only the closed ranges
+	ports       *ports
+	placements  placements
+	priorities  priorities
+	awaitedJobs awaitedJobs
+	byService   serviceIndex
+	volumes     volumes.Index // not filled by update: the balancer reads no volumes
 }
 
 // assignment is the node for which a task is counted.
@@ -67,7 +65,6 @@ func (c *clusterInfo) update(tx *control.Tx, nodes []*v1.Node) changes {
 		return changes{fit: true, specs: true}
 	}
 	changed := changes{tasks: sortedSet(append(tasks, c.assumed...)), services: map[string]bool{}}
-	changed.fit = c.readClosedRanges(tx)
 	for _, name := range services {
 		svc, _ := control.Get[v1.Service](tx, name)
 		was := c.specs[name]
@@ -145,7 +142,6 @@ func loadCluster(tx *control.Tx, nodes []*v1.Node) clusterInfo {
 		c.addTask(t)
 	}
 	c.setNodes(nodes)
-	c.readClosedRanges(tx)
 	return c
 }
 
@@ -215,7 +211,6 @@ func (c *clusterInfo) ensureNode(name string) *nodeInfo {
 
 // setNodes returns the nodes that have come, gone or changed.
 func (c *clusterInfo) setNodes(nodes []*v1.Node) (changed []*nodeInfo) {
-	c.mayReportHostPaths = v1.ManagerLacking(nodes, v1.FeatureHostPaths) == nil
 	c.nodes = nil
 	exists := make(map[string]bool, len(nodes))
 	for _, node := range nodes {

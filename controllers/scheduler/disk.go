@@ -19,7 +19,7 @@ var diskSpace = filter{
 	},
 }
 
-// fitMachine shares the cause of workingDisk, by which all releases know that a task waits for a node.
+// fitMachine shares the cause of workingDisk, by which others know that a task waits for a node.
 var fitMachine = filter{
 	cause: v1.CauseDiskFault, remedy: waiting,
 	admits: func(_ *v1.Task, n *nodeInfo) bool { return v1.DiskFaultOf(n.node).Reason != v1.DiskUnfit },

@@ -65,7 +65,6 @@ var filters = []filter{
 	{cause: "release", admits: supportsSpec, detail: unsupportedSpec,
 		one:  "1 node runs an earlier release, which does not support all settings of the service",
 		many: "%d nodes run an earlier release, which does not support all settings of the service"},
-	closedRanges,
 	{cause: "maxPerNode", admits: hasSlot, remedy: waiting,
 		detail: says("has as many tasks of the service as maxPerNode allows"),
 		one:    "1 node has as many tasks of the service as maxPerNode allows",

@@ -12,19 +12,12 @@ import (
 // that the causes of a pending task tell whether any node allows its paths.
 var hostPaths = filter{
 	cause: v1.CauseHostPath, remedy: waiting, detail: forbiddenHostPath, summarize: hostPathReasons,
-	admits: func(t *v1.Task, n *nodeInfo) bool { return refusedHostPath(t, n) == "" },
+	admits: func(t *v1.Task, n *nodeInfo) bool { return t.Spec.RefusedHostPath(n.node) == "" },
 }
 
 func forbiddenHostPath(t *v1.Task, n *nodeInfo) string {
-	refused := refusedHostPath(t, n)
+	refused := t.Spec.RefusedHostPath(n.node)
 	return fmt.Sprintf("does not allow hostPath %s; %s", refused, nodesettings.HostPathHint(n.name, refused))
-}
-
-func refusedHostPath(t *v1.Task, n *nodeInfo) string {
-	if !n.mayReportHostPaths {
-		return ""
-	}
-	return t.Spec.RefusedHostPath(n.node)
 }
 
 // hostPathReasons names the paths for which nodes are out of the question.
@@ -33,7 +26,7 @@ func hostPathReasons(t *v1.Task, rejected []*nodeInfo) []v1.PendingReason {
 	if len(rejected) > 1 {
 		var paths []string
 		for _, n := range rejected {
-			paths = append(paths, refusedHostPath(t, n))
+			paths = append(paths, t.Spec.RefusedHostPath(n.node))
 		}
 		message = fmt.Sprintf("%d nodes do not allow hostPath %s; set allow-host-path for one of them: "+
 			"warrenctl help settings", len(rejected), strings.Join(sortedSet(paths), " or "))

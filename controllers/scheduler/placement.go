@@ -10,7 +10,7 @@ import (
 )
 
 // placementRules are the rules of a service for the nodes of its tasks. Tasks do not contain them: a change only replaces tasks that
-// break the rules, and workers of an earlier release need not know them.
+// break the rules.
 type placementRules struct {
 	v1.Placement
 	rules v1.Constraints

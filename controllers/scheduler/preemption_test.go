@@ -215,12 +215,6 @@ func TestRank(t *testing.T) {
 			fourAds(s)[0].Metadata.Deleted = noon
 			s.service("till", 1, 1, "")
 		}, ""},
-		"nor beside a manager of an earlier release": {func(s *shop) {
-			old := s.node("old")
-			old.Spec.Unschedulable, old.Status.Role, old.Status.Version = true, v1.RoleManager, "0.2.2"
-			fourAds(s)
-			s.service("till", 0, 1, "")
-		}, ""},
 		"what the task depends on stays": {func(s *shop) {
 			s.service("db", 0, 4, "n1")
 			s.service("api", 0, 0, "n1")

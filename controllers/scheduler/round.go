@@ -21,12 +21,11 @@ type round struct {
 	displaced map[string]bool // by task
 
 	// Results that are worked out on demand.
-	replicas     map[string]*replicaCount   // see replicasOf
-	preemptible  map[*nodeInfo]*preemptible // see preemptibleOn
-	departing    map[string][]*v1.Task      // see departingWriters
-	orphaned     []*v1.Task                 // see orphans
-	lowest       *int                       // see lowestPriority
-	managersKnow *bool                      // see mayDisplace
+	replicas    map[string]*replicaCount   // see replicasOf
+	preemptible map[*nodeInfo]*preemptible // see preemptibleOn
+	departing   map[string][]*v1.Task      // see departingWriters
+	orphaned    []*v1.Task                 // see orphans
+	lowest      *int                       // see lowestPriority
 }
 
 func newRound(tx *control.Tx, cluster *clusterInfo, queue *queue) *round {

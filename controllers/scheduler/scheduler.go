@@ -56,7 +56,6 @@ func (c Controller) Contract() control.Contract {
 			{Kind: "Volume", Same: control.Same(volumes.Same)},
 			runIf(moveRequested),
 			runIf(bindingChanged),
-			runIf(closedRangesChanged),
 			{Kind: "Project"},
 		}),
 		Writes: []string{"Task.spec.node", "Task.status.{pending,displacedBy}", "Volume.status.node",

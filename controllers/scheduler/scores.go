@@ -154,8 +154,8 @@ func others(t *v1.Task, n *nodeInfo) (count int) {
 	return count
 }
 
-// lacksImage prefers nodes with the image, according to the node and to the tasks of the service: nodes of earlier
-// releases do not report images.
+// lacksImage prefers nodes with the image, according to the node and to the tasks of the service: a node lists
+// only its newest images.
 func lacksImage(t *v1.Task, n *nodeInfo) int {
 	image := cmp.Or(t.Spec.ImageDigest, v1.ImageDigest(t.Spec.Image))
 	runs := func(other *v1.Task) bool {

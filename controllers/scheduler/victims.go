@@ -114,7 +114,7 @@ func isInterchangeable(t *v1.Task) bool {
 // of a service the surplus of its equals. So each preemption raises the number of tasks of a priority, or else the
 // number of its services that have one, at no cost to a higher priority. That is why it cannot go in circles.
 func (r *round) eligible(c *preemptor, all []candidate) (victims []candidate) {
-	if len(v1.TriedNodes(c.task)) > 0 || !r.mayDisplace() { // without its image it would clear one node after the other
+	if len(v1.TriedNodes(c.task)) > 0 { // without its image it would clear one node after the other
 		return nil
 	}
 	for _, v := range all {
@@ -130,12 +130,4 @@ func (r *round) eligible(c *preemptor, all []candidate) (victims []candidate) {
 		}
 	}
 	return victims
-}
-
-// mayDisplace reports whether every leader would act on status.displacedBy.
-func (r *round) mayDisplace() bool {
-	if r.managersKnow == nil {
-		r.managersKnow = new(v1.ManagerLacking(control.List[v1.Node](r.tx), v1.FeatureShortages) == nil)
-	}
-	return *r.managersKnow
 }

@@ -17,7 +17,7 @@ func (r *round) waitForWriter(t *v1.Task, n *nodeInfo) *v1.PendingReason {
 	departing := r.departingWriters()
 	for _, old := range slices.Concat(departing[n.name], departing[anyNode], n.handingOver(r.tx, t)) {
 		sameNode := old.Spec.Node == n.name
-		nodeWaits := sameNode && !old.Metadata.Deleted.IsZero() && v1.Supports(n.node, v1.FeatureHostData)
+		nodeWaits := sameNode && !old.Metadata.Deleted.IsZero()
 		if old.Spec.Service == t.Spec.Service || nodeWaits {
 			continue
 		}

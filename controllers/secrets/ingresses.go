@@ -34,7 +34,7 @@ func ingressNodes(s *control.Snapshot, key meta.Key) (nodes []string) {
 func ingressSources(tx *control.Tx, n *v1.Node) (all []v1.Source) {
 	for _, ing := range control.List[v1.Ingress](tx) {
 		sources := pinnedBy(ing)
-		if len(sources) > 0 && ing.Spec.Nodes.Parse().FirstUnmet(n) == "" && !v1.Lacks(n, v1.FeatureIngress) {
+		if len(sources) > 0 && ing.Spec.Nodes.Parse().FirstUnmet(n) == "" {
 			all = append(all, sources...)
 		}
 	}

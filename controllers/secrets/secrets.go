@@ -75,7 +75,7 @@ func sameNode(a, b *v1.Node) bool {
 	if a.Status.State == v1.NodeDown && b.Status.State != v1.NodeDown {
 		return false
 	}
-	return a.Status.SealKey == b.Status.SealKey && v1.SameFeatures(a, b) && v1.SamePlacementAttributes(a, b)
+	return a.Status.SealKey == b.Status.SealKey && v1.SamePlacementAttributes(a, b)
 }
 
 // taskChanged triggers a run when a task gets a node, and when it has ended. Even a task without sources may need the

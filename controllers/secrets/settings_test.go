@@ -64,7 +64,6 @@ func TestRegistryLoginGoesToNodesThatNeedIt(t *testing.T) {
 		"CronJob":           {has: cronJob, want: 1},
 		"download ahead":    {status: v1.NodeStatus{ImageOrders: []v1.ImageOrder{{Image: "r.example/web:2"}}}, want: 1},
 		"upgrade":           {status: v1.NodeStatus{UpgradeOrder: v1.UpgradeOrder{Image: "r.example/warren:1"}}, want: 1},
-		"release 0.2.4":     {status: v1.NodeStatus{Version: "0.2.4"}, has: running},
 		"locked setting":    {status: v1.NodeStatus{Settings: v1.NodeSettingsStatus{Locked: []v1.SettingName{"registry-login"}}}, has: running},
 		"not selected":      {status: v1.NodeStatus{Role: "other"}, has: running},
 	} {

@@ -78,7 +78,7 @@ func TemplateOf(s *v1.Service) string { return rollback.TemplateOf(s) }
 
 // want declares a job.
 func (r *run) want(kind string, j Job, every time.Duration) control.Progress[struct{}] {
-	j.Set, j.Inputs, j.Record = r.set, r.policy.inputs, r.compatible(j.Record)
+	j.Set, j.Inputs = r.set, r.policy.inputs
 	return control.Work[struct{}]{
 		Key:   r.workKey(kind, j),
 		Every: every,

@@ -56,7 +56,7 @@ func (r *run) prepare() readiness {
 	// Until its tasks exist, nothing else keeps an image that was pulled by its digest.
 	isRollingOut := wanted.Number == st.Applied.Number && phaseOf(st) == notRunning && st.FailureOf(wanted) == nil
 	switch {
-	case r.policy.suspended, v1.ManagerLacking(control.List[v1.Node](r.tx), v1.FeatureImageOrders) != nil:
+	case r.policy.suspended:
 	case isDue:
 		return r.findNeeds()
 	case isRollingOut:

@@ -27,8 +27,7 @@ const (
 	crashing      = "Crashing"     // it has run, and may be about to fail
 )
 
-// phaseOf returns the phase of the applied revision. It is read from the condition Healthy, which a leader of 0.2.1
-// keeps up to date, too.
+// phaseOf returns the phase of the applied revision. It is read from the condition Healthy.
 func phaseOf(st *v1.SetStatus) string {
 	if healthy := st.Conditions.Find(v1.ConditionHealthy); !health.IsSetback(healthy) {
 		return healthy.Reason
@@ -158,11 +157,7 @@ func (r *run) reportMembers() {
 		c.Message += ", " + health.DescribeProbation(until)
 	}
 	members := health.AssessMembers(health.InputOf(r.tx), r.set.Metadata.Name)
-	allServe := members.Health == health.Healthy
-	if members.Reason == health.ReasonRequirementMissing {
-		// A leader from before 0.2.5 would take that reason for a phase, and judge the revision again.
-		allServe = v1.ManagerLacking(control.List[v1.Node](r.tx), v1.FeatureOverrides) == nil
-	}
+	allServe := members.Health == health.Healthy || members.Reason == health.ReasonRequirementMissing
 	switch deleted := r.describeDeleted(); {
 	case deleted != "" && allServe:
 		c = meta.Condition{Type: c.Type, Status: meta.False, Reason: health.ReasonUnavailable, Message: deleted}

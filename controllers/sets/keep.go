@@ -116,7 +116,7 @@ func (r *run) tookOverStorage(key meta.Key, since int64) bool {
 
 // goesBackAlone reports whether the set leaves a kept service to the policy and the history of that service.
 func (r *run) goesBackAlone(svc *v1.Service) bool {
-	if svc.Spec.EffectiveUpdate().ForwardOnly || r.oldLeaderMisjudges(svc) {
+	if svc.Spec.EffectiveUpdate().ForwardOnly {
 		return true
 	}
 	hasVersionBetween := len(originsOf(r.status, svc.Metadata.Name)) > 1 // which its data may need

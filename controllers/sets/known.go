@@ -97,9 +97,7 @@ func (r *run) isSettling() bool {
 
 // IsLeftOut reports whether the wanted revision was applied without a known failure.
 func IsLeftOut(set *v1.Set) bool {
-	st := meta.CloneOf(&set.Status)
-	rollback.Upgrade(st)
-	f := st.FailureOf(set.Spec.Wanted)
+	f := set.Status.FailureOf(set.Spec.Wanted)
 	return f != nil && f.LeftOut && f.Version.Number == set.Spec.Wanted.Number
 }
 
@@ -117,7 +115,8 @@ func (r *run) leftOutNote() string {
 
 // recordLeftOut records that a revision has a known failure, and returns the rest of it, which is judged like any revision.
 func recordLeftOut(st *v1.SetStatus, whole v1.SetVersion, f v1.SetFailure, c Commit) v1.SetVersion {
-	f.Message = short(whole.About() + rollback.AppliedWithout + listed(c.LeftOut) + rollback.FailedBefore + f.Problem)
+	f.Message = short(whole.About() + ": applied without its changes to " + listed(c.LeftOut) +
+		", because nothing has changed about this failure: " + f.Problem)
 	f.Version, f.Kept, f.LeftOut = whole, nil, true
 	// An earlier revision that was applied without it has not failed itself, so a revert may bring it back.
 	st.Failed = slices.DeleteFunc(st.Failed, func(earlier v1.SetFailure) bool { return earlier.LeftOut })

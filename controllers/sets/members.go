@@ -15,7 +15,7 @@ const annotationMembers = "warren.io/members"
 
 // appliedMembers are the first of the objects on which the health of a set depends, as its last commit has left them.
 type appliedMembers struct {
-	// Commits is as in the status. It differs if a leader of an earlier release has made a commit since.
+	// Commits is as in the status. The members are unknown if it differs.
 	Commits int64 `json:"commits"`
 	// Services has TemplateOf by name.
 	Services map[string]string `json:"services,omitempty"`

@@ -147,7 +147,7 @@ func refsOf(keys []meta.Key) string {
 	return strings.Join(refs, ", ")
 }
 
-// readNote decodes an annotation of the set. Unlike a field of the status, it is kept by managers of earlier releases.
+// readNote decodes an annotation of the set.
 func (r *run) readNote(annotation string, to any) {
 	_ = json.Unmarshal([]byte(r.set.Metadata.Annotations[annotation]), to) // it is usually absent
 }

@@ -55,6 +55,5 @@ func policyOf(tx *control.Tx, set *v1.Set) (p sourcePolicy, ok bool) {
 
 // Inputs returns what a job depends on of its GitSource.
 func Inputs(s *v1.GitSource) string {
-	a := s.Metadata.Annotations
-	return fmt.Sprint(s.Metadata.UID, s.Metadata.Generation, v1.IsSuspended(s), a[v1.AnnotationSyncAt], a[v1.AnnotationAppliedRevision])
+	return fmt.Sprint(s.Metadata.UID, s.Metadata.Generation, v1.IsSuspended(s), s.Metadata.Annotations[v1.AnnotationSyncAt])
 }

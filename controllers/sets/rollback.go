@@ -35,7 +35,7 @@ func (r *run) caseOf(f v1.SetFailure) rollback.Case {
 	}
 	cause := r.service(f.Cause)
 	c.Several = failing > 1 || cause != nil && r.judge.HasSkippedRevision(cause)
-	return c.WithRetry(st.Retry, control.List[v1.Node](r.tx))
+	return c.WithRetry(st.Retry)
 }
 
 // service returns the service with a key, or nil if there is none or the key is of another kind.
@@ -90,10 +90,8 @@ func (r *run) handleFailure(clock *clock, hasRun bool) {
 	if decision.Note != "" {
 		r.hold(decision.Note)
 	}
-	if !c.Unrecorded {
-		st.Failed[0].Cause, st.Failed[0].Template = f.Cause, f.Template
-		st.Retry = rollback.AwaitImages(st.Retry, tasks)
-	}
+	st.Failed[0].Cause, st.Failed[0].Template = f.Cause, f.Template
+	st.Retry = rollback.AwaitImages(st.Retry, tasks)
 }
 
 // hold records that the failed revision stays, so that its services are rolled back one by one where they can be.
@@ -164,14 +162,14 @@ func (r *run) rollbackJob(to v1.SetVersion) Job {
 	if !endsTrial {
 		keep = r.evidence()
 	}
-	now, canRecord := r.tx.Now(), rollback.CanRecord(control.List[v1.Node](r.tx))
+	now := r.tx.Now()
 	return Job{Version: to, Back: !endsTrial, Keep: keep, Record: func(st *v1.SetStatus, c Commit) {
 		result := to
 		if len(c.Kept) > 0 {
 			result = mixOf(c, to, st.Applied)
 		}
 		f := st.FailureOf(st.Applied)
-		if kept := rollback.KeptIn(result); f != nil && canRecord {
+		if kept := rollback.KeptIn(result); f != nil {
 			f.Kept = kept[:min(len(kept), maxKept)]
 		}
 		if f != nil && len(c.Undone) > 0 && !endsTrial { // the trial has named them

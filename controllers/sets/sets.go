@@ -85,7 +85,6 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	}
 	r := &run{Controller: c, tx: tx, set: set, status: meta.CloneOf(&set.Status), overridden: overriddenIn(tx, set)}
 	r.notes = map[string]string{lockwait.Annotation: ""} // a wait ends unless this run continues it
-	rollback.Upgrade(r.status)
 	if r.policy, ok = policyOf(tx, set); !ok {
 		return control.Result{}, nil
 	}
@@ -99,12 +98,8 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	if active {
 		r.advance()
 	}
-	stored := meta.CloneOf(r.status)
-	if r.hasOldManager() {
-		rollback.Downgrade(stored)
-	}
 	control.Modify(tx, set, func(s *v1.Set) {
-		s.Status = *stored
+		s.Status = *meta.CloneOf(r.status)
 		for name, text := range r.notes {
 			s.Metadata.Annotate(name, text)
 		}

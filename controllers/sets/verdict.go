@@ -282,7 +282,7 @@ func (r *run) judgeIngress(m *member, in health.Input, ing *v1.Ingress) {
 	m.message = ready.Message
 	switch ready.Reason {
 	case v1.IngressServing, v1.IngressNoReadyTasks: // the service is judged by itself, if the revision has changed it
-	case v1.IngressNodesDown, v1.IngressIssuing, v1.IngressOldNode:
+	case v1.IngressNodesDown, v1.IngressIssuing:
 		m.state = away
 	case v1.IngressPasswordsUnusable: // going back could open the route, or bring back a user who was removed
 		m.state = away

@@ -12,7 +12,7 @@ import (
 	"warren.io/warren/runtime/control"
 )
 
-// serviceNetwork returns the network of the virtual IPs. A cluster of an earlier release names none.
+// serviceNetwork returns the network of the virtual IPs.
 func serviceNetwork(c *v1.Cluster) string {
 	return cmp.Or(c.Spec.ServiceNetwork, v1.DefaultServiceNetwork)
 }

@@ -7,9 +7,7 @@ import (
 
 // assignAddress gives a VIP the virtual IP that it had, or a new one, if the service wants any.
 func assignAddress(tx *control.Tx, svc *v1.Service, had, want *v1.VIPSpec) (err error) {
-	// A manager of 0.2 would drop the address as the leader, and cannot back it up.
-	allPorts := v1.HasAllPorts(svc) &&
-		(had.AllPortsAddress != "" || v1.ManagerLacking(control.List[v1.Node](tx), v1.FeatureAllPorts) == nil)
+	allPorts := v1.HasAllPorts(svc)
 	address := had.VirtualIP()
 	if (address == "" || isStale(tx, address)) && (allPorts || wantsAddress(svc)) {
 		address, err = freeAddress(tx, svc)
@@ -20,7 +18,7 @@ func assignAddress(tx *control.Tx, svc *v1.Service, had, want *v1.VIPSpec) (err 
 	if allPorts {
 		want.AllPortsAddress = address
 	}
-	want.SourceNAT = sourceNAT(tx, svc, had, want)
+	want.SourceNAT = sourceNAT(svc, had, want)
 	return err
 }
 

@@ -53,7 +53,7 @@ func (c Controller) announce(tx *control.Tx, vip *v1.VIP) {
 				return
 			}
 		}
-		if n, ok := control.Get[v1.Node](tx, t.Spec.Node); !ok || !v1.Supports(n, v1.FeatureNetworks) || !c.Applied.Announced(t, vip.Spec.Turn, nodes, tx.Now()) {
+		if _, ok := control.Get[v1.Node](tx, t.Spec.Node); !ok || !c.Applied.Announced(t, vip.Spec.Turn, nodes, tx.Now()) {
 			continue
 		}
 		if tx.Room() == 0 {
@@ -64,13 +64,9 @@ func (c Controller) announce(tx *control.Tx, vip *v1.VIP) {
 	}
 }
 
-// audience returns the nodes that have to know an address. There are none beside a manager of 0.2, which cannot back up the field.
+// audience returns the nodes that have to know an address.
 func audience(tx *control.Tx) (names []string) {
-	nodes := control.List[v1.Node](tx)
-	if v1.ManagerLacking(nodes, v1.FeatureNetworks) != nil {
-		return nil
-	}
-	for _, n := range nodes {
+	for _, n := range control.List[v1.Node](tx) {
 		if n.Status.State == v1.NodeReady {
 			names = append(names, n.Metadata.Name)
 		}

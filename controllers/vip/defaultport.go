@@ -2,17 +2,16 @@ package vip
 
 import (
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/control"
 )
 
 // defaultPort returns the port that rules without one have led to so far, if the service now has it among several.
-func defaultPort(tx *control.Tx, had, want *v1.VIPSpec) int {
+func defaultPort(had, want *v1.VIPSpec) int {
 	port := impliedPort(had)
 	if port == 0 || impliedPort(want) != 0 {
 		return 0
 	}
 	kept := v1.VIPSpec{Ports: want.Ports, NodePorts: want.NodePorts, DefaultPort: port}
-	if impliedPort(&kept) == 0 || v1.ManagerLacking(control.List[v1.Node](tx), v1.FeatureDefaultPort) != nil {
+	if impliedPort(&kept) == 0 {
 		return 0
 	}
 	return port

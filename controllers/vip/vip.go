@@ -70,7 +70,7 @@ func awaitsAddress(t *v1.Task) bool {
 }
 
 func sameNode(a, b *v1.Node) bool {
-	return a.Status.State == b.Status.State && a.Status.Subnet == b.Status.Subnet && v1.SameFeatures(a, b)
+	return a.Status.State == b.Status.State && a.Status.Subnet == b.Status.Subnet
 }
 
 // concernedByNode returns the services with a task on a node, and those whose new tasks may wait for all live nodes.
@@ -109,8 +109,8 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	tasks := attached(tx, svc)
 	want := decide(svc, tasks)
 	want.Turn, want.NodePorts = had.Turn, openPorts(tx, svc, had.NodePorts)
-	want.DefaultPort, want.Firewall = defaultPort(tx, &had, &want), firewall(tx, &had, &want)
-	if len(svc.Spec.LAN) > 0 && v1.ManagerLacking(control.List[v1.Node](tx), v1.FeatureExclusiveLAN) == nil {
+	want.DefaultPort, want.Firewall = defaultPort(&had, &want), firewall(tx, &had, &want)
+	if len(svc.Spec.LAN) > 0 {
 		want.LAN = slices.Clone(svc.Spec.LAN)
 	}
 	if err := assignAddress(tx, svc, &had, &want); err != nil {

@@ -34,8 +34,6 @@ func (r *run) conversionObstacle(v *v1.Volume, op *v1.VolumeOperation) string {
 		return fmt.Sprintf("volume %s has no data on node %s", v.Metadata.Name, op.Spec.Node)
 	case diskFault(node) != "":
 		return fmt.Sprintf("node %s cannot write: %s", op.Spec.Node, diskFault(node))
-	case !v1.Supports(node, v1.FeatureAutomaticPool):
-		return fmt.Sprintf("node %s runs an earlier release, or may still return to one: warrenctl help upgrade", op.Spec.Node)
 	}
 	return ""
 }

@@ -88,8 +88,6 @@ func (r *run) refusal(v *v1.Volume, op *v1.VolumeOperation) string {
 		return ""
 	case target.Status.State != v1.NodeReady && !outlastsSilence(op, target):
 		return fmt.Sprintf("node %s is not Ready", to)
-	case !v1.Supports(target, v1.FeatureVolumeSteps):
-		return fmt.Sprintf("node %s runs an earlier release; upgrade it first: warrenctl help upgrade", to)
 	case lost:
 		return ""
 	case at != to && home.Status.State != v1.NodeReady:

@@ -120,7 +120,7 @@ func (r *run) volume(v *v1.Volume, ops []*v1.VolumeOperation) {
 		case changesNode(op), op.Spec.Type == v1.OperationBackup && !r.followBackup(op):
 		case op.Status.Turn != 0 && op.Status.Turn == v.Status.Step.Turn:
 			owner = op
-		case op.Status.Turn != 0: // a manager of an earlier release has dropped the step
+		case op.Status.Turn != 0: // the volume no longer has its step
 			r.fail(op, "it was interrupted; check the volume, and try again")
 		}
 	}
@@ -157,9 +157,21 @@ func (r *run) adoptKept(v *v1.Volume) {
 	r.announce(v, all[0].Records)
 }
 
+// requested returns the kept data that spec.adopt names. It is put in place before a task needs it, because the next
+// apply may remove that field.
+func (r *run) requested(v *v1.Volume) []v1.KeptCopy {
+	n, ok := control.Get[v1.Node](r.tx, v.Spec.Node)
+	if !ok || v.Spec.Adopt == "" || v.Status.Node != "" || !v.Metadata.Deleted.IsZero() {
+		return nil
+	}
+	return slices.DeleteFunc(v1.AllKept([]*v1.Node{n}, control.List[v1.Volume](r.tx)), func(c v1.KeptCopy) bool {
+		return c.ID != v.Spec.Adopt || c.Form == v1.KeptSnapshots
+	})
+}
+
 // announce notes the records of the data that the step of a volume is to put in place.
 func (r *run) announce(v *v1.Volume, records string) {
-	if records != "" && v1.ManagerLacking(control.List[v1.Node](r.tx), v1.FeatureDataRecords) == nil {
+	if records != "" {
 		control.Modify(r.tx, v, provenance.Decode(records).Announce)
 	}
 }

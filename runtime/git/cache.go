@@ -157,7 +157,7 @@ func (c *Cache) addHead(h, keep plumbing.Hash) error {
 	return os.Rename(f.Name(), filepath.Join(c.Dir, headsFile))
 }
 
-// sweep removes the objects that no head leads to, and whatever else is in the directory, such as the repository of release 0.2.
+// sweep removes the objects that no head leads to, and whatever else is in the directory.
 func (c *Cache) sweep() error {
 	used := map[string]bool{}
 	for next := c.heads(); len(next) > 0; {

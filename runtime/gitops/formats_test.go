@@ -76,7 +76,7 @@ func TestFormerManifestIsNotPassedOver(t *testing.T) {
 		t.Errorf("the service has stayed, or the file is not listed: %s", message)
 	}
 
-	// A set that begins with what the cluster has, as after release 0.2, does not know which files were manifests.
+	// A set that begins with what the cluster has does not know which files were manifests.
 	w.stop()
 	set := meta.Key{Kind: "Set", Name: "git.site"}
 	if _, err := w.store.Commit(t.Context(), store.Op{Verb: store.Delete, Key: set, Guard: store.Any}); err != nil {
@@ -135,23 +135,14 @@ func TestComposeKeepsNamesAndVolumes(t *testing.T) {
 	}
 }
 
-func TestLinkThatAnOldLeaderOverlooks(t *testing.T) {
+func TestLinkToHiddenDirectory(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.followWithPrune(services("a"))
-	old := meta.New[v1.Node]("old")
-	old.Status.Role, old.Status.Version = v1.RoleManager, "0.2"
-	if _, err := w.store.Commit(t.Context(), store.CreateOp(old)); err != nil {
-		t.Fatal(err)
-	}
 	if err := os.Symlink(".shared", filepath.Join(w.repo.Work, "base.d")); err != nil {
 		t.Fatal(err)
 	}
-	w.refuses(map[string]string{".shared/b.yaml": services("b")["b.yaml"]}, "base.d: a manager runs release 0.2")
-	if _, err := w.store.Commit(t.Context(), store.Op{Verb: store.Delete, Key: old.Key(), Guard: store.Any}); err != nil {
-		t.Fatal(err)
-	}
-	if w.takes(nil); !w.has("Service", "b") {
+	if w.takes(map[string]string{".shared/b.yaml": services("b")["b.yaml"]}); !w.has("Service", "b") {
 		t.Error("the link is not followed")
 	}
 }

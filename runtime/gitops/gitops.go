@@ -85,10 +85,7 @@ func (r *Repositories) Sync(ctx context.Context, s *v1.GitSource) (f gitops.Fetc
 		return f, err
 	}
 	defer done()
-	source, err := r.source(ctx, s)
-	if err != nil {
-		return f, fmt.Errorf("%w: %w", gitops.ErrRetry, err)
-	}
+	source := setSource(s)
 	set, err := r.Sets.Open(ctx, source)
 	if err != nil {
 		return f, fmt.Errorf("%w: %w", gitops.ErrRetry, err)

@@ -504,8 +504,8 @@ func TestRollbackFromTheStore(t *testing.T) {
 	w.until("it is rolled back", func() bool { return w.image() == "web:1" })
 }
 
-// A leader of release 0.2 has applied and rolled back commits without a set, or beside an outdated one.
-func TestTakesOverFromEarlierRelease(t *testing.T) {
+// A set that is missing begins with the commits that the GitSource reports as applied and as failed.
+func TestMissingSet(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	first := w.repo.Commit(web("web:1"))
@@ -516,10 +516,11 @@ func TestTakesOverFromEarlierRelease(t *testing.T) {
 	o, _ := w.store.Get(t.Context(), meta.Key{Kind: "Service", Name: "web"})
 	svc := o.Clone().(*v1.Service)
 	svc.Spec.Image = "web:2"
-	s.Metadata.Annotate(v1.AnnotationAppliedRevision, second)
 	s.Status = v1.GitSourceStatus{Applied: second, Revision: second, Healthy: second,
 		Failed: []v1.FailedRevision{{Revision: third, Reason: v1.SourceUnhealthy, Message: "it crashed"}}}
-	if _, err := w.store.Commit(t.Context(), store.UpdateOp(svc), store.Op{Verb: store.Put, Key: s.Key(), Object: s, Guard: store.Any}); err != nil {
+	put := store.Op{Verb: store.Put, Key: s.Key(), Object: s, Guard: store.Any}
+	remove := store.Op{Verb: store.Delete, Key: meta.Key{Kind: "Set", Name: "git.site"}, Guard: store.Any}
+	if _, err := w.store.Commit(t.Context(), store.UpdateOp(svc), put, remove); err != nil {
 		t.Fatal(err)
 	}
 	w.lead()
@@ -534,6 +535,27 @@ func TestTakesOverFromEarlierRelease(t *testing.T) {
 	w.await("the next one fails", func(s *v1.GitSource) bool { return failed(s) == fourth && s.Status.Applied == second })
 	if w.image() != "web:2" {
 		t.Errorf("it was rolled back to %s", w.image())
+	}
+}
+
+// A leader of the last release would delete the set if its note named another commit.
+func TestStaleNoteIsRemoved(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	first := w.repo.Commit(web("web:1"))
+	w.write(func(*v1.GitSource) {})
+	w.await("the first commit is applied", func(s *v1.GitSource) bool { return s.Status.Applied == first })
+	w.stop()
+	s := w.await("it is stored", func(*v1.GitSource) bool { return true }).Clone()
+	s.Meta().Annotate(v1.AnnotationAppliedRevision, first)
+	if _, err := w.store.Commit(t.Context(), store.UpdateOp(s)); err != nil {
+		t.Fatal(err)
+	}
+	second := w.repo.Commit(web("web:2"))
+	w.lead()
+	s = w.await("the second one is applied", func(s *v1.GitSource) bool { return s.Status.Applied == second })
+	if note := s.Meta().Annotations[v1.AnnotationAppliedRevision]; note != "" {
+		t.Errorf("the GitSource still names commit %s", note)
 	}
 }
 
@@ -552,33 +574,5 @@ func TestWaitingCommitNeedsItsSettings(t *testing.T) {
 	})
 	if w.await("it is not signed", func(s *v1.GitSource) bool { return applies(s).Reason == v1.SourceRefused }); w.image() != "" {
 		t.Errorf("%s was applied", w.image())
-	}
-}
-
-// A commit that release 0.2 has put on trial has failed when the trial is taken back, although the set has other manifests for it.
-func TestInheritedTrial(t *testing.T) {
-	t.Parallel()
-	w := newWorld(t)
-	first := w.repo.Commit(web("web:1"))
-	w.write(func(*v1.GitSource) {})
-	w.await("the first commit is applied", func(s *v1.GitSource) bool { return s.Status.Applied == first })
-	second := w.repo.Commit(web("web:2"))
-	w.write(func(s *v1.GitSource) { s.Spec.Confirm = meta.Duration(time.Hour) })
-	trial, key := w.trial(), meta.Key{Kind: "Set", Name: "git.site"}
-	w.stop()
-	if _, err := w.store.Commit(t.Context(), store.Op{Verb: store.Delete, Key: key, Guard: store.Any}); err != nil {
-		t.Fatal(err)
-	}
-	w.lead()
-	w.until("the commit is submitted", func() bool {
-		o, err := w.store.Get(t.Context(), key)
-		return err == nil && o.(*v1.Set).Status.Observed > 0
-	})
-	w.decide(trial, v1.TrialUndo)
-	w.await("it stays taken back", func(s *v1.GitSource) bool {
-		return failed(s) == second && s.Status.Applied == first && strings.Contains(applies(s).Message, "rolled back: ")
-	})
-	if w.image() != "web:1" {
-		t.Errorf("the image is %s", w.image())
 	}
 }

@@ -124,5 +124,5 @@ func (r *Repositories) read(ctx context.Context, c *localCopy, s *v1.GitSource, 
 		}
 		return nil, err
 	}
-	return read, r.checkOldLeader(ctx, read)
+	return read, nil
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"warren.io/warren/apis/meta"
@@ -21,11 +20,8 @@ import (
 // errVoid is the result of a job whose set has changed. The controller replaces the job when it sees that.
 var errVoid = errors.New("the set has changed in the meantime")
 
-// Annotations of the trials of a repository: their revision, and the previous one.
-const (
-	TrialOf    = "warren.io/revision"
-	TrialAfter = "warren.io/after-revision"
-)
+// TrialOf on a trial of a repository has its revision.
+const TrialOf = "warren.io/revision"
 
 // Apply implements sets.Applier.
 func (s Store) Apply(ctx context.Context, j sets.Job) error {
@@ -165,7 +161,7 @@ func (s Store) commit(ctx context.Context, j sets.Job, to revision) error {
 	if err != nil {
 		return err
 	}
-	extra := slices.Concat([]store.Op{own}, note(source, set, plan), inherited)
+	extra := slices.Concat([]store.Op{own}, guardSource(source, plan), inherited)
 	if !plan.IsEmpty() {
 		_, err = plan.Commit(ctx, s.Admit(withOps{Store: s.Store, ops: extra, holdsJobs: holdsJobs}))
 	} else if j.Record != nil {
@@ -218,7 +214,7 @@ func (s Store) options(ctx context.Context, set string, v v1.SetVersion) manifes
 func (s Store) plan(ctx context.Context, j sets.Job, set *v1.Set, objects []meta.Object) (manifest.Plan, error) {
 	o := s.options(ctx, set.Metadata.Name, j.Version)
 	if o.Confirm = j.Confirm; j.Confirm > 0 {
-		o.Annotations = map[string]string{TrialOf: j.Version.Name, TrialAfter: set.Status.Applied.Name}
+		o.Annotations = map[string]string{TrialOf: j.Version.Name}
 	}
 	var err error
 	if o.Keeps, err = s.keepJobs(ctx, j, set, objects, o.Keeps); err != nil {
@@ -255,26 +251,30 @@ func (s Store) plan(ctx context.Context, j sets.Job, set *v1.Set, objects []meta
 	return plan, err
 }
 
-// note returns the operation that keeps a GitSource from changing during a commit, and records the applied revision in it for leaders of
-// release 0.2. If the plan changes the source itself, that gets the annotations.
-func note(source *v1.GitSource, set *v1.Set, plan manifest.Plan) []store.Op {
+// guardSource returns the operation that keeps a GitSource from changing during a commit, unless the plan changes it.
+func guardSource(source *v1.GitSource, plan manifest.Plan) []store.Op {
 	if source == nil {
 		return nil
 	}
-	var o meta.Object = meta.CloneOf(source)
-	i := slices.IndexFunc(plan.Steps, func(s manifest.Step) bool { return s.Key == source.Key() && s.Action == manifest.Configured })
-	if i >= 0 {
-		o = plan.Steps[i].To
-	}
-	o.Meta().Annotate(v1.AnnotationAppliedRevision, set.Status.Applied.Name)
-	o.Meta().Annotate(v1.AnnotationBeforeRevision, strconv.FormatInt(set.Status.Since, 10))
-	switch {
-	case i >= 0:
+	changes := func(s manifest.Step) bool { return s.Key == source.Key() && s.Action == manifest.Configured }
+	if i := slices.IndexFunc(plan.Steps, changes); i >= 0 {
+		removeAppliedRevision(plan.Steps[i].To)
 		return nil
-	case len(meta.Diff(source, o)) == 0:
-		return []store.Op{{Verb: store.Check, Key: source.Key(), Guard: source.Metadata.Revision}}
 	}
-	return []store.Op{store.UpdateOp(o)}
+	if next := meta.CloneOf(source); removeAppliedRevision(next) {
+		return []store.Op{store.UpdateOp(next)}
+	}
+	return []store.Op{{Verb: store.Check, Key: source.Key(), Guard: source.Metadata.Revision}}
+}
+
+// removeAppliedRevision removes what a leader of the last release notes on a GitSource, and reports whether that was
+// there. Such a leader deletes a set that has applied another revision than the noted one.
+func removeAppliedRevision(source meta.Object) bool {
+	m := source.Meta()
+	isNoted := m.Annotations[v1.AnnotationAppliedRevision] != ""
+	m.Annotate(v1.AnnotationAppliedRevision, "")
+	m.Annotate(v1.AnnotationBeforeRevision, "")
+	return isNoted
 }
 
 // changed returns the services whose tasks a plan concerns: those that it changes, and those that use a key that it changes.

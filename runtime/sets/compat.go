@@ -34,6 +34,3 @@ func (s Store) ApplyDirectly(ctx context.Context, r Request) (plan manifest.Plan
 func (s Store) WantedObjects(ctx context.Context, set *v1.Set) ([]meta.Object, error) {
 	return s.objects(ctx, set.Spec.Wanted)
 }
-
-// isSecondSync reports whether gitops sync was run twice for a commit, which is how scripts for release 0.2.3 retry it.
-func isSecondSync(was, is v1.SetVersion) bool { return was.Retry && is.Retry && is.Name == was.Name }

@@ -77,12 +77,12 @@ func (s Store) inherits(ctx context.Context, v v1.SetVersion) func(set string) b
 	}
 }
 
-// isKioskGone reports whether somebody has deleted the set of the kiosk's directory. That has no set either beside a manager of release
-// 0.2, or while it is refused.
+// isKioskGone reports whether somebody has deleted the set of the kiosk's directory. That has no set either
+// while it is refused.
 func (s Store) isKioskGone(ctx context.Context) bool {
 	if _, err := s.Get(ctx, v1.KioskSet); !errors.Is(err, store.ErrNotFound) {
 		return false
 	}
 	nodes, _, err := list[v1.Node](ctx, s.Store)
-	return err == nil && v1.ManagerLacking(nodes, v1.FeatureSets) == nil && !v1.StateOfKiosk(nil, nodes...).Failed
+	return err == nil && !v1.StateOfKiosk(nil, nodes...).Failed
 }

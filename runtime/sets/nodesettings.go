@@ -33,7 +33,7 @@ func (s Store) checkNodeSettings(ctx context.Context, set string, plan manifest.
 }
 
 // checkRevoked refuses a file with settings that takes away a permission which is in use.
-// Any other Cluster only gets a warning, since 0.2.3 has accepted it.
+// Any other Cluster only gets a warning.
 func (s Store) checkRevoked(ctx context.Context, objects []meta.Object, plan manifest.Plan, o manifest.Options) error {
 	hasSettings := slices.ContainsFunc(objects, func(x meta.Object) bool {
 		c, ok := x.(*v1.Cluster)

@@ -69,7 +69,7 @@ func TestRevisionTellsNoRulesFromOmittedOnes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		stored, err := s.WantedObjects(t.Context(), set)
+		stored, err := s.objects(t.Context(), set.Spec.Wanted)
 		if err != nil {
 			t.Fatal(err)
 		}

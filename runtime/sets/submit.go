@@ -22,8 +22,8 @@ type Source struct {
 	Owner         meta.Object
 	OnFailure     v1.SourceFailure
 	HealthTimeout meta.Duration
-	// Earlier is the status with which the set begins if it does not exist, and the cluster has objects of it. An earlier release has
-	// applied these, or the set was deleted. They become the manifests of Applied, and of Good if that has the same name.
+	// Earlier is the status with which the set begins if it does not exist, and the cluster has objects of it. They
+	// become the manifests of Applied, and of Good if that has the same name.
 	Earlier v1.SetStatus
 }
 
@@ -90,7 +90,7 @@ func (s Store) submit(ctx context.Context, set *v1.Set, r Request, c content, gu
 		return 0, err
 	}
 	if v.Content, v.Parts, v.Objects = same.Content, same.Parts, same.Objects; !known {
-		// Admission would be too late: a leader of an earlier release would apply them without the fields that it lacks.
+		// Admission would be too late: a leader of the last release would apply them without the fields that it lacks.
 		if err := apistore.CheckAllReleases(ctx, s.Store, s.Node, r.Objects); err != nil {
 			return 0, err
 		}

@@ -178,6 +178,8 @@ func (s Store) IsAppliedInPart(ctx context.Context, name string, number int64) b
 // A plain sync is none: a pipeline syncs after every push, and a poll or a webhook may be faster.
 func staysLeftOut(set *v1.Set, v v1.SetVersion) bool {
 	isCommit := set.Metadata.Owner.Kind == v1.GitSourceKind.Name
-	isRetry := v.Whole || isSecondSync(set.Spec.Wanted, v)
-	return isCommit && !isRetry && sets.IsLeftOut(set) && v.Same(set.Spec.Wanted)
+	was := set.Spec.Wanted
+	isSecondSync := was.Retry && v.Retry && v.Name == was.Name
+	isRetry := v.Whole || isSecondSync
+	return isCommit && !isRetry && sets.IsLeftOut(set) && v.Same(was)
 }

@@ -53,9 +53,8 @@ func (c *Controller) judgeLast(v *v1.Volume, listings map[string]host.BackupList
 
 // reportFiles writes into the Node which backups it has. They are needed most when the node of their volume is gone.
 func (c *Controller) reportFiles(tx *control.Tx, listings map[string]host.BackupListing) {
-	nodes := control.List[v1.Node](tx)
-	own := slices.IndexFunc(nodes, func(n *v1.Node) bool { return n.Metadata.Name == c.Node })
-	if own < 0 || v1.ManagerLacking(nodes, v1.FeatureBackupTargets, c.Node) != nil {
+	own, ok := control.Get[v1.Node](tx, c.Node)
+	if !ok {
 		return
 	}
 	var files []v1.BackupFile
@@ -64,11 +63,10 @@ func (c *Controller) reportFiles(tx *control.Tx, listings map[string]host.Backup
 	}
 	slices.SortFunc(files, func(a, b v1.BackupFile) int { return cmp.Or(b.Time.Compare(a.Time), cmp.Compare(a.Path, b.Path)) })
 	files = files[:min(len(files), v1.MaxBackupFiles)]
-	control.Modify(tx, nodes[own], func(n *v1.Node) { n.Status.BackupFiles = files })
+	control.Modify(tx, own, func(n *v1.Node) { n.Status.BackupFiles = files })
 }
 
-// sameNode is false when the files may be reported, or a recovery has brought back an old report.
+// sameNode is false when a recovery has brought back an old report.
 func (c *Controller) sameNode(a, b *v1.Node) bool {
-	sameReport := b.Metadata.Name != c.Node || slices.Equal(a.Status.BackupFiles, b.Status.BackupFiles)
-	return sameReport && v1.SameFeatures(a, b)
+	return b.Metadata.Name != c.Node || slices.Equal(a.Status.BackupFiles, b.Status.BackupFiles)
 }

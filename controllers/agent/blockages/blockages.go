@@ -75,17 +75,14 @@ func (c *Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (con
 		return control.Result{}, err
 	}
 	silent, again := c.lastingSilence(n, others, tx.Now())
-	blocked = c.withPorts(tx, c.withNames(withTunnels(blocked, silent), n), n)
-	if v1.ManagerLacking(others, v1.FeatureBlockages) != nil {
-		blocked = nil // it would refuse the field
-	}
+	blocked = c.withPorts(c.withNames(withTunnels(blocked, silent), n), n)
 	for _, b := range blocked {
 		if !slices.Contains(n.Status.Blocked, b) {
 			tx.Warn(n, v1.ConditionBlocked, "%s", b.Message)
 			break
 		}
 	}
-	firewalled, overlaps := c.firewalled(tx), c.overlaps(tx, n, others)
+	firewalled, overlaps := c.firewalled(tx), c.overlaps(tx, n)
 	control.Modify(tx, n, func(n *v1.Node) {
 		n.Status.Blocked, n.Status.Firewalled, n.Status.Overlaps = blocked, firewalled, overlaps
 	})

@@ -11,8 +11,8 @@ import (
 const maxOverlaps = 5
 
 // overlaps returns status.overlaps of the node, and records an event if there is a new one.
-func (c *Controller) overlaps(tx *control.Tx, n *v1.Node, others []*v1.Node) []v1.Overlap {
-	if c.Overlaps == nil || v1.ManagerLacking(others, v1.FeatureNetworkRanges) != nil {
+func (c *Controller) overlaps(tx *control.Tx, n *v1.Node) []v1.Overlap {
+	if c.Overlaps == nil {
 		return nil
 	}
 	found, known := c.Overlaps()

@@ -49,7 +49,7 @@ func (c *Controller) watchPorts(tx *control.Tx) {
 // firewalled returns status.firewalled of the node.
 func (c *Controller) firewalled(tx *control.Tx) []v1.Blockage {
 	watcher, ok := c.Firewall.(host.PortWatcher)
-	if !ok || v1.ManagerLacking(control.List[v1.Node](tx), v1.FeatureFirewalls, c.Node) != nil {
+	if !ok || v1.ManagerLacking(control.List[v1.Node](tx), v1.FeatureFirewalls) != nil {
 		return nil
 	}
 	return watcher.Firewalled()
@@ -57,9 +57,9 @@ func (c *Controller) firewalled(tx *control.Tx) []v1.Blockage {
 
 // withPorts returns the blockages with those of ports last, one for each service. A program that holds a port is named
 // rather than a rule that forwards it: Docker does both.
-func (c *Controller) withPorts(tx *control.Tx, all []v1.Blockage, n *v1.Node) []v1.Blockage {
+func (c *Controller) withPorts(all []v1.Blockage, n *v1.Node) []v1.Blockage {
 	out := slices.DeleteFunc(slices.Clone(all), isPort)
-	if c.HeldPorts == nil || v1.ManagerLacking(control.List[v1.Node](tx), v1.FeatureMachineProblems, c.Node) != nil {
+	if c.HeldPorts == nil {
 		return out
 	}
 	held, known := c.HeldPorts()

@@ -89,7 +89,7 @@ func (Reports) Contract() control.Contract {
 
 func sameVolume(a, b *v1.Volume) bool {
 	x, y := &a.Status, &b.Status
-	sameReports := x.Checkpoint == y.Checkpoint && x.Restored == y.Restored // a standby of 0.2.6 drops them
+	sameReports := x.Checkpoint == y.Checkpoint && x.Restored == y.Restored // a standby of the last release drops them
 	return x.Node == y.Node && x.Made == y.Made && sameReports
 }
 

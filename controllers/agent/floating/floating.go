@@ -91,15 +91,12 @@ func (c Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (co
 			states = states[1:]
 		}
 	}
-	if v1.ManagerLacking(nodes, v1.FeatureFloatingAddresses) != nil {
-		reports = nil // it would refuse the field
-	}
 	control.Modify(tx, n, func(n *v1.Node) { n.Status.FloatingAddresses = reports })
 	return control.Result{}, nil
 }
 
 // serviceWithAddress returns the service to which a floating address has to give way, or "". The API refuses such a
-// pair, but a rollback, two writers at once or release 0.2.4 can have stored one, and a task outlives its spec.
+// pair, but a rollback or two writers at once can have stored one, and a task outlives its spec.
 func (c Controller) serviceWithAddress(tx *control.Tx, a *v1.FloatingAddress) string {
 	isSame := func(l v1.LANInterface) bool { return strings.HasPrefix(l.Address, a.Spec.Address+"/") }
 	for _, v := range control.List[v1.VIP](tx) { // the address would be taken whenever the task is replaced

@@ -53,7 +53,6 @@ func TestReconcile(t *testing.T) {
 		"host starting": {func(w *world) { w.err = host.ErrNotReady }, "", ""},
 		"not selected":  {func(w *world) { w.address.Spec.Nodes.Constraints = []string{"node.name == b"} }, "[]", ""},
 		"node removed":  {func(w *world) { w.node.Metadata.Name = "c" }, "[]", ""},
-		"old manager":   {func(w *world) { w.other.Status.Role, w.other.Status.Version = v1.RoleManager, "0.2" }, healthy, ""},
 		"own address":   {func(w *world) { w.other.Status.Endpoints = []string{"192.0.2.50:7072"} }, "[]", "Unable 192.0.2.50 belongs to node b"},
 
 		"earlier service":   {func(w *world) { w.vip.Spec.LAN, w.vip.Metadata.UID = lan, 4 }, "[]", ofService},

@@ -49,7 +49,7 @@ func sameNode(a, b *v1.Node) bool {
 func (c Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (control.Result, error) {
 	want := []host.ImageCopy{}
 	for _, i := range control.List[v1.ImageCopy](tx) {
-		// Without a registry, older nodes and clients can get the blobs that a manifest names only from managers.
+		// Without a registry, clients can get the blobs that a manifest names only from managers.
 		want = append(want, host.ImageCopy{Image: i.Spec.Name, Digest: i.Spec.Digest, Pinned: i.Spec.Pinned, Exact: i.Spec.Imported})
 	}
 	for _, i := range imported.Superseded(imported.Collect(tx.Each), nil) { // any manager may have to back it up

@@ -23,7 +23,10 @@ func closedRoutes(routes []host.Route, others []*v1.Ingress, redirects func(host
 		byHost[r.Host] = append(byHost[r.Host], r)
 	}
 	for _, ing := range slices.SortedFunc(slices.Values(others), v1.CompareIngresses) {
-		for _, r := range ing.Spec.ProtectedRules() {
+		for _, r := range ing.Spec.Rules {
+			if !r.IsProtected() {
+				continue
+			}
 			closed[r.Host] = append(closed[r.Host], host.Route{Ingress: ing.Metadata.Name, Service: r.Service,
 				Host: r.Host, Path: r.Path, Exact: r.PathType == v1.PathExact, Steps: closedSteps()})
 		}

@@ -32,9 +32,8 @@ func (c *Controller) build(tx *control.Tx, all, others []*v1.Ingress) (config ho
 		passwords, allDelivered := passwordsOf(ing, delivered)
 		complete = complete && allDelivered
 		for _, r := range ing.Spec.Rules {
-			r = r.Unmarked()
 			config.Routes = append(config.Routes, host.Route{
-				Ingress: name, Service: r.BareService(), Host: r.Host, Path: r.Path,
+				Ingress: name, Service: r.Service, Host: r.Host, Path: r.Path,
 				Exact: r.PathType == v1.PathExact,
 				H2C:   r.Protocol == v1.BackendH2C, HTTPS: r.Protocol == v1.BackendHTTPS,
 				RedirectHTTP: !ing.Spec.AllowHTTP && secure.has(r.Host), Backends: c.backends(r, backends),

@@ -61,7 +61,6 @@ func TestProtectedRulesOfOtherNodesAreClosed(t *testing.T) {
 		{Host: "a.test", Path: "/admin", Service: "web", BasicAuth: &v1.IngressBasicAuth{Secret: "staff"}},
 		{Host: "a.test", Path: "/open", Service: "web"},
 	}
-	other.Spec, other.Status = v1.IngressForNodes(other)
 	const closed, inherited = "a.test/admin web true", ", a.test/ web false"
 	for served, want := range map[string]string{
 		"a.test": closed, "b.test": "", "*.test": closed + inherited, "": closed + inherited,

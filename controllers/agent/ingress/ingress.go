@@ -89,11 +89,11 @@ func (c *Controller) whileUsed(old, new meta.Object) []string {
 	return control.One(old, new)
 }
 
-// sameNode ignores other nodes, except for managers that change their release or address.
+// sameNode ignores other nodes, except for a change of their role or address.
 func (c *Controller) sameNode(a, b *v1.Node) bool {
 	same := b.Metadata.Name != c.Node || v1.SamePlacementAttributes(a, b) && reflect.DeepEqual(a.Status.Ingress, b.Status.Ingress)
 	movedForUI := c.config.UI != nil && a.Status.Address != b.Status.Address
-	return same && v1.SameFeatures(a, b) && !movedForUI
+	return same && a.Status.Role == b.Status.Role && !movedForUI
 }
 
 // Reconcile implements control.Controller.
@@ -131,7 +131,7 @@ func (c *Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (con
 	if !known {
 		return tx.Result(), nil
 	}
-	if len(selected) == 0 || v1.ManagerLacking(control.List[v1.Node](tx), v1.FeatureIngress, c.Node) != nil {
+	if len(selected) == 0 {
 		control.Modify(tx, n, func(n *v1.Node) { n.Status.Ingress = nil })
 		return tx.Result(), nil
 	}
@@ -141,15 +141,7 @@ func (c *Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (con
 	report.Turn, report.Error, report.BadCertificates = max(report.Turn, c.turn), c.problem(taken, state), firstFew(state.BadCertificates)
 	report.Error = cmp.Or(report.Error, c.Listen.closedPort(selected))
 	report.UI = state.UI
-	mayReport := func(f v1.Feature) bool {
-		return v1.Supports(n, f) && v1.ManagerLacking(control.List[v1.Node](tx), f) == nil
-	}
-	if mayReport(v1.FeatureHTTPSBackends) {
-		report.WrongProtocols = firstFew(state.WrongProtocols)
-	}
-	if mayReport(v1.FeatureClosedPorts) {
-		report.ClosedPorts = firstFew(state.ClosedPorts)
-	}
+	report.WrongProtocols, report.ClosedPorts = firstFew(state.WrongProtocols), firstFew(state.ClosedPorts)
 	control.Modify(tx, n, func(n *v1.Node) { n.Status.Ingress = &report })
 	return tx.Result(), nil
 }

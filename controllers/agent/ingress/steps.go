@@ -12,9 +12,6 @@ import (
 func (c *Controller) steps(
 	ing *v1.Ingress, r v1.IngressRule, passwords map[string]host.Source, known map[target][]netip.AddrPort,
 ) *host.RouteSteps {
-	if r.LostSteps() {
-		return closedSteps()
-	}
 	if !r.HasSteps() && !ing.Spec.AccessLog && len(ing.Spec.TrustedProxies) == 0 {
 		return nil
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -37,6 +38,11 @@ func (m machine) Configure(_ context.Context, c host.NetworkConfig) error {
 
 func TestCases(t *testing.T) {
 	controltest.Run(t, func(t *testing.T, c *controltest.Case) control.Controller {
+		var features []string
+		for _, f := range v1.AnnouncedFeatures(machine{}.Facts().Version) {
+			features = append(features, string(f))
+		}
+		c.Substitutions["FEATURES"] = strings.Join(features, "\n    - ")
 		m := machine{c: c}
 		c.Decode(t, "refuse", &m.refuse)
 		var fitness host.Fitness

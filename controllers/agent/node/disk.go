@@ -27,11 +27,11 @@ func (c Controller) describeDisk(s *v1.NodeStatus, reportedSize meta.Bytes) {
 }
 
 // describeVolumesDisk reports a fault also while the node has no volume that could show it.
-func (c Controller) describeVolumesDisk(s *v1.NodeStatus, managersKnow func(v1.Feature) bool) {
-	if s.PoolObstacle = ""; c.PoolObstacle != nil && managersKnow(v1.FeatureAutomaticPool) {
+func (c Controller) describeVolumesDisk(s *v1.NodeStatus) {
+	if s.PoolObstacle = ""; c.PoolObstacle != nil {
 		s.PoolObstacle = c.PoolObstacle()
 	}
-	if c.VolumesFault == nil || !managersKnow(v1.FeatureMachineProblems) {
+	if c.VolumesFault == nil {
 		s.VolumesFault = v1.DiskFault{}
 		return
 	}

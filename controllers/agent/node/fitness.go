@@ -9,7 +9,7 @@ import (
 
 // describeFitness reports what is wrong with the machine. It belongs into the same write as describe, after which the
 // leader takes a new node for Ready.
-func (c Controller) describeFitness(tx *control.Tx, n *v1.Node, managersKnow func(v1.Feature) bool) {
+func (c Controller) describeFitness(tx *control.Tx, n *v1.Node) {
 	if c.Fitness == nil {
 		return
 	}
@@ -29,20 +29,17 @@ func (c Controller) describeFitness(tx *control.Tx, n *v1.Node, managersKnow fun
 	if s.DiskFault.Reason == v1.DiskUnfit {
 		s.DiskFault = v1.DiskFault{}
 	}
-	if f.Unfit != "" && !s.DiskFault.PreventsTasks() && managersKnow(v1.FeatureDiskHealth) {
+	if f.Unfit != "" && !s.DiskFault.PreventsTasks() {
 		s.DiskFault = v1.DiskFault{Reason: v1.DiskUnfit, Message: f.Unfit}
 	}
-	s.Problems = nil
-	if managersKnow(v1.FeatureMachineProblems) {
-		s.Problems = f.Problems
-	}
+	s.Problems = f.Problems
 }
 
 // describeReasons reports for programs what status.diskFull and status.problems tell people.
-func (c Controller) describeReasons(s *v1.NodeStatus, managersKnow bool) {
-	s.CannotRestart = managersKnow && c.CannotRestart != nil && c.CannotRestart()
+func (c Controller) describeReasons(s *v1.NodeStatus) {
+	s.CannotRestart = c.CannotRestart != nil && c.CannotRestart()
 	s.FullVolumes = nil
-	if managersKnow && c.FullVolumes != nil {
+	if c.FullVolumes != nil {
 		s.FullVolumes = c.FullVolumes()
 	}
 }

@@ -39,9 +39,9 @@ func imagesOf(all []host.Image) (names []string) {
 	return names
 }
 
-// setNewFields sets the fields that this release has introduced. If the machine cannot list its images now, they stay as they are: it
+// describeInventory reports what the machine has. If it cannot list its images now, they stay as they are: it
 // triggers another run when it can.
-func (c Controller) setNewFields(ctx context.Context, n *v1.Node) {
+func (c Controller) describeInventory(ctx context.Context, n *v1.Node) {
 	n.Status.SealKey = cmp.Or(c.SealKey, n.Status.SealKey)
 	n.Status.Locked = c.Keys != nil && c.Keys.Locked()
 	facts := c.Machine.Facts()

@@ -49,11 +49,9 @@ func TestImagesOf(t *testing.T) {
 	}
 }
 
-// TestNewFieldsWaitForManagers: one of an earlier release would leave out what it does not know, and could make no backup of it.
-func TestNewFieldsWaitForManagers(t *testing.T) {
-	cluster, node, boss := meta.New[v1.Cluster](v1.ClusterName), meta.New[v1.Node]("n1"), meta.New[v1.Node]("m1")
+func TestInventory(t *testing.T) {
+	cluster, node := meta.New[v1.Cluster](v1.ClusterName), meta.New[v1.Node]("n1")
 	cluster.Spec.ID = "x"
-	boss.Status.Role, boss.Status.Version = v1.RoleManager, "684ff0f"
 	images := &stock{all: []host.Image{{Name: "web:1", Digest: "sha256:a"}}}
 	m := machine{}
 	c := Controller{Node: "n1", Machine: m, Network: m, SetHeartbeat: func(time.Duration) {}, Role: v1.RoleWorker, SetRole: func(v1.Role) {}, Images: images, SealKey: "key"}
@@ -65,19 +63,12 @@ func TestNewFieldsWaitForManagers(t *testing.T) {
 		images  []string
 		sealKey string
 	}{
-		{"a manager is older", func() {}, true, nil, ""},
-		{"nothing is new", func() {}, false, nil, ""},
-		{"it is upgraded", func() { boss.Status.Version = meta.Release + "+f186aae" }, true, []string{"sha256:a", "web:1"}, "key"},
+		{"the first report", func() {}, true, []string{"sha256:a", "web:1"}, "key"},
 		{"nothing is new", func() {}, false, []string{"sha256:a", "web:1"}, "key"},
 		{"another image", func() { images.all[0].Name = "web:2" }, true, []string{"sha256:a", "web:2"}, "key"},
-		{"the manager goes back", func() { boss.Status.Version = "684ff0f" }, true, nil, ""},
 	} {
-		before := meta.CloneOf(boss)
 		step.change()
-		if wakes := len(c.nodeChanged(before, boss)) > 0; wakes != (before.Status.Version != boss.Status.Version) {
-			t.Errorf("step %d, %s: wakes the agent: %v", i, step.what, wakes)
-		}
-		tx := control.NewTx(control.NewSnapshot(v1.Kinds, []meta.Object{cluster, node, meta.CloneOf(boss)}, int64(i+1)), &contract, controltest.Start)
+		tx := control.NewTx(control.NewSnapshot(v1.Kinds, []meta.Object{cluster, node}, int64(i+1)), &contract, controltest.Start)
 		if _, err := c.Reconcile(t.Context(), tx, ""); err != nil {
 			t.Fatal(err)
 		}

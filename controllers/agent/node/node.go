@@ -94,23 +94,14 @@ func (c Controller) Contract() control.Contract {
 	}
 }
 
-// nodeChanged ignores other nodes, except for managers that change their release, and for those that begin or end to download.
+// nodeChanged ignores other nodes, except for those that begin or end to download.
 func (c Controller) nodeChanged(old, new *v1.Node) []string {
 	isDownloading := func(n *v1.Node) bool { return n != nil && downloads(n) }
 	isOwn := cmp.Or(new, old).Metadata.Name == c.Node
-	if isOwn || isDownloading(old) != isDownloading(new) || managerChanged(old, new) {
+	if isOwn || isDownloading(old) != isDownloading(new) {
 		return control.One(old, new)
 	}
 	return nil
-}
-
-// managerChanged reports whether a manager has come or gone, or has changed its features.
-func managerChanged(old, new *v1.Node) bool {
-	isManager := func(n *v1.Node) bool { return n != nil && n.Status.Role == v1.RoleManager }
-	if isManager(old) && isManager(new) {
-		return !v1.SameFeatures(old, new)
-	}
-	return isManager(old) || isManager(new)
 }
 
 // Reconcile implements control.Controller.
@@ -122,17 +113,12 @@ func (c Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (co
 	times := cluster.Spec
 	times.Default()
 	c.SetHeartbeat(time.Duration(times.Heartbeat))
-	nodes := control.List[v1.Node](tx)
-	managersKnow := func(f v1.Feature) bool { return v1.ManagerLacking(nodes, f, c.Node) == nil }
 	n, ok := control.Get[v1.Node](tx, c.Node)
 	if !ok {
 		n = meta.New[v1.Node](c.Node)
 		c.describe(n)
-		c.describeFitness(tx, n, managersKnow)
-		c.describePlatforms(&n.Status, managersKnow)
-		if managersKnow(v1.FeatureHostPaths) { // or it would seem to allow none for a moment
-			n.Status.HostPaths = slices.Clone(c.HostPaths)
-		}
+		c.describeFitness(tx, n)
+		n.Status.HostPaths = slices.Clone(c.HostPaths) // or it would seem to allow none for a moment
 		tx.Create(n)
 		return control.Result{}, nil
 	}
@@ -141,44 +127,21 @@ func (c Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (co
 		c.Keys.SetClusterStatus(cluster.Status)
 	}
 	settings, hostPaths := c.applySettings(tx, cluster, n)
-	c.shareRate(nodes)
+	c.shareRate(control.List[v1.Node](tx))
 	var described *v1.Node
 	control.Modify(tx, n, func(n *v1.Node) {
 		described = n
 		diskSize := n.Status.Capacity.Disk
 		c.describe(n)
-		if managersKnow(v1.FeatureDiskHealth) {
-			c.describeDisk(&n.Status, diskSize)
-		} else {
-			n.Status.DiskFault, n.Status.DiskFree, n.Status.Capacity.Disk = v1.DiskFault{}, 0, 0
-		}
-		c.describeFitness(tx, n, managersKnow)
-		describeSettings(&n.Status, settings, managersKnow(v1.FeatureNodeSettings))
-		c.describeVolumesDisk(&n.Status, managersKnow)
-		c.describeReasons(&n.Status, managersKnow(v1.FeatureNodeReasons))
-		c.describePlatforms(&n.Status, managersKnow)
+		c.describeDisk(&n.Status, diskSize)
+		c.describeFitness(tx, n)
+		describeSettings(&n.Status, settings)
+		c.describeVolumesDisk(&n.Status)
+		c.describeReasons(&n.Status)
+		c.describeShortages(&n.Status)
+		c.describeInventory(ctx, n)
 		n.Status.Stopped = false
-		n.Status.Features, n.Status.HostPaths, n.Status.Shortages = nil, nil, nil
-		if c.Shortages != nil && managersKnow(v1.FeatureShortages) {
-			n.Status.Shortages = c.Shortages()
-		}
-		if c.Connections != nil && managersKnow(v1.FeatureConnectionTable) {
-			if s := c.Connections(); s.Acute {
-				n.Status.Shortages = append(n.Status.Shortages, s)
-			}
-		}
-		if managersKnow(v1.FeatureFeatures) {
-			n.Status.Features = v1.AnnouncedFeatures(n.Status.Version)
-		}
-		if managersKnow(v1.FeatureHostPaths) {
-			n.Status.HostPaths = slices.Clone(hostPaths)
-		}
-		if managersKnow(v1.FeatureInventory) {
-			c.setNewFields(ctx, n)
-		} else {
-			n.Status.Images, n.Status.SealKey, n.Status.Locked, n.Status.DiskFull = nil, "", false, ""
-			n.Status.Devices, n.Status.DeviceNames, n.Status.Downloading = nil, nil, false
-		}
+		n.Status.HostPaths = slices.Clone(hostPaths)
 	})
 	if n.Status.Subnet == "" {
 		return control.Result{}, nil
@@ -210,12 +173,19 @@ func (c Controller) describe(n *v1.Node) {
 		s.Trusts, s.Signer = c.Keys.State()
 	}
 	s.OS, s.Arch, s.Hostname, s.Kernel, s.Version, s.Capacity = f.OS, f.Arch, f.Hostname, f.Kernel, f.Version, f.Capacity
+	s.Features, s.Platforms = v1.AnnouncedFeatures(f.Version), slices.Clone(f.Platforms)
 	s.FallbackVersion = f.FallbackVersion // in one write with the version, whose features would else be on for a moment
 }
 
-func (c Controller) describePlatforms(s *v1.NodeStatus, managersKnow func(v1.Feature) bool) {
-	s.Platforms = nil
-	if managersKnow(v1.FeaturePlatforms) {
-		s.Platforms = slices.Clone(c.Machine.Facts().Platforms)
+func (c Controller) describeShortages(s *v1.NodeStatus) {
+	s.Shortages = nil
+	if c.Shortages != nil {
+		s.Shortages = c.Shortages()
+	}
+	if c.Connections == nil {
+		return
+	}
+	if table := c.Connections(); table.Acute {
+		s.Shortages = append(s.Shortages, table)
 	}
 }

@@ -53,11 +53,7 @@ func (c Controller) delivered(tx *control.Tx, secret string) host.Source {
 }
 
 // describeSettings follows describeFitness. As a problem, a change that is not in force reaches why and notifications.
-func describeSettings(s *v1.NodeStatus, settings v1.NodeSettingsStatus, managersKnow bool) {
-	s.Settings = v1.NodeSettingsStatus{}
-	if !managersKnow {
-		return
-	}
+func describeSettings(s *v1.NodeStatus, settings v1.NodeSettingsStatus) {
 	s.Settings = settings
 	if settings.Message != "" {
 		s.Problems = append([]string{settings.Message}, s.Problems...)

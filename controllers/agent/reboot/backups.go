@@ -8,11 +8,8 @@ import (
 	"warren.io/warren/runtime/policy"
 )
 
-// backups returns those that come before the reboot. There are none under a leader that would not ask for them.
+// backups returns those that come before the reboot.
 func (r *run) backups() policy.DepartureBackups {
-	if v1.ManagerLacking(control.List[v1.Node](r.tx), v1.FeatureDepartureBackups) != nil {
-		return policy.DepartureBackups{}
-	}
 	return policy.DepartureBackupsOf(r.tx, r.Node, r.report.RequiredSince)
 }
 

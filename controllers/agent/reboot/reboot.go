@@ -51,10 +51,9 @@ func (c Controller) Contract() control.Contract {
 	}
 }
 
-// nodeChanged ignores other nodes unless their features change.
+// nodeChanged ignores other nodes.
 func (c Controller) nodeChanged(old, new *v1.Node) []string {
-	isUpdate := old != nil && new != nil
-	if isUpdate && new.Metadata.Name != c.Node && v1.SameFeatures(old, new) {
+	if cmp.Or(new, old).Metadata.Name != c.Node {
 		return nil
 	}
 	return control.One(old, new)
@@ -78,9 +77,7 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (cont
 		return control.Result{}, nil
 	}
 	r := &run{Controller: c, tx: tx, node: n, facts: c.Host.RebootFacts()}
-	if v1.Supports(n, v1.FeatureReboots) && v1.ManagerLacking(control.List[v1.Node](tx), v1.FeatureReboots) == nil {
-		r.update()
-	}
+	r.update()
 	if r.report.State != v1.RebootLocked {
 		c.Host.EndLockWait()
 	}
@@ -100,7 +97,7 @@ func (r *run) update() {
 		return
 	}
 	r.setState(r.decide())
-	if r.report.State == "" { // a relay counts the reboots with each kernel, and 0.2.5 could not read another field
+	if r.report.State == "" { // a relay counts the reboots with each kernel
 		r.report.Message = r.facts.Kernel
 	}
 	if r.facts.File.IsZero() {

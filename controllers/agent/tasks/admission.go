@@ -94,9 +94,9 @@ func (c *Controller) beginAdmissions(ctx context.Context, tx *control.Tx, all []
 	return r
 }
 
-// networksOf returns the networks that a service names. The Service has them first, except in a worker's copy that a manager of 0.2 made.
+// networksOf returns the networks that a service names. A job, or a service that is gone, has only its VIP.
 func (r *admissions) networksOf(service string) []string {
-	if s, ok := control.Get[v1.Service](r.tx, service); ok && len(s.Spec.Networks) > 0 {
+	if s, ok := control.Get[v1.Service](r.tx, service); ok {
 		return s.Spec.Networks
 	}
 	if v, ok := control.Get[v1.VIP](r.tx, service); ok {
@@ -111,16 +111,11 @@ func (r *admissions) namesNetworks(svc *v1.Service) bool {
 
 // seesVirtualIPs reports whether the clients of a service connect from their virtual IPs.
 func (r *admissions) seesVirtualIPs(svc *v1.Service) bool {
-	// If this node's upgrade were rolled back, a wide subnet would make it restart all its tasks.
-	cannot := func(n *v1.Node) bool { return v1.Lacks(n, v1.FeatureSourceNAT) }
-	if own, ok := control.Get[v1.Node](r.tx, r.Node); ok && cannot(own) {
-		return false
-	}
 	if v, ok := control.Get[v1.VIP](r.tx, svc.Metadata.Name); ok {
 		return v.Spec.SourceNAT != nil && v.Spec.SourceNAT.Incoming
 	}
 	// The service is new, and its VIP is on the way.
-	return v1.HasAllPorts(svc) && r.namesNetworks(svc) && !slices.ContainsFunc(control.List[v1.Node](r.tx), cannot)
+	return v1.HasAllPorts(svc) && r.namesNetworks(svc)
 }
 
 func (r *admissions) end() {
@@ -233,9 +228,8 @@ func (r *admissions) listed(svc *v1.Service) bool {
 	})
 }
 
-// hasPeers reports whether there are other nodes, and the leader says when they know an address. One of release 0.2 does not.
+// hasPeers reports whether there are other nodes that are Ready.
 func (r *admissions) hasPeers() bool {
-	nodes := control.List[v1.Node](r.tx)
-	return v1.ManagerLacking(nodes, v1.FeatureNetworks) == nil &&
-		slices.ContainsFunc(nodes, func(n *v1.Node) bool { return n.Metadata.Name != r.Node && n.Status.State == v1.NodeReady })
+	isPeer := func(n *v1.Node) bool { return n.Metadata.Name != r.Node && n.Status.State == v1.NodeReady }
+	return slices.ContainsFunc(control.List[v1.Node](r.tx), isPeer)
 }

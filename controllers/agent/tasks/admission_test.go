@@ -78,20 +78,15 @@ func (s *site) wait(t *testing.T) (waited time.Duration) {
 	}
 }
 
-func TestNoWideSubnetWhileUpgradeCanRollBack(t *testing.T) {
-	for fallback, want := range map[string]bool{"": true, "0.2.3": false} {
-		for _, vipName := range []string{"web", "another"} {
-			s, own, vip := newSite(), meta.New[v1.Node]("n1"), meta.New[v1.VIP](vipName)
-			s.web.Metadata.Annotate(v1.AnnotationAllPorts, "true")
-			s.peer.Status.Features = v1.AnnouncedFeatures(meta.Release)
-			own.Status = s.peer.Status
-			own.Status.FallbackVersion = fallback
-			vip.Spec.SourceNAT = &v1.SourceNAT{Incoming: true}
-			s.otherObjects = append(s.otherObjects, own, vip)
-			s.wait(t)
-			if got := s.want[1].WideSubnet; got != want {
-				t.Errorf("fallback %q, VIP %s: WideSubnet = %t", fallback, vipName, got)
-			}
+func TestWideSubnet(t *testing.T) {
+	for _, vipName := range []string{"web", "another"} {
+		s, vip := newSite(), meta.New[v1.VIP](vipName)
+		s.web.Metadata.Annotate(v1.AnnotationAllPorts, "true")
+		vip.Spec.SourceNAT = &v1.SourceNAT{Incoming: true}
+		s.otherObjects = append(s.otherObjects, vip)
+		s.wait(t)
+		if !s.want[1].WideSubnet {
+			t.Errorf("with the VIP %s: the task has no wide subnet", vipName)
 		}
 	}
 }
@@ -105,7 +100,6 @@ func TestAdmission(t *testing.T) {
 		"complete":              {func(*site) {}, 0},
 		"unannounced":           {unannounced, maxClusterWait},
 		"peer is down":          {func(s *site) { unannounced(s); s.peer.Status.State = v1.NodeDown }, 0},
-		"manager of 0.2":        {func(s *site) { unannounced(s); s.peer.Status.Role, s.peer.Status.Version = v1.RoleManager, "0.2" }, 0},
 		"default network":       {func(s *site) { unannounced(s); s.web.Spec.Networks = nil }, 0},
 		"cut off":               {func(s *site) { unannounced(s); s.vip.Spec.Backends, s.cutOff = nil, true }, 0},
 		"dependency not listed": {func(s *site) { s.vip.Spec.Backends = nil }, maxClusterWait},

@@ -2,23 +2,18 @@ package tasks
 
 import (
 	"slices"
-	"time"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/changedfiles"
-	"warren.io/warren/runtime/control"
 )
 
 // ChangedFiles reports whether the disk has what a slot has written to the writable Secrets and Configs of a template.
 type ChangedFiles func(service string, slot int, t *v1.TaskTemplate) bool
 
-// recordRetry is how often a task that waits for the leader checks whether a manager has gone back to an earlier release.
-const recordRetry = 10 * time.Second
-
 // reportChangedFiles looks at the files of a task that has ended, since it may have saved them at the last moment. A
 // deleted task stays until the leader has recorded that, unless its successor is on this node and finds them itself.
 // That successor reports them before it starts, or the leader would not know of them if the node were cut off by then.
-func (c *Controller) reportChangedFiles(tx *control.Tx, t *v1.Task, all []*v1.Task, d *decision) {
+func (c *Controller) reportChangedFiles(t *v1.Task, all []*v1.Task, d *decision) {
 	hasEnded := d.gone || d.status.Phase.Terminal()
 	awaitsStart := d.wanted && d.status.StartedAt.IsZero()
 	if !hasEnded && !awaitsStart || c.ChangedFiles == nil || !t.Spec.HasWritableSources() {
@@ -29,7 +24,7 @@ func (c *Controller) reportChangedFiles(tx *control.Tx, t *v1.Task, all []*v1.Ta
 		return
 	}
 	hasSuccessor := slices.ContainsFunc(all, func(next *v1.Task) bool { return precedes(t, next) })
-	if !hasSuccessor && v1.ManagerLacking(control.List[v1.Node](tx), v1.FeatureFilesSavedAtStop) == nil {
-		d.gone, d.after, d.status.PID = false, recordRetry, 0
+	if !hasSuccessor {
+		d.gone, d.status.PID = false, 0
 	}
 }

@@ -133,7 +133,7 @@ func ingressPorts(tx *control.Tx, vip *v1.VIP) (ports []int) {
 	for _, ing := range control.List[v1.Ingress](tx) {
 		var targets []v1.IngressRule
 		for _, r := range ing.Spec.Rules {
-			targets = append(targets, r.Unmarked().Targets()...)
+			targets = append(targets, r.Targets()...)
 		}
 		for _, r := range targets {
 			if r.Service != vip.Metadata.Name {

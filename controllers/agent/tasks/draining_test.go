@@ -70,10 +70,9 @@ func TestWaitForRequests(t *testing.T) {
 	stream := func(grace time.Duration) func(*leaving) {
 		return func(l *leaving) { l.lasts, *l.task.Spec.StopGracePeriod = time.Hour, meta.Duration(grace) }
 	}
-	onWorker := func(service, login string) func(*leaving) {
+	withLogin := func(service, login string) func(*leaving) {
 		return func(l *leaving) {
 			l.ingress.Spec.Rules[0] = v1.IngressRule{Service: service, ForwardAuth: &v1.IngressForwardAuth{Service: login}}
-			l.ingress.Spec, l.ingress.Status = v1.IngressForNodes(l.ingress)
 		}
 	}
 	leased := []v1.Mount{{Volume: "data", Share: &v1.Share{Lease: meta.Duration(time.Minute)}}}
@@ -83,8 +82,8 @@ func TestWaitForRequests(t *testing.T) {
 	}{
 		"slow request":          {func(*leaving) {}, 7 * time.Second},
 		"ingress of this node":  {func(l *leaving) { l.client = "10.0.1.1" }, 7 * time.Second},
-		"rule with steps":       {onWorker("web", "login"), 7 * time.Second},
-		"login service":         {onWorker("shop", "web"), 7 * time.Second},
+		"rule with steps":       {withLogin("web", "login"), 7 * time.Second},
+		"login service":         {withLogin("shop", "web"), 7 * time.Second},
 		"idle":                  {func(l *leaving) { l.lasts = 0 }, 0},
 		"stream":                {stream(10 * time.Second), 10 * time.Second},
 		"long grace period":     {stream(time.Hour), maxRequestWait},

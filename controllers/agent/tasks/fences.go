@@ -21,16 +21,15 @@ type fences struct {
 	wanted   map[string]fence.Fence // by the task that owns the network namespace; nil if nothing was asked
 	failed   map[string]error       // likewise
 	isolated *fence.Isolated        // set in a rehearsal
-	isSilent bool                   // nothing is reported, as while a manager does not know status.fence
+	isSilent bool                   // the machine has no fences, so none is reported
 }
 
 // setFences gives the machine the fence of every network namespace.
 func (c *Controller) setFences(ctx context.Context, tx *control.Tx, all []*v1.Task) *fences {
-	f := &fences{all: all}
+	f := &fences{all: all, isSilent: c.Fences == nil}
 	if isolated, ok := c.Fences.(fence.Isolated); ok {
 		f.isolated = &isolated
 	}
-	f.isSilent = c.Fences == nil || v1.ManagerLacking(control.List[v1.Node](tx), v1.FeatureFences, c.Node) != nil
 	cluster, ok := control.Get[v1.Cluster](tx, v1.ClusterName)
 	if c.Fences == nil || !ok { // without the Cluster, every closed range would seem to be open
 		return f

@@ -85,10 +85,4 @@ func TestFences(t *testing.T) {
 			t.Errorf("%s starts = %t, want %t", name, starts[name], want)
 		}
 	}
-
-	old := meta.New[v1.Node]("m1")
-	old.Status.Role, old.Status.Version = v1.RoleManager, "0.2.5"
-	if reports, _ = run(old); reports["lan"] != "" || reports["failing"] != "" {
-		t.Errorf("reports = %v beside a manager of 0.2.5, which could not back them up", reports)
-	}
 }

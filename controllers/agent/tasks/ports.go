@@ -6,8 +6,7 @@ import (
 	"warren.io/warren/runtime/host"
 )
 
-// exposedPorts returns status.exposedPorts of a task. Without a grant no proxy needs them, and the managers may be of a
-// release that would drop them.
+// exposedPorts returns status.exposedPorts of a task. Without a grant no proxy needs them.
 func exposedPorts(tx *control.Tx, t *v1.Task, s *host.State) []string {
 	known := t.Status.ExposedPorts
 	if s != nil && len(s.ExposedPorts) > 0 {

@@ -3,21 +3,17 @@ package tasks
 import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 )
 
 // roomNeeded returns status.roomNeeded of a task, from the states of all its containers. s may be nil.
-func (c *Controller) roomNeeded(tx *control.Tx, t *v1.Task, s *host.State, seen []host.State) meta.Bytes {
+func roomNeeded(t *v1.Task, s *host.State, seen []host.State) meta.Bytes {
 	var most int64
 	if s != nil {
 		most = s.RoomNeeded
 	}
 	for _, other := range containerStates(t, seen) {
 		most = max(most, other.RoomNeeded)
-	}
-	if most == 0 || v1.ManagerLacking(control.List[v1.Node](tx), v1.FeatureImageRoom, c.Node) != nil {
-		return 0
 	}
 	return meta.Bytes(most)
 }

@@ -13,6 +13,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/agent/internal/datagate"
 	"warren.io/warren/controllers/internal/changedfiles"
+	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/policy"
@@ -69,7 +70,7 @@ func (c *Controller) Contract() control.Contract {
 		Name: Name, Runs: control.OnEveryNode,
 		Reads: []control.Input{{Kind: "Task", Same: control.Same(sameTask)}, {Kind: "Cluster"}, control.On(c.vipChanged),
 			control.On(c.nodeChanged), {Kind: "Node", Items: c.labelsChanged},
-			control.On(c.beganReboot), control.On(featuresChanged), {Kind: "Service", Same: control.Same(sameService)},
+			control.On(c.beganReboot), control.On(trigger.Feature(v1.FeatureImageVolumes)), {Kind: "Service", Same: control.Same(sameService)},
 			{Kind: "Delivery"}, {Kind: "Trial"}, {Kind: "Volume", Same: control.Same(sameVolume)},
 			{Kind: "Ingress", Items: control.NoItems}, {Kind: "CronJob", Items: control.NoItems}},
 		Writes: []string{"Task.status.{phase,ready,restarts,failures,initialized,reason,message,imageDigest,platforms,address,pid,exposedPorts," +
@@ -147,17 +148,17 @@ func (c *Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (c
 		memory.announce(t, &d)
 		ended.add(given[i], t, &d)
 		d.status.Devices = devicesOf(t, s, states)
-		d.status.Warning = c.warningOf(tx, t, s, states)
+		d.status.Warning = warningOf(t, s, states)
 		c.crashes.report(t, s, &d, tx.Now())
 		d.status.Fence = fences.statusOf(t, given[i].Status.Fence)
 		d.status.ExposedPorts = exposedPorts(tx, given[i], s)
-		d.status.RoomNeeded = c.roomNeeded(tx, t, s, states)
+		d.status.RoomNeeded = roomNeeded(t, s, states)
 		if d.wanted {
 			own = append(own, d.want)
 		}
 		joinNetwork(t, all, own)
 		joinNamespaces(t, all, states, own)
-		setStopOrder(tx, t, own)
+		setStopOrder(t, own)
 		allowHostPaths(t, own)
 		gate.admit(t, &d, own)
 		d.joinDebugTarget(t, all, own)
@@ -170,7 +171,7 @@ func (c *Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (c
 			continue
 		}
 		d.reportRollback(given[i], t)
-		c.reportChangedFiles(tx, t, all, &d)
+		c.reportChangedFiles(t, all, &d)
 		local.report(tx, given[i], d)
 		tx.RequeueAfter(d.after)
 	}

@@ -74,7 +74,7 @@ func (c *Controller) addVolumes(tx *control.Tx, t *v1.Task, s *host.State, all [
 			reason, wait = v1.ReasonUndelivered, fmt.Sprintf("waits for volume %s, which %s", name, why)
 		}
 		volume := hostvolume.Of(v)
-		volume.Pooled = !v.Status.Made && hostvolume.Pooled(tx, v, c.Node)
+		volume.Pooled = !v.Status.Made && hostvolume.Pooled(v)
 		volume.Owner, volume.Mode = v.Spec.Owner, v.Spec.Mode
 		d.want.Volumes = append(d.want.Volumes, volume)
 		if !mounts[name] || v.Spec.Access != v1.SingleWriter {

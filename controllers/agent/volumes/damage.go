@@ -16,7 +16,6 @@ func damageOf(v *v1.Volume) meta.Condition {
 
 // reportDamage makes the host's sign of damage a fault of the volume's disk, for as long as the host has it.
 func reportDamage(tx *control.Tx, v *v1.Volume, sign string) {
-	endDamageNotice(tx, v)
 	if sign == damageOf(v).Message {
 		return
 	}

@@ -33,31 +33,9 @@ func setOf(tx *control.Tx, v *v1.Volume) string {
 	return strings.Join(names, ",")
 }
 
-// mayDelegate reports whether the managers keep a delegation of leases. The answer must be the same for the primary and
-// for its standby, so it does not depend on the release of either.
-func mayDelegate(tx *control.Tx) bool {
-	return v1.ManagerLacking(control.List[v1.Node](tx), v1.FeatureLeaseDelegation) == nil
-}
-
-// managerChanged triggers a run if mayDelegate may have changed, or what the managers keep of a report.
-func managerChanged(old, new *v1.Node) []string {
-	changes := func(f v1.Feature) bool {
-		objects := func(n *v1.Node) bool { return n != nil && n.Status.Role == v1.RoleManager && v1.Lacks(n, f) }
-		return objects(old) != objects(new)
-	}
-	if changes(v1.FeatureLeaseDelegation) || changes(v1.FeatureStandbySets) {
-		return control.One(old, new)
-	}
-	return nil
-}
-
 // reportStandby reports this node's part, as the standby or as the node with the data.
 func (c Controller) reportStandby(tx *control.Tx, v *v1.Volume, s *host.StandbyState) {
 	if s == nil {
-		return
-	}
-	nodes := control.List[v1.Node](tx)
-	if v1.ManagerLacking(nodes, v1.FeatureStandby, c.Node) != nil {
 		return
 	}
 	if s.Kept != "" {
@@ -67,15 +45,12 @@ func (c Controller) reportStandby(tx *control.Tx, v *v1.Volume, s *host.StandbyS
 		st := &v.Status.Standby
 		switch c.Node {
 		case st.Node:
-			if st.Copy = s.Copy; v1.ManagerLacking(nodes, v1.FeatureStandbySets, c.Node) != nil {
+			if st.Copy = s.Copy; v1.ManagerLacking(control.List[v1.Node](tx), v1.FeatureStandbySets) != nil {
 				st.Copy.Set = 0
 			}
 		case v.Status.Node:
 			st.Writer = s.Writer
 			st.Writer.Unleased = slices.Clone(s.Writer.Unleased)
-			if v1.ManagerLacking(nodes, v1.FeatureFormerStandby, c.Node) != nil {
-				st.Writer.Lost = 0
-			}
 			if st.Node == "" {
 				st.Copy = v1.StandbyCopy{}
 			}

@@ -28,8 +28,8 @@ func awaitsFirstData(v *v1.Volume) bool {
 	return !v.Status.Made && v.Status.Step.Turn != 0 && v.Status.Step.Turn != v.Status.StepResult.Turn
 }
 
-// reportStep reports the result of a step, in the same commit as the state of the data after it. A success is removed when the step has
-// ended, so that release 0.2 can read the volume after a downgrade.
+// reportStep reports the result of a step, in the same commit as the state of the data after it. Only a
+// failure stays in the status when the step has ended.
 func reportStep(tx *control.Tx, v *v1.Volume, s host.VolumeState) {
 	if s.Step.Turn != 0 || v.Status.Step.Turn == 0 && v.Status.StepResult.Error == "" && !s.Ended {
 		control.Modify(tx, v, func(v *v1.Volume) { v.Status.StepResult = s.Step })
@@ -51,16 +51,9 @@ func (c Controller) reportKept(tx *control.Tx) bool {
 	if !ok || err != nil {
 		return true
 	}
-	// Managers of earlier releases would drop the field.
-	if len(kept) > 0 && v1.ManagerLacking(control.List[v1.Node](tx), v1.FeatureVolumeSteps, c.Node) != nil {
-		return true
-	}
 	kept = kept[max(0, len(kept)-maxKept):]
-	dropsRecords := len(kept) > 0 && v1.ManagerLacking(control.List[v1.Node](tx), v1.FeatureDataRecords) != nil
-	for i := range kept {
-		if dropsRecords || i < len(kept)-maxKeptRecords {
-			kept[i].Records = ""
-		}
+	for i := range len(kept) - maxKeptRecords {
+		kept[i].Records = ""
 	}
 	control.Modify(tx, n, func(n *v1.Node) { n.Status.Kept = kept })
 	return len(kept) > 0

@@ -20,7 +20,7 @@ func (c Controller) reportStorage(tx *control.Tx, v *v1.Volume, s host.VolumeSta
 	was := &v.Status
 	hasMoved := s.Storage != "" && s.Storage != was.Storage()
 	isCurrent := !hasMoved && s.Conversion.Copied == was.Conversion.Copied
-	if isCurrent || s.Ended || v1.ManagerLacking(control.List[v1.Node](tx), v1.FeatureAutomaticPool, c.Node) != nil {
+	if isCurrent || s.Ended {
 		return
 	}
 	control.Modify(tx, v, func(v *v1.Volume) {

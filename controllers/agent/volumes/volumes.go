@@ -7,11 +7,13 @@ import (
 	"context"
 	"math/bits"
 	"slices"
+	"strings"
 	"time"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/agent/internal/hostvolume"
+	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/policy/provenance"
@@ -140,20 +142,17 @@ func (c Controller) requests(tx *control.Tx, all []*v1.Volume) []host.Volume {
 		ask[i] = hostvolume.Of(v)
 		ask[i].Damage, ask[i].DamagedSince = damageOf(v).Message, damageOf(v).TransitionTime
 		ask[i].Size, ask[i].Records = int64(v.Spec.Size), provenance.Of(v).Encode()
-		ask[i].Pooled, ask[i].Storage, ask[i].Used = hostvolume.Pooled(tx, v, c.Node), v.Status.Storage(), int64(v.Status.Used)
+		ask[i].Pooled, ask[i].Storage, ask[i].Used = hostvolume.Pooled(v), v.Status.Storage(), int64(v.Status.Used)
 		if v.Status.Node == c.Node {
 			ask[i].Conversion = v.Status.Conversion
 		}
 		if st := &v.Status.Standby; st.Turn != 0 {
 			s := &ask[i].Standby
 			s.Here = st.Node == c.Node
-			if n, ok := control.Get[v1.Node](tx, c.Node); ok {
-				s.MayRollBack = v1.Lacks(n, v1.FeatureAutomaticPool) // of the release that has changed the notes
-			}
 			s.Every = cmp.Or(time.Duration(v.Spec.Standby.Every), pollInterval) // the standby may outlast its spec
 			s.Set = setOf(tx, v)
 			s.WriterTurn, s.Behind, s.Lost = st.Writer.Turn, st.Writer.Behind, st.Writer.Lost
-			if st.MaxLoss != 0 && mayDelegate(tx) {
+			if st.MaxLoss != 0 {
 				s.Lease, s.Delegation = cmp.Or(time.Duration(v.Spec.Standby.LeaseDuration), v1.StandbyLease), st.Writer.Delegation
 			}
 		}
@@ -267,7 +266,7 @@ func (c Controller) nodeChanged(old, new *v1.Node) []string {
 	if isOwn && (old == nil || !sameDisks(old, new)) {
 		return control.One(old, new)
 	}
-	return managerChanged(old, new)
+	return trigger.Feature(v1.FeatureStandbySets)(old, new)
 }
 
 // sameDisks is also false if a shortage changes: whoever hears of that looks for the volume that has grown.
@@ -281,8 +280,18 @@ func sameDisks(a, b *v1.Node) bool {
 func diskOf(v *v1.Volume, node *v1.NodeStatus) (is meta.Condition, news bool) {
 	was := v.Status.Conditions.Find(v1.ConditionDiskFull)
 	is = meta.Condition{Type: v1.ConditionDiskFull, Status: meta.False, Reason: "Room", Message: "there is room on its disk"}
-	if text := saysFull(node, v.Metadata.Name); slices.Contains(node.FullVolumes, v.Metadata.Name) || text != "" {
-		is.Status, is.Reason, is.Message = meta.True, "Full", "what writes there fails: "+cmp.Or(text, "its disk is full")
+	if slices.Contains(node.FullVolumes, v.Metadata.Name) {
+		is.Status, is.Reason, is.Message = meta.True, "Full", "what writes there fails: "+whyFull(node, v.Metadata.Name)
 	}
 	return is, was.Status != is.Status && (was.Status != "" || is.Status == meta.True)
+}
+
+// whyFull returns what status.diskFull says about a volume whose disk is full.
+func whyFull(node *v1.NodeStatus, volume string) string {
+	for part := range strings.SplitSeq(node.DiskFull, "; ") {
+		if text, ok := strings.CutPrefix(part, v1.VolumeFullPrefix(volume)); ok {
+			return text
+		}
+	}
+	return "its disk is full"
 }

@@ -52,7 +52,7 @@ func (p *Plan) add(image v1.ImageOrder, d demand) {
 		switch {
 		case served == d.count:
 			continue
-		case !v1.Supports(n, v1.FeatureImageOrders): // its tasks pull for themselves
+		case n.Status.Version == "": // it has not reported yet, so its tasks pull for themselves
 			served++
 			continue
 		case IsOff(n):

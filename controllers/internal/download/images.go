@@ -16,7 +16,7 @@ func imagesOf(tx *control.Tx, o meta.Object) (all []v1.ImageOrder) {
 			continue
 		}
 		order := v1.ImageOrder{Image: c.Image, Digest: v1.ImageDigest(c.Image), PullPolicy: v1.PullPolicyOf(o.Meta(), c.Name)}
-		if t.Platform != "" && c.Image == t.Image && v1.ManagerLacking(control.List[v1.Node](tx), v1.FeaturePlatforms) == nil {
+		if c.Image == t.Image {
 			order.Platform = t.Platform
 		}
 		if _, ok := control.Get[v1.Secret](tx, t.ImageCredentials); ok {

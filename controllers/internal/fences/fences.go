@@ -27,7 +27,6 @@ func (Controller) Contract() control.Contract {
 			control.On(jobChanged),
 			{Kind: "CronJob", Same: trigger.SameGeneration, Dependents: jobsOf},
 			control.On(taskArrived),
-			{Kind: "Node", Same: control.Same(v1.SameFeatures), Items: trigger.All},
 		},
 		Writes: []string{"Task.spec.{internal,egress}", "Job.spec.{internal,egress}"},
 	}
@@ -95,11 +94,8 @@ func updateTasks(tx *control.Tx, workload meta.Object, item string) {
 		if isOver || t.Metadata.Owner.UID != workload.Meta().UID {
 			continue
 		}
-		has, due := fence.Own(t), fence.Due(workload, t)
-		if IsStuck(tx, workload, t) {
-			due.Internal = has.Internal
-		}
-		if has.Equal(due) {
+		due := fence.Due(workload, t)
+		if fence.Own(t).Equal(due) {
 			continue
 		}
 		if tx.Room() == 0 {
@@ -108,20 +104,4 @@ func updateTasks(tx *control.Tx, workload meta.Object, item string) {
 		}
 		control.Modify(tx, t, func(t *v1.Task) { due.Give(t) })
 	}
-}
-
-// IsStuck reports whether a task has another internal than its Service or Job, and cannot get that in place. Before
-// 0.2.6 a node reads the field only when a process starts, and a leader replaces the tasks for it.
-func IsStuck(tx *control.Tx, workload meta.Object, t *v1.Task) bool {
-	mayRun := t.Spec.Node != "" && !t.Status.Phase.Terminal()
-	if !mayRun || t.Spec.Internal == fence.Due(workload, t).Internal {
-		return false
-	}
-	n, ok := control.Get[v1.Node](tx, t.Spec.Node)
-	return ok && v1.Lacks(n, v1.FeatureFences) || !ManagersKnow(tx)
-}
-
-// ManagersKnow reports whether every manager changes internal in place.
-func ManagersKnow(tx *control.Tx) bool {
-	return v1.ManagerLacking(control.List[v1.Node](tx), v1.FeatureFences) == nil
 }

@@ -86,7 +86,7 @@ func (run Run) isUndoneBy(v *v1.Volume, r v1.VolumeRestore) bool {
 	case slices.Contains(run.Seen, r.ID):
 		return false
 	case r == policy.FailoverAsRestore(v) && run.End.After(v.Status.Standby.Failover.Time):
-		return false // a leader of 0.2.6 has not noted that the run has seen it
+		return false // a leader of the last release has not noted that the run has seen it
 	case r.Rollback:
 		return run.Job != "" && slices.Contains(strings.Split(r.Jobs, ","), run.Job)
 	}

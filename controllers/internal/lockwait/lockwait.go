@@ -12,7 +12,7 @@ import (
 	"warren.io/warren/runtime/control"
 )
 
-// Annotation on a Set has its Wait. A leader of release 0.2.4 ignores it, and withdraws the requests.
+// Annotation on a Set has its Wait.
 const Annotation = "warren.io/lock-wait"
 
 // Wait is the wait of a revision for update locks.

@@ -1,4 +1,4 @@
-// Package projects records the project of the objects that a write could not tell it for: those from earlier releases,
+// Package projects records the project of the objects that a write could not tell it for: those stored without one,
 // the volumes that Warren creates, and what belongs to a project only because that uses it.
 package projects
 

@@ -52,9 +52,8 @@ type Case struct {
 	// Missing, if not empty, says what the earlier revision lacks to start.
 	Missing string
 	// Retries is how often the new revision was tried again because its rollback had failed, and ImageRetries because
-	// its images had arrived. Unrecorded is set while that cannot be counted.
+	// its images had arrived.
 	Retries, ImageRetries int
-	Unrecorded            bool
 	// ImageMissing is set if the new revision has failed for lack of an image, and ImageArrived if that is there now.
 	ImageMissing, ImageArrived bool
 	// Unplaceable is set if no node meets the constraints of a service, which are the same for all of its revisions.
@@ -125,7 +124,7 @@ func Decide(c Case) Decision {
 
 func (c Case) afterRollback() Decision {
 	switch {
-	case c.Retries >= MaxRetries, c.Unrecorded:
+	case c.Retries >= MaxRetries:
 		return Decision{Action: Stay}
 	case c.ImageArrived:
 		return c.afterImageArrived()
@@ -173,8 +172,7 @@ func (d Decision) Explain(failure string) string {
 }
 
 // WithRetry returns the case with what is recorded of earlier attempts. retry may be nil.
-func (c Case) WithRetry(retry *v1.Retry, nodes []*v1.Node) Case {
-	c.Unrecorded = !CanRecord(nodes)
+func (c Case) WithRetry(retry *v1.Retry) Case {
 	if retry != nil {
 		c.Retries = FailedRollbacks(retry)
 		c.ImageRetries = retry.ImageCount
@@ -201,9 +199,4 @@ func FailedRollbacks(retry *v1.Retry) int {
 		return 0
 	}
 	return retry.Count - retry.ImageCount
-}
-
-// CanRecord reports whether all managers keep the fields in which attempts and their causes are recorded.
-func CanRecord(nodes []*v1.Node) bool {
-	return v1.ManagerLacking(nodes, v1.FeatureRollbackPolicy) == nil
 }

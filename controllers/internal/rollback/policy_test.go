@@ -27,7 +27,6 @@ func TestDecide(t *testing.T) {
 		"it fails, but a task serves":  {Case{RolledBack: true, Fails: true, Serves: true}, Stay},
 		"it fails after a migration":   {Case{RolledBack: true, Fails: true, Traits: Traits{RunsOnce: true}}, Stay},
 		"it fails, with no new image":  {Case{RolledBack: true, Fails: true, ImageMissing: true}, Stay},
-		"retries cannot be counted":    {Case{RolledBack: true, Fails: true, Unrecorded: true}, Stay},
 		"several fail":                 {Case{Fails: true, Several: true}, GoBack},
 		"several fail again":           {Case{Fails: true, Several: true, Retries: 1}, Stay},
 		"it cures one, breaks another": {Case{RolledBack: true, Fails: true, Cured: true}, GoForward},
@@ -36,7 +35,7 @@ func TestDecide(t *testing.T) {
 		"the image keeps disappearing": {Case{RolledBack: true, ImageArrived: true, ImageRetries: MaxRetries}, Stay},
 		"it could not be pulled":       {Case{RolledBack: true, ImageArrived: true, ImageRetries: 1}, Wait},
 		"that was long ago":            {Case{RolledBack: true, RolledBackFor: time.Hour, ImageArrived: true, ImageRetries: 1}, GoForward},
-		"several fail with the image":  {Case{Fails: true, Several: true}.WithRetry(Case{ImageArrived: true}.NextRetry(""), nil), GoBack},
+		"several fail with the image":  {Case{Fails: true, Several: true}.WithRetry(Case{ImageArrived: true}.NextRetry("")), GoBack},
 	} {
 		if got := Decide(c.Case).Action; got != c.want {
 			t.Errorf("%s: action = %s, want %s", name, got, c.want)

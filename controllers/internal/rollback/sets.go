@@ -13,6 +13,9 @@ import (
 // ConditionHeld is the condition of a Set whose failed revision cannot be rolled back.
 const ConditionHeld = "Held"
 
+// InPart ends the title of a partial revision.
+const InPart = " (in part)"
+
 // SettingsOf returns onFailure of a set, and whether its source is suspended.
 func SettingsOf(tx *control.Tx, set *v1.Set) (onFailure v1.SourceFailure, suspended bool) {
 	onFailure = set.Spec.OnFailure
@@ -20,7 +23,7 @@ func SettingsOf(tx *control.Tx, set *v1.Set) (onFailure v1.SourceFailure, suspen
 	case v1.GitSourceKind.Name:
 		if s, ok := control.Get[v1.GitSource](tx, owner.Name); ok {
 			onFailure = s.Spec.OnFailure
-			suspended = v1.IsSuspended(s) || v1.SetIsOutdated(set, s)
+			suspended = v1.IsSuspended(s)
 		}
 	case v1.BundleKind.Name:
 		if b, ok := control.Get[v1.Bundle](tx, owner.Name); ok {
@@ -54,7 +57,7 @@ func IsRestored(st *v1.SetStatus, svc *v1.Service) bool {
 
 // KeptIn names the objects that a revision has from later ones, as KIND/NAME.
 func KeptIn(v v1.SetVersion) (refs []string) {
-	for _, step := range stepsOf(v) {
+	for _, step := range v.Steps {
 		if step.Stays && step.From+InPart != v.Title {
 			refs = append(refs, strings.ToLower(step.Object.String()))
 		}

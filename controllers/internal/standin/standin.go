@@ -9,7 +9,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 )
 
-// annotation is not a field, since a stand-in may go to a node of an earlier release.
 const annotation = "warren.io/stands-in-for"
 
 // Mark makes next the stand-in of t.

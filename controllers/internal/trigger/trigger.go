@@ -74,3 +74,14 @@ func Sooner(a, b time.Duration) time.Duration {
 	}
 	return a
 }
+
+// Feature triggers the only work item of a controller when a manager begins or ceases to lack a feature.
+func Feature(f v1.Feature) func(old, new *v1.Node) []string {
+	lacks := func(n *v1.Node) bool { return n != nil && n.Status.Role == v1.RoleManager && v1.Lacks(n, f) }
+	return func(old, new *v1.Node) []string {
+		if lacks(old) == lacks(new) {
+			return nil
+		}
+		return control.One(old, new)
+	}
+}

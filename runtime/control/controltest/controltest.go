@@ -96,7 +96,8 @@ func runFile(t *testing.T, file string, build func(*testing.T, *Case) control.Co
 		t.Errorf("out.yaml differs; got:\n%s\nwant:\n%s", got, want)
 	}
 	if k.Contract().Runs != control.Outside { // the API checks what those write
-		checkFallbacks(t, func() (*Case, control.Controller) { return prepare(t, archive, build) })
+		c, k = prepare(t, archive, build)
+		c.checkLastRelease(t, k)
 	}
 }
 

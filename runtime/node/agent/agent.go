@@ -189,9 +189,8 @@ func (a *Agent) Start(ctx context.Context) (err error) {
 		a.fitness.follow(ctx, a.Examine, a.reportFitness)
 	}
 	if a.WatchConfig != nil { // Stop must not wait for a stalled disk
-		const consequence = "warren would not start again" // managers of 0.2.3 know these words
 		c.Node.CannotRestart = func() bool { return a.fitness.fails("config") }
-		go a.WatchConfig(ctx, func(err error) { a.fitness.setFailure("config", consequence, err) })
+		go a.WatchConfig(ctx, func(err error) { a.fitness.setFailure("config", "warren would not start again", err) })
 	}
 	c.Collected = &imagerecords.Collected{}
 	a.Disk.OnChange = node

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 )
 
@@ -22,12 +21,7 @@ func Of(v *v1.Volume) host.Volume {
 	}
 }
 
-// Pooled reports whether data of a volume that is new on a node belongs in the automatic pool. Earlier releases would
-// not find it there, so there is none while the node or a manager may still go back to one.
-func Pooled(tx *control.Tx, v *v1.Volume, node string) bool {
-	if v.Spec.Standby.Every == 0 && v.Status.Storage() != v1.StoragePool {
-		return false
-	}
-	n, ok := control.Get[v1.Node](tx, node)
-	return ok && v1.Supports(n, v1.FeatureAutomaticPool) && v1.ManagerLacking(control.List[v1.Node](tx), v1.FeatureAutomaticPool) == nil
+// Pooled reports whether data of a volume that is new on a node belongs in the automatic pool.
+func Pooled(v *v1.Volume) bool {
+	return v.Spec.Standby.Every != 0 || v.Status.Storage() == v1.StoragePool
 }

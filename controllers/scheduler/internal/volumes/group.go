@@ -80,8 +80,8 @@ func (p *planner) tornCopies(v *Volume) string { return ties.TornCopies(v.Volume
 
 // whyUnfit is like a Filter for all tasks of a volume's group.
 func (p *planner) whyUnfit(v *Volume, n *v1.Node) (why string, lasting bool) {
-	if !v1.Supports(n, v1.FeatureStandby) {
-		return "runs an earlier release", true
+	if n.Status.Version == "" {
+		return "has not reported yet", true
 	}
 	_, tasks := p.groupOf(v)
 	if len(tasks) == 0 { // the node still has to be one that takes tasks

@@ -2,7 +2,6 @@ package volumes
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -15,11 +14,7 @@ import (
 func (p *planner) usesStandby(v *Volume) bool {
 	st := &v.Status.Standby
 	hadOne := st.Turn != 0 || st.Obstacle != "" || st.Writer.Turn != 0
-	if !v.Status.Made || v.Spec.Standby.Every == 0 && !hadOne {
-		return false
-	}
-	// A leader of an earlier release would not know the standby.
-	return hadOne || v1.ManagerLacking(p.nodes, v1.FeatureStandby) == nil
+	return v.Status.Made && (v.Spec.Standby.Every != 0 || hadOne)
 }
 
 // planStandby completes a step with the status of the standby, and changes the leftovers of the move to match.
@@ -84,11 +79,7 @@ func (p *planner) assignStandby(v *Volume, is *v1.VolumeStandbyStatus, m *v1.Vol
 	isUnwanted := v.Spec.Standby.Every == 0 || deleted
 	isDataSafe := m.To == "" && p.works(v)
 	node, obstacle := "", ""
-	switch own := p.nodeNamed(v.Status.Node); {
-	case isUnwanted:
-	case own != nil && v1.Lacks(own, v1.FeatureStandby):
-		obstacle = fmt.Sprintf("its node %s runs an earlier release", v.Status.Node)
-	default:
+	if !isUnwanted {
 		node, obstacle = p.pickStandby(v)
 	}
 	switch {
@@ -148,7 +139,7 @@ func (p *planner) changeStandby(is *v1.VolumeStandbyStatus, node string, m *v1.V
 	_, hasCopy := is.CopyTime(p.tx.Now())
 	hadCopy := is.Copy.Within != 0 || !is.Copy.Time.IsZero() // by a report that may be for earlier terms
 	mayBeOnlyCopy := hadCopy && is.Node != "" && is.Former == ""
-	if (hasCopy || mayBeOnlyCopy) && v1.ManagerLacking(p.nodes, v1.FeatureFormerStandby) == nil {
+	if hasCopy || mayBeOnlyCopy {
 		obsolete, is.Former = is.Former, is.Node
 	}
 	dropCopy(m, obsolete)

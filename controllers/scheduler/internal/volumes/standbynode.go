@@ -54,8 +54,8 @@ func (p *planner) whyRefused(named, present string) string {
 	switch n := p.nodeNamed(named); {
 	case n == nil:
 		return "does not exist"
-	case !v1.Supports(n, v1.FeatureStandby):
-		return "runs an earlier release"
+	case n.Status.Version == "":
+		return "has not reported yet"
 	case v1.IsWitness(n):
 		return "is a witness"
 	case named == present: // the other faults only prevent a change

@@ -8,7 +8,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 )
 
-func TestEarlierHostnameOutlastsItsTask(t *testing.T) {
+func TestFirstHostnameOutlastsItsTask(t *testing.T) {
 	svc := meta.New[v1.Service]("mq")
 	svc.Metadata.Annotate(v1.AnnotationCompose, v1.ComposeStandalone)
 	svc.Spec.Image, svc.Spec.HostNetwork = "a:1", true
@@ -38,7 +38,7 @@ func TestEarlierHostnameOutlastsItsTask(t *testing.T) {
 	}
 }
 
-func TestRestartKeepsEarlierHostname(t *testing.T) {
+func TestRestartKeepsFirstHostname(t *testing.T) {
 	for _, c := range []struct{ mode, hostname, want string }{
 		{v1.ComposeStandalone, "", "mq-1-1"},
 		{v1.ComposeStandalone, "own", "own"},

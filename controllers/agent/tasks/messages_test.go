@@ -10,7 +10,7 @@ import (
 	"warren.io/warren/runtime/host"
 )
 
-// Leaders of all releases cut the message at these words, so that what they report does not change with each attempt.
+// Leaders cut the message at these words, so that what they report does not change with each attempt.
 func TestRestartMessageForLeaders(t *testing.T) {
 	service := meta.New[v1.Service]("web")
 	service.Spec.Default()
@@ -25,7 +25,7 @@ func TestRestartMessageForLeaders(t *testing.T) {
 	}
 }
 
-// Managers of all releases tell by the first word whether a message is active or passive.
+// Managers tell by the first word whether a message is active or passive.
 func TestExitMessagesForManagers(t *testing.T) {
 	for want, s := range map[string]host.State{
 		"exited ":     {ExitCode: 1},
@@ -39,7 +39,7 @@ func TestExitMessagesForManagers(t *testing.T) {
 	}
 }
 
-// Managers of all releases find the container whose log explains a failure by its name in the message.
+// Managers find the container whose log explains a failure by its name in the message.
 func TestContainerMessagesForManagers(t *testing.T) {
 	helper := []v1.Container{{Name: "helper"}}
 	for want, template := range map[string]v1.TaskTemplate{
@@ -63,7 +63,7 @@ func TestContainerMessagesForManagers(t *testing.T) {
 	}
 }
 
-// Managers of all releases take any other message with the reason Prepared for a wait for room.
+// Managers take any other message with the reason Prepared for a wait for room.
 func TestWaitMessageForManagers(t *testing.T) {
 	task := meta.New[v1.Task]("db-1-2")
 	task.Spec.Mounts = []v1.Mount{{Volume: "data", Path: "/data"}}

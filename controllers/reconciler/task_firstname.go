@@ -13,9 +13,9 @@ import (
 // annotationHostnames on a Service has the result of keptHostnames as JSON, for the time when a slot has no task.
 const annotationHostnames = "warren.io/hostnames"
 
-// keptHostnames returns the host names by slot, if release 0.2.3 converted the service without the name of the node.
-// Its program expects a name that stays, and may keep data under it. So does that of any other service in the host's
-// network that writes a volume.
+// keptHostnames returns the names of the first tasks by slot, for a service in the host's network that sets no host
+// name. Its program may keep data under that name if it writes a volume, or was written for Compose or Kubernetes,
+// where the name stays.
 func (o *observed) keptHostnames() map[string]string {
 	annotations := o.svc.Metadata.Annotations
 	isConverted := annotations[v1.AnnotationCompose] != "" || annotations[v1.AnnotationKubernetes] != ""
