@@ -16,7 +16,7 @@ type Controller struct{}
 func (Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: "images", Kind: "ImageCopy", Runs: control.OnLeader,
-		Reads:  []control.Input{{Kind: "ImageCopy"}, control.On(taskStarted), {Kind: "Node", Items: control.NoItems}},
+		Reads:  []control.Input{{Kind: "ImageCopy"}, control.On(taskStarted)},
 		Writes: []string{"ImageCopy.spec.digest"},
 	}
 }

@@ -55,5 +55,6 @@ func policyOf(tx *control.Tx, set *v1.Set) (p sourcePolicy, ok bool) {
 
 // Inputs returns what a job depends on of its GitSource.
 func Inputs(s *v1.GitSource) string {
-	return fmt.Sprint(s.Metadata.UID, s.Metadata.Generation, v1.IsSuspended(s), s.Metadata.Annotations[v1.AnnotationSyncAt])
+	request := s.Metadata.Annotations[v1.AnnotationSyncAt]
+	return fmt.Sprint(s.Metadata.UID, s.Metadata.Generation, v1.IsSuspended(s), request)
 }

@@ -15,7 +15,8 @@ func setSource(s *v1.GitSource) sets.Source {
 	}
 	st := &from.Earlier
 	commit := git.Commit{
-		Hash: gitops.CommitOf(was.Revision), Author: was.Author, Subject: was.Subject, Signer: was.Signer, Version: was.Version,
+		Hash:   gitops.CommitOf(was.Revision),
+		Author: was.Author, Subject: was.Subject, Signer: was.Signer, Version: was.Version,
 	}
 	st.Applied, st.AppliedAt, st.Good = versionOf(s, commit, was.Revision), was.AppliedAt, nameOnly(was.Healthy)
 	if healthy := was.Conditions.Find(v1.ConditionHealthy); was.Healthy == was.Revision && healthy.Reason != "" {

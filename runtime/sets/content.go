@@ -14,7 +14,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/encryption"
-	"warren.io/warren/runtime/internal/migrations"
 	"warren.io/warren/runtime/store"
 )
 
@@ -34,9 +33,6 @@ type content struct {
 }
 
 func (s Store) encode(objects []meta.Object) (c content, err error) {
-	if s.isLimited() {
-		c.text = []byte(limitedHeader)
-	}
 	for _, o := range objects {
 		line, err := meta.Encode(o)
 		if err != nil {
@@ -115,17 +111,13 @@ func (s Store) read(ctx context.Context, v v1.SetVersion) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("its manifests are damaged: %w", err)
 	}
-	lines := bytes.Split(text, []byte("\n"))
-	for i, line := range lines {
-		lines[i] = migrations.All.JSON(line)
-	}
-	return bytes.Join(lines, []byte("\n")), nil
+	return currentText(text), nil
 }
 
 // objects returns the objects of a revision.
 func (s Store) objects(ctx context.Context, v v1.SetVersion) (all []meta.Object, err error) {
 	text, err := s.read(ctx, v)
-	for line := range bytes.Lines(bytes.TrimPrefix(text, []byte(limitedHeader))) {
+	for line := range bytes.Lines(text) {
 		o, err := v1.Kinds.Decode(line)
 		if err != nil {
 			return nil, errors.New("its manifests are damaged") // the error may quote a secret

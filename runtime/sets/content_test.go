@@ -18,6 +18,7 @@ func TestStoredManifestsAreMigrated(t *testing.T) {
 	}
 	marked := today
 	marked.text = bytes.Replace(today.text, []byte(`"web"`), []byte(`"steps:web"`), 1)
+	marked.text = append([]byte("limited to a project\n"), marked.text...)
 	if err := s.write(t.Context(), set, &set.Spec.Wanted, marked); err != nil {
 		t.Fatal(err)
 	}

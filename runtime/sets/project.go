@@ -14,10 +14,6 @@ import (
 	"warren.io/warren/runtime/store"
 )
 
-// limitedHeader begins the stored manifests of a limited source. A leader of 0.2.5 takes them for damaged, and so does
-// not apply them with all rights.
-const limitedHeader = "limited to a project\n"
-
 // within returns the store for the work of a source. For one that is limited to its project, all that is planned and
 // admitted passes the boundary, as the requests of a limited operator do.
 func (s Store) within(owner meta.Object) Store {

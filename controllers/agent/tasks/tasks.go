@@ -70,7 +70,8 @@ func (c *Controller) Contract() control.Contract {
 		Name: Name, Runs: control.OnEveryNode,
 		Reads: []control.Input{{Kind: "Task", Same: control.Same(sameTask)}, {Kind: "Cluster"}, control.On(c.vipChanged),
 			control.On(c.nodeChanged), {Kind: "Node", Items: c.labelsChanged},
-			control.On(c.beganReboot), control.On(trigger.Feature(v1.FeatureImageVolumes)), {Kind: "Service", Same: control.Same(sameService)},
+			control.On(c.beganReboot), control.On(trigger.Feature(v1.FeatureImageVolumes)),
+			{Kind: "Service", Same: control.Same(sameService)},
 			{Kind: "Delivery"}, {Kind: "Trial"}, {Kind: "Volume", Same: control.Same(sameVolume)},
 			{Kind: "Ingress", Items: control.NoItems}, {Kind: "CronJob", Items: control.NoItems}},
 		Writes: []string{"Task.status.{phase,ready,restarts,failures,initialized,reason,message,imageDigest,platforms,address,pid,exposedPorts," +
