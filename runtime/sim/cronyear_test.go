@@ -3,7 +3,6 @@ package sim
 import (
 	"context"
 	"fmt"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -237,7 +236,6 @@ func (y *cronYear) verify(episode string) {
 
 // TestCronYear: whatever happens in a year, no run starts twice, none is missed without a record, and all start that can.
 func TestCronYear(t *testing.T) {
-	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	from, to := seeds(t)
 	for seed := from; seed < from+max(1, (to-from)/200); seed++ { // a year costs as much as 200 other seeds
 		y := newCronYear(t, seed)

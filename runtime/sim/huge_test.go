@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"os"
 	"runtime"
-	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -27,7 +26,6 @@ func TestHuge(t *testing.T) {
 	if err != nil {
 		t.Skip("on request: NODES=1000 go test ./runtime/sim -run TestHuge -v -timeout 0")
 	}
-	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	agents := newStubs(t, nodes)
 	w := agents.w
 	reconciles := map[string]int{}

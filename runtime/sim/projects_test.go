@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime/debug"
 	"strings"
 	"testing"
 	"time"
@@ -21,7 +20,6 @@ import (
 // TestProjects lets two teams and an admin work on one site, and checks that the limits of warrenctl help teams hold
 // whoever acts.
 func TestProjects(t *testing.T) {
-	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	each(t, func(seed uint64) error {
 		s := newTeamSite(seed)
 		s.live()

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"maps"
-	"runtime/debug"
 	"strings"
 	"sync"
 	"testing"
@@ -12,7 +11,6 @@ import (
 // TestPromises draws applications from all features, lets causes of all kinds hit them, and checks the promises of
 // warrenctl help concepts on the simulated machines.
 func TestPromises(t *testing.T) {
-	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	var mu sync.Mutex
 	drawn := newCoverage()
 	each(t, func(seed uint64) error {

@@ -3,7 +3,6 @@ package sim
 import (
 	"errors"
 	"fmt"
-	"runtime/debug"
 	"slices"
 	"testing"
 	"time"
@@ -17,7 +16,6 @@ import (
 // TestWitnessOfShortages gives the shop neighbours and releases that leak or flood. Every fourth shop has the usual
 // bugs and faults, too.
 func TestWitnessOfShortages(t *testing.T) {
-	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	each(t, func(seed uint64) error {
 		d := newShopDay(seed)
 		d.scarce, d.calm = true, seed/6%4 != 3

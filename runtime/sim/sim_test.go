@@ -15,6 +15,12 @@ import (
 	"warren.io/warren/runtime/store"
 )
 
+// TestMain collects garbage less often. The heap is small, so the default costs a fifth of the time.
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(400)
+	m.Run()
+}
+
 // seeds is how many clusters TestSeeds lives through: SEEDS=n, or 30, 12 with -short, from FIRST_SEED or 1. SEED=n runs that one only.
 func seeds(t *testing.T) (from, to uint64) {
 	if s := os.Getenv("SEED"); s != "" {
@@ -47,7 +53,6 @@ func TestSeeds(t *testing.T) {
 // lives has clusters live on all processors: each is one goroutine. It returns how many there were.
 func lives(t *testing.T, one func(seed uint64) error) (n int) {
 	t.Helper()
-	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	from, to := seeds(t)
 	var next atomic.Uint64
 	next.Store(from)

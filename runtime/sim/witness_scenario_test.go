@@ -2,7 +2,6 @@ package sim
 
 import (
 	"fmt"
-	"runtime/debug"
 	"testing"
 	"time"
 
@@ -12,13 +11,11 @@ import (
 
 // TestWitness lets a witness watch a shop that gets good and bad releases while things around it fail.
 func TestWitness(t *testing.T) {
-	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	each(t, func(seed uint64) error { return witnessed(seed, (*shopDay).fault).verdict() })
 }
 
 // TestWitnessOfUnpluggedManagers is a separate test, since mutants depend on the random draws of TestWitness.
 func TestWitnessOfUnpluggedManagers(t *testing.T) {
-	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	each(t, func(seed uint64) error {
 		if seed%5 != 1 { // to save time
 			return nil
