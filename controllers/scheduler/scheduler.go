@@ -56,6 +56,7 @@ func (c Controller) Contract() control.Contract {
 			{Kind: "Volume", Same: control.Same(volumes.Same)},
 			runIf(moveRequested),
 			runIf(bindingChanged),
+			{Kind: "Cluster", Items: control.NoItems},
 			{Kind: "Project"},
 		}),
 		Writes: []string{"Task.spec.node", "Task.status.{pending,displacedBy}", "Volume.status.node",
