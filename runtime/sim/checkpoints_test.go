@@ -31,6 +31,8 @@ type schemaSite struct {
 var schemaImages = map[string]fake.Behavior{
 	"till:2-broken":    {Unready: true, Lives: time.Second, ExitCode: 1},
 	"till:2-flaky":     {Lives: 40 * time.Second, ExitCode: 1},
+	"till:2-short":     {Lives: 5 * time.Second, ExitCode: 1},
+	"till:2-checked":   {Healthcheck: true, Unready: true, Lives: time.Second, ExitCode: 1},
 	"migrate:2":        {Lives: 2 * time.Second},
 	"migrate:2-broken": {Lives: 2 * time.Second, ExitCode: 1},
 }
@@ -205,6 +207,36 @@ func TestRollbackKeepsAcknowledgedWrites(t *testing.T) {
 	s.deploy("till:3")
 	s.expect(7*time.Minute, "till:3 finds 1")
 	s.expectSnapshots()
+}
+
+// Without a check a task gets requests from its start, so it may have acknowledged writes however soon it ends.
+func TestRollbackKeepsWritesWithoutACheck(t *testing.T) {
+	const imageCheck = `{"image":true}`
+	for name, c := range map[string]struct{ healthcheck, image, want string }{
+		"no check":          {"", "till:2-short", "till:1 finds 2"},
+		"none in the image": {imageCheck, "till:2-short", "till:1 finds 2"},
+		"one in the image":  {imageCheck, "till:2-checked", "till:1 finds 1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSchemaSite(t, byGit, func(svc *v1.Service) {
+				svc.Spec.Readiness = nil
+				svc.Metadata.Annotate(v1.AnnotationHealthcheck, c.healthcheck)
+			})
+			s.deploy(c.image)
+			s.expect(15*time.Minute, c.image+" finds 1", c.image+" finds 2", c.want)
+		})
+	}
+}
+
+func TestUndoKeepsWritesThatTheNodeHasNotSeen(t *testing.T) {
+	s := newSchemaSite(t, byApply, func(svc *v1.Service) { svc.Spec.Readiness = nil })
+	s.deploy("till:2")
+	for end := s.now.Add(time.Minute); len(s.log) == 0 && s.now.Before(end); {
+		must(t, s.Run(time.Millisecond))
+	}
+	s.Reboot(slices.Index(s.nodes, s.home()), 5*time.Second)
+	s.deploy("till:1")
+	s.expect(5*time.Minute, "till:2 finds 1", "till:1 finds 2")
 }
 
 func TestFailedMigrationIsUndone(t *testing.T) {

@@ -26,7 +26,7 @@ func TestFailoverUndoesNoRestore(t *testing.T) {
 				if replaced && found != restored {
 					s.w.fail("a task on %s finds row %d, want the restored data", n.name, found)
 				}
-				s.rows["data"] = append(s.rows["data"], ledgerRow{found, s.w.now, n, s.serves(n)})
+				s.rows["data"] = append(s.rows["data"], ledgerRow{found, s.w.now, n})
 				return found
 			}
 		}

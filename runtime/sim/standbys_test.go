@@ -20,7 +20,6 @@ type ledgerRow struct {
 	previous int64
 	at       time.Time
 	node     *node
-	isServed bool
 }
 
 // shopWithStandby is a database that acknowledges a row every second, and a client that remembers all of them.
@@ -109,21 +108,11 @@ func (s *shopWithStandby) pair() (primary, standby int) {
 	return number(st.Node), number(st.Standby.Node)
 }
 
-// serves reports whether the database has served on a node. Without a check, help updates says that takes ten seconds.
-func (s *shopWithStandby) serves(n *node) bool {
-	for _, t := range s.w.check.tasks {
-		if t.Spec.Service == "db" && t.Status.Ready && s.w.now.Add(n.skew).Sub(t.Status.StartedAt) >= 10*time.Second {
-			return true
-		}
-	}
-	return false
-}
-
 // wrote checks what a writer finds: all rows, or after a failover all but the last few.
 func (s *shopWithStandby) wrote(n *node, volume string, found int64) int64 {
 	rows := s.rows[volume]
 	last := int64(len(rows) - 1)
-	s.rows[volume] = append(rows, ledgerRow{found, s.w.now, n, s.serves(n)})
+	s.rows[volume] = append(rows, ledgerRow{found, s.w.now, n})
 	if data := s.rows["data"]; volume == "log" && data[len(data)-1].previous != found { // each write goes to both, in this order
 		s.w.fail("a task on %s finds row %d of the data, and row %d of the log", n.name, data[len(data)-1].previous, found)
 	}
@@ -133,11 +122,6 @@ func (s *shopWithStandby) wrote(n *node, volume string, found int64) int64 {
 	first := last
 	for first > 0 && rows[first].previous != found {
 		first = rows[first].previous
-	}
-	// A rollback undoes the writes of a version that has never served.
-	hasServed := slices.ContainsFunc(rows[first:], func(r ledgerRow) bool { return r.isServed })
-	if first > 0 && s.volume(volume).Status.Restored.Rollback && !hasServed {
-		return last + 1
 	}
 	failover := s.volume(volume).Status.Standby.Failover
 	copyTime := failover.CopyTime.Add(-n.skew)

@@ -20,14 +20,12 @@ type writing struct {
 	writes map[string][]string // volumes, by incarnation of a task on a machine
 	last   map[string]int64    // what was written last, by ID of a volume
 	gone   map[string]bool     // nodes that somebody removed, which may come back as they were
-	undone map[string]string   // the last snapshot that a rollback has restored, by ID of a volume
 	uses   int
 	moves  int
 }
 
 func watchWriters(w *Cluster) *writing {
-	d := &writing{w: w, writes: map[string][]string{}, last: map[string]int64{}, gone: map[string]bool{},
-		undone: map[string]string{}}
+	d := &writing{w: w, writes: map[string][]string{}, last: map[string]int64{}, gone: map[string]bool{}}
 	for _, n := range w.nodes {
 		n.machine.Behavior = func(t host.Task) fake.Behavior { d.begins(n, t); return fake.Behavior{} }
 		fails := n.machine.StartFails
@@ -37,21 +35,9 @@ func watchWriters(w *Cluster) *writing {
 	return d
 }
 
-// isRolledBack reports once for each rollback that it has restored a volume. TestPromises judges whether it may.
-func (d *writing) isRolledBack(volume string) bool {
-	name, _ := v1.ParseDataID(volume)
-	o, _ := d.w.store.Get(context.Background(), meta.Key{Kind: v1.VolumeKind.Name, Name: name})
-	v, ok := o.(*v1.Volume)
-	if !ok || !v.Status.Restored.Rollback || d.undone[volume] == v.Status.Restored.ID {
-		return false
-	}
-	d.undone[volume] = v.Status.Restored.ID
-	return true
-}
-
 // wrote: whoever writes finds what was written last, wherever that was.
 func (d *writing) wrote(n *node, volume string, found int64) int64 {
-	if found != d.last[volume] && !d.isRolledBack(volume) {
+	if found != d.last[volume] {
 		d.w.fail("a task on %s finds write %d of volume %s, and the last one was %d", n.name, found, volume, d.last[volume])
 	}
 	d.uses++

@@ -199,7 +199,7 @@ func (g *Gate) useOf(t datagate.Task, v *v1.Volume) (u checkpoint.Use, ok bool) 
 	switch isServer := u.Role == checkpoint.Server; {
 	case isReady && isServer && provenance.IsProvenBy(v, t.Task):
 		u.Progress = checkpoint.Proven
-	case isReady && isServer && g.hasServed(t):
+	case isReady && isServer:
 		u.Progress = checkpoint.Serving
 	case t.IsRunning, u.Role == checkpoint.Bystander && !isOver: // the node may miss a short job
 		u.Progress = checkpoint.Running
@@ -209,15 +209,4 @@ func (g *Gate) useOf(t datagate.Task, v *v1.Volume) (u checkpoint.Use, ok bool) 
 		return u, false
 	}
 	return u, true
-}
-
-// hasServed reports whether a ready task may have acknowledged writes. One without a check is ready even while it
-// migrates, so it has to last as long as an update asks of it by default.
-func (g *Gate) hasServed(t datagate.Task) bool {
-	left := v1.DefaultHealthyTime - g.tx.Now().Sub(t.State.StartedAt)
-	if t.Spec.Readiness != nil || left <= 0 {
-		return true
-	}
-	g.tx.RequeueAfter(left)
-	return false
 }

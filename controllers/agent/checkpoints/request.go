@@ -15,6 +15,7 @@ import (
 func (g *Gate) requestOf(t *v1.Task, digest string) checkpoint.Start {
 	volumes := g.volumesOf(t)
 	s := checkpoint.Start{Writer: g.writerOf(t, digest, volumes)}
+	s.ServesAtOnce = s.Role == checkpoint.Server && isReadyAtStart(t)
 	for _, v := range volumes {
 		s.Volumes = append(s.Volumes, idOf(v))
 		all := writersOf(v)
@@ -33,6 +34,13 @@ func (g *Gate) requestOf(t *v1.Task, digest string) checkpoint.Start {
 		}
 	}
 	return s
+}
+
+// isReadyAtStart reports whether a task is certain to be ready as soon as any of its processes runs.
+func isReadyAtStart(t *v1.Task) bool {
+	mayHaveCheck := t.Spec.Readiness != nil || t.Spec.Startup != nil ||
+		t.Metadata.Annotations[v1.AnnotationHealthcheck] != ""
+	return !mayHaveCheck && len(t.Spec.InitContainers)+len(t.Spec.Sidecars) == 0
 }
 
 // isNewTo reports whether a task brings other software to some data than has last written it.

@@ -19,6 +19,8 @@ type Start struct {
 	Earlier []provenance.Version
 	// IsUrgent is set if the task must not wait for a copy.
 	IsUrgent bool
+	// ServesAtOnce is set if it may acknowledge a write before its node has seen it run.
+	ServesAtOnce bool
 }
 
 // Outcome is what was done for a start. The names are those of snapshots.
@@ -139,7 +141,7 @@ func Admit(ctx context.Context, d Disk, s Start) (out Outcome, err error) {
 		g = groupOf(d, s.Volumes)
 	}
 	if g != nil && g.goesOnWith(s) {
-		g.update(func(c *Checkpoint) { c.admit(s.Writer) })
+		g.update(func(c *Checkpoint) { c.admit(s) })
 		return out, nil
 	}
 	for _, id := range s.Volumes { // what the task writes is in none of these
@@ -199,15 +201,19 @@ func (s Start) next(ctx context.Context, d Disk, before *group) Checkpoint {
 		}
 	}
 	c.Number++
-	c.admit(s.Writer)
+	c.admit(s)
 	return c
 }
 
 // admit records a task that is about to start.
-func (c *Checkpoint) admit(w Writer) {
+func (c *Checkpoint) admit(s Start) {
 	if c.State == Restored {
 		return
 	}
+	if s.ServesAtOnce {
+		c.serve()
+	}
+	w := s.Writer
 	add := func(all []provenance.Version) []provenance.Version {
 		return append(slices.DeleteFunc(slices.Clone(all), w.Version.Same), w.Version)
 	}
