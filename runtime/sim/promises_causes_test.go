@@ -300,9 +300,6 @@ func (s *story) revert(a *application) {
 
 // prune removes an application from the manifests, but for its volumes, and later adds it again.
 func (s *story) prune(a *application) {
-	if a.wanted.features.has("standby") && a.wanted.features.has("host path") {
-		return // meanwhile its volume could leave the node of its host path; see simulation.md
-	}
 	a.dropped = true
 	s.release()
 	s.lasts(prunedApplication, s.upTo(quietTime+3*time.Minute), func() {
@@ -532,6 +529,7 @@ func (s *story) promoteStandby(a *application) {
 	}))
 	s.after(30*time.Second, func() {
 		if v, ok := storedObject[v1.Volume](s, a.name); ok && v.Status.Standby.Node != "" {
+			a.wasPromoted = true
 			s.operate(a, v1.VolumeOperationSpec{Type: v1.OperationPromote, Node: v.Status.Standby.Node})
 		}
 	})

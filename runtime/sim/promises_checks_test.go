@@ -280,7 +280,7 @@ func (s *story) checkServes(a *application) {
 	hasFailedOver := v != nil && v.Status.Standby.Failover.Turn != 0 && !s.byName[v.Status.Node].off
 	switch {
 	case serving == nil && !s.persists("outage of "+a.name, true): // a window has just opened
-	case serving == nil && hasFailedOver && s.wasTold(a.name, "cannot follow the volume"):
+	case serving == nil && hasFailedOver && a.wasPromoted && s.wasTold(a.name, "cannot follow the volume"):
 	case serving == nil && hasFailedOver:
 		s.violated(dataStays, "the volume of %s has failed over, and the service stays down", a.name)
 	case s.lasting[deadNode] > 0:

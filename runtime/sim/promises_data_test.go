@@ -80,11 +80,11 @@ func (s *story) checkData(p *instance) {
 		return
 	}
 	keepsFiles := fs.has("host path") || before.on.machine.SavedFiles(p.task.Service, p.task.Slot) != 0
-	// node drain warns of what a StartFirst task saves last, and volume move of uploads.
-	isAsked := fs.has("start first") && fs.has("saves at its stop") ||
-		s.appOf(p.edition).wasMoved && !fs.has("host path")
-	isUnknowable := !fs.has("host path") && s.savedOutOfReach(before)
-	if keepsFiles && before.on != p.on && !isAsked && !isUnknowable && !s.wasTold(p.name, "does not follow the volume") {
+	// node drain warns of what a StartFirst task saves last, volume move of uploads, and apply of those beside a standby.
+	isAsked := fs.has("start first") && fs.has("saves at its stop") || s.appOf(p.edition).wasMoved ||
+		s.wasTold(p.name, "does not follow the volume")
+	mayLoseUploads := !fs.has("host path") && (isAsked || s.savedOutOfReach(before))
+	if keepsFiles && before.on != p.on && !mayLoseUploads {
 		s.violated(dataStays, "%s starts without the files of %s", p, before)
 	}
 	hasOwnName := fs.hasOneOf("volume") && slices.Equal(before.features, fs) && !fs.has("namespaces of another service")

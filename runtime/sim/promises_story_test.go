@@ -63,6 +63,7 @@ type application struct {
 	// isEditedByHand is set once the user has given its service a template that is not the wanted one.
 	isEditedByHand bool
 	wasMoved       bool // the user has moved its volume
+	wasPromoted    bool // the user has given its volume to the standby
 }
 
 // shipment is one release.

@@ -136,6 +136,7 @@ func TestCrossings(t *testing.T) {
 		{"cron job on the volume, by apply", "dead node, disk fault, volume promote"},
 		{"migration on the volume, by git", "update, volume promote"},
 		{"second volume, automatic failover, by apply", "dead node, mesh cut, volume promote"},
+		{"host path, standby, by git", "drain, pruning"},
 		{"second volume, standby, by git", "volume move, volume promote, bad update"},
 	} {
 		t.Run(c.features, func(t *testing.T) {

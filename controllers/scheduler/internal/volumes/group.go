@@ -8,6 +8,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/policy/provenance"
 	"warren.io/warren/runtime/policy/ties"
 )
 
@@ -84,8 +85,11 @@ func (p *planner) whyUnfit(v *Volume, n *v1.Node) (why string, lasting bool) {
 		return "has not reported yet", true
 	}
 	_, tasks := p.groupOf(v)
-	if len(tasks) == 0 { // the node still has to be one that takes tasks
-		tasks = []*v1.Task{{}}
+	if len(tasks) == 0 {
+		if service := p.leavesHostData(v, n); service != "" {
+			return fmt.Sprintf("lacks the host path that service %s wrote on node %s", service, v.Status.Node), true
+		}
+		tasks = []*v1.Task{{}} // the node still has to be one that takes tasks
 	}
 	for _, t := range tasks { // a task cannot start without the one whose namespaces it shares
 		if owner, ok := control.Get[v1.Task](p.tx, t.Spec.NetworkTask); ok {
@@ -104,6 +108,25 @@ func (p *planner) whyUnfit(v *Volume, n *v1.Node) (why string, lasting bool) {
 		}
 	}
 	return "", false
+}
+
+// leavesHostData returns a service that has written both a volume and a host path of its node, and none on another
+// node, or "". It could not start there when it returns, as after it was deleted or scaled to zero.
+func (p *planner) leavesHostData(v *Volume, to *v1.Node) string {
+	own := p.nodeNamed(v.Status.Node)
+	if own == nil {
+		return ""
+	}
+	for _, w := range provenance.ParseWriters(provenance.Of(v.Volume).WrittenBy) {
+		svc, exists := control.Get[v1.Service](p.tx, w.Service)
+		isNeeded := func(data v1.HostData) bool {
+			return data.Service == w.Service && (!exists || slices.Contains(svc.Spec.DataPaths(), data.Path))
+		}
+		if slices.ContainsFunc(own.Status.HostData, isNeeded) && !slices.ContainsFunc(to.Status.HostData, isNeeded) {
+			return w.Service
+		}
+	}
+	return ""
 }
 
 // tiedElsewhere returns why the successor of a task could not follow its volumes to a node, or "". The task's own
