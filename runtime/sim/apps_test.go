@@ -150,10 +150,11 @@ func (a app) objects(others map[string]*build) []meta.Object {
 // build is a version that was released.
 type build struct {
 	app
-	site      *appSite
-	released  time.Time
-	servedFor time.Duration // in total
-	starts    int
+	site       *appSite
+	released   time.Time
+	servedFor  time.Duration // in total
+	starts     int
+	firstStart time.Time
 }
 
 // appSite is a site that runs applications. It knows from its machines which of them serve, and never from a status.
@@ -315,6 +316,9 @@ func (s *appSite) recordStart(b *build) {
 	}
 	if b.starts == 0 && b.unchecked { // its image may have come long after its task
 		s.cameUp[b.name] = s.now
+	}
+	if b.starts == 0 {
+		b.firstStart = s.now
 	}
 	s.started[b.name] = b
 	b.starts++

@@ -74,17 +74,17 @@ func (c *checker) checkSources(n *node, want host.Task) {
 	if t == nil || t.Metadata.UID != want.UID {
 		return // the node does not know yet that it was deleted
 	}
-	exact := func(s v1.Source) bool {
-		return s.Version > 0 && t.Metadata.Annotations[v1.AnnotationExactSources] != ""
+	// A task that follows its sources may be pinned later, which its node may not have heard yet.
+	isPinned := func(o meta.Object) bool { return o.Meta().Annotations[v1.AnnotationExactSources] != "" }
+	if view := n.engine.Snapshot(); view != nil && isPinned(t) {
+		if known, ok := view.Get(t.Key()); ok && known.Meta().UID == want.UID && !isPinned(known) {
+			t = known.(*v1.Task)
+		}
 	}
-	// The leader pins a source that a task follows to the latest delivery. The node may know of neither yet.
-	predatesPin := func(has host.Source, pinned v1.Source) bool {
-		_, fixed := t.Spec.TaskTemplate.Sources()
-		return exact(pinned) && !slices.Contains(fixed, pinned.Key()) && has.Version < pinned.Version
-	}
+	exact := func(s v1.Source) bool { return s.Version > 0 && isPinned(t) }
 	for _, s := range t.Spec.Sources {
 		i := slices.IndexFunc(want.Sources, func(x host.Source) bool {
-			return x.Key() == s.Key() && (x.Version == s.Version || x.Version > s.Version && !exact(s) || predatesPin(x, s))
+			return x.Key() == s.Key() && (x.Version == s.Version || x.Version > s.Version && !exact(s))
 		})
 		if i < 0 {
 			c.w.fail("%s starts without %s of version %d: %+v", t.Key(), s.Key(), s.Version, want.Sources)

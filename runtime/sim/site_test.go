@@ -142,9 +142,6 @@ func (s *site) submit(objects []meta.Object, unreadable error) (err error) {
 		source.Spec = v1.GitSourceSpec{URL: "https://git.example.org/site.git", Prune: true, OnFailure: s.onFailure()}
 		source.Spec.Windows = s.windows
 		source.Metadata.Annotate(v1.AnnotationPushedAt, name)
-		if o, err := s.store.Get(ctx, source.Key()); err == nil {
-			source.Metadata.Annotate(v1.AnnotationAppliedRevision, o.Meta().Annotations[v1.AnnotationAppliedRevision])
-		}
 		_, err = to.Admit(s.store).Commit(ctx, store.Op{Verb: store.Put, Key: source.Key(), Object: source, Guard: store.Any})
 	case unreadable != nil: // whoever brings it is told at once
 	case s.way == byApply:

@@ -106,6 +106,25 @@ func TestWitnessOfRenameInFailedRelease(t *testing.T) {
 	}
 }
 
+// To the cluster a renamed service is a new one, which has not failed while the update that it waits for may succeed.
+func TestRenameBehindStuckUpdateIsPostedAtItsDeadline(t *testing.T) {
+	api := app{name: "api", version: 1}
+	till := app{name: "till", version: 1, dependsOn: []v1.Dependency{{Service: "api"}}}
+	w := witnessing(t, 1, byApply, api, till)
+	api.version, api.bug = 2, neverAnswers
+	till.version, till.renamed = 2, true
+	must(t, w.ship(api, till), w.Run(8*time.Minute))
+	w.managers.ReplaceLeader()
+	must(t, w.Run(8*time.Minute))
+	if r := w.check.services["api"].Status.Rollout; r.Phase != v1.RolloutProgressing || r.Failed {
+		t.Fatalf("rollout = %+v, want its deadline to begin again with the leader", r)
+	}
+	must(t, w.Run(4*time.Minute), w.verdict())
+	if r := w.records["till"]; len(r.posted) == 0 && !r.serves {
+		t.Errorf("nothing is posted: %s", w.statusOf("till"))
+	}
+}
+
 // A renamed service that waits for a failed update has no old tasks to serve meanwhile, so the office has to know.
 func TestRenameBehindFailedUpdateIsPosted(t *testing.T) {
 	db := app{name: "db", version: 1, volume: true}

@@ -11,6 +11,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/policy/health"
 )
@@ -40,6 +41,7 @@ type witness struct {
 	records    map[string]*serviceRecord // of the services that have served
 	homes      map[string]string         // the node with the data of each application
 	stopped    map[string]time.Time      // when warren was last stopped, by node
+	unheard    map[string]time.Time      // when the minute of silence after that was last in use, by node
 	read       int                       // the number of messages that the office has read
 	lastAlert  time.Time                 // when the office got it
 	ledSince   time.Time                 // since when one leader has had a majority
@@ -128,6 +130,7 @@ func (w *witness) observe() {
 	if l := w.managers.leader; !l.canLead() || l.began.After(w.ledSince) {
 		w.ledSince = w.now
 	}
+	w.noteStoppedNodes()
 	for _, name := range w.names {
 		w.visit(name)
 	}
@@ -296,8 +299,8 @@ func (w *witness) checkServing(name string, r *serviceRecord) {
 	}
 	if r.keepsCrashing && len(r.stops) > 0 { // that ends after as long as the last three crashes took, or five minutes
 		first := r.stops[0]
-		if len(r.stops) < 3 && r.last.released.Before(first) { // so it has also crashed before it served
-			first = r.last.released
+		if len(r.stops) < 3 && r.last.firstStart.Before(first) { // so it has also crashed before it served
+			first = r.last.firstStart
 		}
 		damping += max(r.since.Sub(first), 5*time.Minute)
 	}
@@ -309,12 +312,20 @@ func (w *witness) checkServing(name string, r *serviceRecord) {
 	}
 }
 
-// isHiddenByStop reports whether an outage has begun in the minute for which a node may be silent after warren was
-// stopped there, as help nodes says, and the delay of a message has not passed since that minute.
+// noteStoppedNodes records the nodes that use the minute for which they may be silent after warren was stopped there.
+func (w *witness) noteStoppedNodes() {
+	for name, stopped := range w.stopped {
+		if n := w.check.nodes[name]; n != nil && n.Status.Stopped && w.now.Sub(stopped) <= time.Minute {
+			nilmap.Set(&w.unheard, name, w.now)
+		}
+	}
+}
+
+// isHiddenByStop reports whether an outage has begun during such a silence, and no message is due yet since its end.
 func (w *witness) isHiddenByStop(name string, r *serviceRecord) bool {
 	return slices.ContainsFunc(w.tasksOf(name), func(t *v1.Task) bool {
-		stopped := w.stopped[t.Spec.Node]
-		return r.since.After(stopped) && w.now.Sub(stopped) <= time.Minute+alertDelay+drainTime
+		node := t.Spec.Node
+		return r.since.After(w.stopped[node]) && w.now.Sub(w.unheard[node]) <= alertDelay+drainTime
 	})
 }
 
@@ -337,7 +348,7 @@ func (w *witness) checkDown(name string, r *serviceRecord) {
 		waited := w.now.Sub(created)
 		if v1.AwaitedUpdates(s) != "" { // the deadline of such an update begins again with each leader
 			waited = min(waited, w.now.Sub(w.ledSince))
-		} else if s.Status.Count == 1 { // its first task may have come only after that wait
+		} else if s.Status.Count == 1 && len(s.Spec.DependsOn) > 0 { // its first task came only after that wait
 			for _, t := range w.tasksOf(s.Metadata.Name) {
 				waited = w.now.Sub(t.Metadata.Created)
 			}
