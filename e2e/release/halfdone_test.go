@@ -17,7 +17,8 @@ import (
 // restore or a failover, and has this code finish the work. Then it does the same the other way round. It needs no root.
 func TestHalfDoneVolumes(t *testing.T) {
 	t.Parallel()
-	released, current := buildHalfDone(t, releasedSource(t)), buildHalfDone(t, "../..")
+	source := output(t, ".", "../../hack/released/source")
+	released, current := buildHalfDone(t, source), buildHalfDone(t, "../..")
 	for _, story := range strings.Fields(output(t, ".", current)) {
 		t.Run(story+"/upgrade", func(t *testing.T) { handOverAtEachChange(t, story, released, current) })
 		t.Run(story+"/downgrade", func(t *testing.T) { handOverAtEachChange(t, story, current, released) })
@@ -64,4 +65,15 @@ func handOverAtEachChange(t *testing.T, story, first, second string) {
 func isKilled(err error) bool {
 	var exit *exec.ExitError
 	return errors.As(err, &exit) && exit.Sys().(syscall.WaitStatus).Signal() == syscall.SIGKILL
+}
+
+func output(t *testing.T, dir, program string, args ...string) string {
+	t.Helper()
+	c := exec.Command(program, args...)
+	c.Dir, c.Stderr = dir, os.Stderr
+	out, err := c.Output()
+	if err != nil {
+		t.Fatalf("%s: %v", c, err)
+	}
+	return strings.TrimSpace(string(out))
 }

@@ -48,16 +48,14 @@ func newSite(t *testing.T, release string) *site {
 // forSites runs a test on the site of each release that has one. See hack/released/files.
 func forSites(t *testing.T, test func(*testing.T, *site)) {
 	t.Parallel()
-	for _, release := range all(t) {
-		if meta.Supports(release, "Since 0.2.2.") {
-			t.Run(release, func(t *testing.T) { test(t, newSite(t, release)) })
-		}
+	for _, release := range recorded(t, "site") {
+		t.Run(release, func(t *testing.T) { test(t, newSite(t, release)) })
 	}
 }
 
 func TestStoredSite(t *testing.T) {
 	if os.Getenv("WARREN_RELEASED_FILES") != "" {
-		newSite(t, Last).record()
+		newSite(t, meta.LastRelease).record()
 	}
 	t.Run("relay and pool", func(t *testing.T) { forSites(t, testRelayAndPool) })
 	t.Run("standby", func(t *testing.T) { forSites(t, testStandby) })
@@ -117,7 +115,7 @@ func testRepository(t *testing.T, s *site) {
 // record has the programs of the last release write the site.
 func (s *site) record() {
 	t, m, files := s.T, s.manager, s.T.TempDir()
-	bin := output(t, ".", "../../hack/released/build", Last)
+	bin := output(t, ".", "../../hack/released/build")
 	for _, n := range s.Nodes {
 		n.BinDir = bin
 	}
@@ -193,7 +191,7 @@ func (s *site) pack(what, dir string) {
 }
 
 func (s *site) unpack(what, dir string) {
-	output(s.T, ".", "tar", "--numeric-owner", "-xzf", filepath.Join(s.dir, what+".tar.gz"), "-C", dir)
+	unpack(s.T, filepath.Join(s.dir, what+".tar.gz"), dir, "--numeric-owner")
 }
 
 func (s *site) startRelay() {

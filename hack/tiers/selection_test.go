@@ -199,7 +199,7 @@ func TestStaleSubjectsAreRefused(t *testing.T) {
 // unusedByTests are the scripts that only make or people run.
 var unusedByTests = []string{
 	"hack/build/warrenctl", "hack/fixtures/prepare", "hack/lint/golangci-lint", "hack/lint/govulncheck", "hack/released/files",
-	"hack/released/surface", "hack/build/size", "hack/vm/prepare", "hack/bench/delta-layers",
+	"hack/build/size", "hack/vm/prepare", "hack/bench/delta-layers",
 }
 
 // checkInputsHaveTests fails for a script or for test data whose users the selection does not find.
