@@ -44,7 +44,7 @@ func (c DNSClient) Write(runDir string, at netip.Addr) error {
 	return nil
 }
 
-// ReadDNSClient returns the client at an address. It is empty for the machine itself, and for tasks that an earlier release has started.
+// ReadDNSClient returns the client at an address. It is empty for the machine itself, and for a task without a record.
 func ReadDNSClient(runDir string, at netip.Addr) (c DNSClient) {
 	if data, err := os.ReadFile(dnsClientFile(runDir, at)); err != nil || json.Unmarshal(data, &c) != nil {
 		return DNSClient{}

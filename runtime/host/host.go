@@ -97,10 +97,9 @@ type Task struct {
 	Volumes []Volume
 }
 
-// Standing is what the cluster knows about the rank of a task. The first fields are those of v1.Claim.
+// Standing is what the cluster knows about the rank of a task. Priority and Needed are those of v1.Claim.
 type Standing struct {
 	Priority int
-	Others   int // not used any more
 	Needed   bool
 	Exempt   bool // it has opted out of eviction
 }
@@ -174,8 +173,7 @@ type State struct {
 	Devices           []string  // that it has exclusively now, by their files or their full CDI names
 
 	// After an end in a shortage, the next attempt waits for Hold from the exit on.
-	Hold  time.Duration
-	Lacks string // not used any more: every hold ends
+	Hold time.Duration
 
 	Warning v1.TaskWarning // zero unless Running
 	// ChangedFiles is set while it is Running, once a writable Secret or Config differs from its source.

@@ -41,9 +41,9 @@ type PullRequest struct {
 	Registry bool
 	// AllPlatforms fetches the variants for other machines, too, as far as other nodes have them.
 	AllPlatforms bool
-	// Exact, with AllPlatforms, also fetches the layers that are here in another compression. Since 0.2.6.
+	// Exact, with AllPlatforms, also fetches the layers that are here in another compression.
 	Exact bool
-	// WhileNeeded, for a name with a digest, keeps the image only as long as a task or a rollback needs it. Since 0.2.6.
+	// WhileNeeded, for a name with a digest, keeps the image only as long as a task or a rollback needs it.
 	WhileNeeded bool
 	// Source is where to get it; the zero value means that this node asks a manager.
 	Source ImageSource
@@ -53,7 +53,7 @@ type PullRequest struct {
 type ImageSource struct {
 	Image     string      // that the permit is for
 	Peers     []ImagePeer // the best first
-	Addresses []string    // in the mesh, of nodes that have it; release 0.2 knows only these
+	Addresses []string    // unused
 	Permit    string
 }
 
@@ -146,7 +146,7 @@ type ImageCopy struct {
 	Image  string // its name, maybe with a digest
 	Digest string // what the name refers to, if not empty
 	Pinned bool
-	// Exact and WhileNeeded are as in PullRequest. Since 0.2.6.
+	// Exact and WhileNeeded are as in PullRequest.
 	Exact       bool `json:",omitempty"`
 	WhileNeeded bool `json:",omitempty"`
 }

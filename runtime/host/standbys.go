@@ -20,14 +20,12 @@ type Standby struct {
 	Here bool
 	// Set is the same text for the volumes that are written together, and so are copied at one instant, or "".
 	Set string
-	// MayRollBack means that this node can still return to its earlier release, which has to read the copy's notes.
-	MayRollBack bool
 	// Failover is the turn of the last move that went without the old node. Data from before it has to be kept.
 	Failover int64
 	// WriterTurn, Behind and Lost are what status.standby.writer says now.
 	WriterTurn, Behind, Lost int64
 	// Lease is the length of the leases that the standby grants under a delegation, and Delegation is what
-	// status.standby.writer says now. Both are 0 while a manager may run a release without delegations.
+	// status.standby.writer says now. Both are 0 unless writers need a lease.
 	Lease      time.Duration
 	Delegation int64
 }

@@ -220,10 +220,9 @@ type SnapshotJob struct {
 
 // SnapshotJobState is the state of a job.
 type SnapshotJobState struct {
-	Last    time.Time     // of the newest scheduled snapshot; zero if there is none
-	Next    time.Duration // Deprecated: it is always 0; the caller decides what is due.
-	Made    bool          // by this call
-	Problem string        // why no snapshot was made, or the oldest ones were not removed
+	Last    time.Time // of the newest scheduled snapshot; zero if there is none
+	Made    bool      // by this call
+	Problem string    // why no snapshot was made, or the oldest ones were not removed
 }
 
 // DataState says whether a node has the data of a volume.

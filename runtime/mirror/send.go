@@ -39,7 +39,7 @@ func (s *sender) run(ctx context.Context, top string) error {
 		return err
 	}
 	if string(hello[:len(format)]) != format {
-		return errors.New("the other node runs a different release of warren")
+		return errFrame
 	}
 	s.Last, s.seed = hello[len(format)] != 0, binary.LittleEndian.Uint64(hello[len(format)+1:])
 	s.known.frames = &frames{in: s.f.in}

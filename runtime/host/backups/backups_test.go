@@ -18,6 +18,7 @@ import (
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/volumes"
+	"warren.io/warren/runtime/internal/volume/unfinished"
 	"warren.io/warren/runtime/volumebackup"
 )
 
@@ -217,7 +218,7 @@ func TestRetention(t *testing.T) {
 		return volumebackup.About{Cluster: "c1", Volume: "db", UID: 17, Created: time.Unix(second, 0)}.FileName()
 	}
 	others := []string{"warren-c2-db-17-19700101T000001Z.volume", "warren-c1-db-18-19700101T000001Z.volume"}
-	want := append([]string{name(1), "letter", markName(others[0]), markName(others[1])}, others...) // the first is of 0.2
+	want := append([]string{name(1), "letter", markName(others[0]), markName(others[1])}, others...) // the first has no mark
 	for _, file := range append([]string{markName(name(2)), markName(name(9))}, want...) {           // marks of deleted backups
 		must(t, os.WriteFile(filepath.Join(dir, file), nil, 0o600))
 	}
@@ -360,7 +361,7 @@ func TestTidy(t *testing.T) {
 		}
 	}
 	old, young := aged(filepath.Join(s.DataDir, volumes.Folder, ".restore-a-1"), long), aged(filepath.Join(s.DataDir, volumes.Folder, ".restore-b-2"), time.Now())
-	must(t, os.WriteFile(filepath.Join(young, "progress.json"), nil, 0o600))
+	must(t, os.WriteFile(filepath.Join(young, unfinished.CheckpointsFile), nil, 0o600))
 	must(t, s.CleanUp(t.Context(), func(data string) bool { return data == "planned-18" }))
 	if !slices.Equal(d.gone, d.names[:1]) {
 		t.Errorf("removed snapshots %v", d.gone)

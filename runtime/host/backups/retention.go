@@ -19,12 +19,12 @@ import (
 	"warren.io/warren/runtime/volumebackup"
 )
 
-// markSuffix ends the name of a hidden file beside each scheduled backup. Nothing else tells those from backups made by hand, so retention also
-// leaves those of 0.2, which made no marks. A mark has the number of its backup: the times in the names may be from a wrong clock.
+// markSuffix ends the name of a hidden file beside each scheduled backup. Nothing else tells those from backups made by hand, so retention
+// leaves all without a mark. A mark has the number of its backup: the times in the names may be from a wrong clock.
 const markSuffix = ".scheduled"
 
 // keepUndamaged takes the place of the number to keep in a backup of damaged data. That replaces only others of its
-// kind, whose marks end with damagedTag. A node of release 0.2.3 removes nothing for it.
+// kind, whose marks end with damagedTag.
 const (
 	keepUndamaged = -1
 	damagedTag    = " damaged"

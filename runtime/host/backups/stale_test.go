@@ -10,13 +10,14 @@ import (
 
 	"warren.io/warren/runtime/internal/backup/restore/partial"
 	"warren.io/warren/runtime/internal/osfile"
+	"warren.io/warren/runtime/internal/volume/unfinished"
 	"warren.io/warren/runtime/volumebackup"
 )
 
 func TestRestartRemovesRestoresThatCannotContinue(t *testing.T) {
 	s := &Store{DataDir: t.TempDir()}
 	resumable, other := s.restoreDir("restore.a-1"), s.restoreDir("restore.b-1")
-	err := errors.Join(os.MkdirAll(resumable, 0o700), os.MkdirAll(other, 0o700), os.WriteFile(filepath.Join(resumable, "progress.json"), nil, 0o600))
+	err := errors.Join(os.MkdirAll(resumable, 0o700), os.MkdirAll(other, 0o700), os.WriteFile(filepath.Join(resumable, unfinished.CheckpointsFile), nil, 0o600))
 	if err := errors.Join(err, s.CleanUp(t.Context(), nil)); err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,7 @@ import (
 	"warren.io/warren/runtime/internal/osfile"
 )
 
-// A task that runs since release 0.2 is allowed to create its host paths by the next apply, which does not restart it.
+// A running task is allowed to create its host paths by the next apply, which does not restart it.
 func TestDiskOfRunningTask(t *testing.T) {
 	data := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {

@@ -3,7 +3,6 @@ package containerd
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -49,7 +48,7 @@ func (w *worker) putContainer(ctx context.Context, want host.Task, image string,
 			}
 			return nil
 		}
-		// It is from an earlier release, or has only the result of an attempt that did not get this far.
+		// It names other programs, or has only the result of an attempt that did not get this far.
 		if err := store.Delete(ctx, w.name); err != nil {
 			return fmt.Errorf("remove container of an earlier attempt: %w", err)
 		}
@@ -66,13 +65,13 @@ const resultTimeout = time.Second
 // Store implements lifecycle.Driver.
 func (w *worker) Store() error {
 	if w.life.Result == "" { // the stop signal must not wait for the disk, which the task may be flooding
-		return errors.Join(w.h.writeStopCause(w.name, w.life.Attempt, w.life.Outcome), w.labelStop())
+		return w.h.writeStopCause(w.name, w.life.Attempt, w.life.Outcome)
 	}
 	state := w.life.ResultState()
 	publish := sync.OnceFunc(func() { w.publish(state) })
 	defer publish() // it waits for the timer's call, which must not overwrite a later state
 	defer time.AfterFunc(resultTimeout, publish).Stop()
-	return w.storeLabels(w.life.Record)
+	return w.storeLabels()
 }
 
 // stopFile returns the file in the run directory that has the cause of a stop.
@@ -82,7 +81,7 @@ func (e *env) writeStopCause(name string, attempt int, cause lifecycle.Outcome) 
 	return os.WriteFile(e.stopFile(name), fmt.Appendf(nil, "%d\n%s\n%s", attempt, cause.Reason, cause.Message), 0o600)
 }
 
-// readStopCause completes an adopted record. The file may be of an earlier attempt, if another release has run since.
+// readStopCause completes an adopted record, if the file is about its attempt.
 func (w *worker) readStopCause() {
 	text, _ := os.ReadFile(w.h.stopFile(w.name)) // most containers have none
 	if cause, ok := strings.CutPrefix(string(text), fmt.Sprintln(w.life.Attempt)); ok && w.life.Result == "" {
@@ -90,8 +89,9 @@ func (w *worker) readStopCause() {
 	}
 }
 
-// storeLabels writes a record. If there is no container, it makes one that has nothing else.
-func (w *worker) storeLabels(r lifecycle.Record) error {
+// storeLabels writes the record. If there is no container, it makes one that has nothing else.
+func (w *worker) storeLabels() error {
+	r := w.life.Record
 	ctx, cancel := w.h.cleanupContext()
 	defer cancel()
 	store := w.h.client.ContainerService()

@@ -51,18 +51,6 @@ func (w *worker) awaitStorage(try func(context.Context, host.Task) error) error 
 	})
 }
 
-// guardLease guards a process that an earlier release has started.
-func (w *worker) guardLease() {
-	want := w.desired()
-	if want == nil || w.exit == nil || w.isGuarded {
-		return
-	}
-	w.isGuarded = true
-	if err := w.h.shares.GuardLease(want, w.life.PID, w.h.programs.Shim); err != nil {
-		w.h.log.Error(err, "only its shim enforces the lease of a task", "task", w.name)
-	}
-}
-
 func (w *worker) unmountShares() error { return w.h.shares.UnmountExclusive(w.name) }
 
 func (w *worker) endLease() error {

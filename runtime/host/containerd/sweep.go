@@ -243,5 +243,5 @@ func (h *Host) orphanedRoots(ctx context.Context) ([]string, error) {
 // root identifies the root file system of the recorded attempt.
 func (w *worker) root() roots.Attempt {
 	r := w.life
-	return roots.Attempt{Container: w.name, UID: r.UID, Number: r.Attempt, KeepFiles: r.KeepFiles, HasDiskLimit: r.DiskLimit != 0}
+	return roots.Attempt{Container: w.name, UID: r.UID, Number: r.Attempt, KeepFiles: r.KeepFiles}
 }

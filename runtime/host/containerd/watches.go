@@ -9,7 +9,6 @@ import (
 	"warren.io/warren/runtime/host/containerd/internal/fileupdater"
 	"warren.io/warren/runtime/host/containerd/internal/graceful"
 	"warren.io/warren/runtime/host/containerd/internal/logstore"
-	"warren.io/warren/runtime/host/containerd/internal/prober"
 	"warren.io/warren/runtime/host/containerd/readiness"
 	"warren.io/warren/runtime/host/internal/eviction"
 	"warren.io/warren/runtime/host/internal/fulldisk"
@@ -33,12 +32,6 @@ func (w *worker) noteRunning() {
 	w.h.mu.Lock()
 	defer w.h.mu.Unlock()
 	w.verdict, w.deviceProblem = w.prober().First(), ""
-}
-
-func (w *worker) prober() prober.Prober {
-	r, complete := w.life, prober.WithDefaults // an earlier release may have stored less
-	return prober.Prober{Startup: complete(r.Startup), Readiness: complete(r.Readiness), Liveness: complete(r.Liveness),
-		Started: r.Started, Adopted: w.isAdopted}
 }
 
 func (w *worker) startWatches() {

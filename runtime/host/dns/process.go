@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
-	"time"
 
 	"github.com/go-logr/logr"
 
@@ -44,7 +43,7 @@ func Serve(self *daemon.Process, args []string) error {
 	newServer := NewServer
 	if len(files) == steeredFiles {
 		newServer = newSteeredServer
-		ctx = detachFirst(ctx, files[linkFile])
+		defer files[linkFile].Close() // the garbage collector must not end the steering
 	}
 	s, err := newServer(files)
 	if err != nil {
@@ -56,16 +55,4 @@ func Serve(self *daemon.Process, args []string) error {
 	}
 	go idle.Trim() // most of the heap is what package initializers have left
 	return s.Serve(ctx)
-}
-
-// detachFirst returns a context that ends a moment after ctx. After a downgrade nobody takes over our sockets, so the
-// steering has to end while the queries in them are still answered.
-func detachFirst(ctx context.Context, attachment *os.File) context.Context {
-	const lastQueries = 20 * time.Millisecond
-	later, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	context.AfterFunc(ctx, func() {
-		attachment.Close()
-		time.AfterFunc(lastQueries, cancel)
-	})
-	return later
 }

@@ -101,7 +101,6 @@ func openSteeredSockets(at netip.Addr) (sockets []int, err error) {
 			err = unix.Bind(fd, &unix.SockaddrInet4{Addr: address.As4()})
 		}
 	}
-	// After a downgrade, 0.2.3 would adopt sockets at the bridge's address, whatever their port.
 	open(unix.SOCK_DGRAM, unix.IPPROTO_UDP, loopbackAddress)
 	open(unix.SOCK_STREAM, unix.IPPROTO_TCP, loopbackAddress)
 	open(unix.SOCK_RAW, unix.IPPROTO_UDP, at)

@@ -114,6 +114,9 @@ func (n *ZoneFile) rewrite() error {
 	return nil
 }
 
+// rewriteBelow is the size up to which the file stays one document, which people can read in a node's debug report.
+const rewriteBelow = 64 << 10
+
 // appendChange appends a change, until all changes are as long as the first record: so the amount written is proportional to what changes.
 func (n *ZoneFile) appendChange(change zoneRecord) error {
 	data, err := json.Marshal(change)

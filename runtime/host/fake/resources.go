@@ -29,8 +29,6 @@ type Use struct {
 	DrainsAt time.Time
 	// Mapped is the size of a file that it keeps reading through the page cache.
 	Mapped int64
-	// Listens has no effect any more.
-	Listens bool
 }
 
 // loadTime is how long a process takes to get the memory that it starts with.

@@ -23,7 +23,7 @@ import (
 const ProcessName = "floating"
 
 // The keeper tells from the remaining lifetime of an address whether warren renews it. That also works with a warren
-// that hangs, or is of an earlier release.
+// that hangs.
 const (
 	adoptBelow     = 6 * time.Second
 	keeperLifetime = 15 * time.Second // less than warren ever leaves

@@ -91,7 +91,7 @@ func (m *machine) linkFor(address netip.Addr) (found uplink, err error) {
 }
 
 // assignment returns how a link has a floating address. With all 32 bits it brings no route and is the source of no connection. It is
-// deprecated from the start, which keeps release 0.2, too, from making it an endpoint of the mesh.
+// deprecated from the start, so that no program takes it for an address of the machine.
 func assignment(link int, address netip.Addr, label string) *netlink.Addr {
 	return &netlink.Addr{LinkIndex: link, IPNet: netif.IPNet(netip.PrefixFrom(address, address.BitLen())), Label: label,
 		ValidLft: int(election.Lifetime.Seconds())}

@@ -129,7 +129,6 @@ func TestOwnerKeepsRouting(t *testing.T) {
 	}
 }
 
-// This is also how an owner ends the routing that 0.2.3 has turned on.
 func TestOwnerEndsRouting(t *testing.T) {
 	isolated(t, func(t *testing.T) {
 		p := newPlant(t)
@@ -271,8 +270,7 @@ func TestNetworkManagerResetsALink(t *testing.T) {
 	})
 }
 
-// A change of release must not leave a moment in which a refusal lacks its exemption.
-func TestRulesBesideThoseOfLastRelease(t *testing.T) {
+func TestStaleRoutingRulesGo(t *testing.T) {
 	isolated(t, func(t *testing.T) {
 		w := newTown(t, 1)
 		w.set(w.service(nil, 1))
@@ -280,8 +278,10 @@ func TestRulesBesideThoseOfLastRelease(t *testing.T) {
 		w.must(w.n.Configure(t.Context(), c))
 		const list = "ip rule | sort"
 		before := w.shell("", list)
-		w.shell("", "while ip rule del priority 32762; do :; done") // as 0.2.3 does first
-		w.shell("", "ip route get 10.1.0.5 from 10.0.1.1")
+		stale := routedByMain(c.Services)
+		stale.priority, stale.from = routedPriority+1, c.Subnet
+		w.must(w.n.links.RuleAdd(stale.netlink()))
+		w.shell("", "while ip rule del priority 32762; do :; done")
 		w.must(w.n.Configure(t.Context(), c))
 		if after := w.shell("", list); after != before {
 			t.Errorf("one pass gives the rules\n%s\nwant\n%s", after, before)

@@ -101,7 +101,7 @@ func (n *Network) fitRunningTask(id string) error {
 	return n.fitTask(id, inside)
 }
 
-// fitTask limits what a task sends, and enlarges the links that an earlier release has made.
+// fitTask limits what a task sends, and gives its links the MTU of new ones.
 func (n *Network) fitTask(id string, inside *netlink.Handle) error {
 	outer, outerErr := netif.FindLink(n.links, n.linkName(id))
 	inner, innerErr := netif.FindLink(inside, taskLink)

@@ -196,8 +196,8 @@ func (w *town) sendsAtMost(task string, mtu int) bool {
 	return strings.Count(w.shell(task, "ip route"), fmt.Sprint(" mtu ", mtu)) == 2
 }
 
-// TestMTUAcrossReleases: release 0.2.2 gives the bridge and the links of the tasks that it starts the MTU itself.
-func TestMTUAcrossReleases(t *testing.T) {
+// TestAdoptsNarrowLinks starts on links that have the MTU of the mesh, as release 0.2.2 left them.
+func TestAdoptsNarrowLinks(t *testing.T) {
 	isolated(t, func(t *testing.T) {
 		w, _ := newNarrowTown(t)
 		w.narrow(1500)
@@ -224,7 +224,7 @@ func TestMTUAcrossReleases(t *testing.T) {
 				w.wantEcho(when+", "+from, w.mustDial(from, "tcp4", outside))
 			}
 		}
-		check("after the way back")
+		check("before the upgrade")
 		w.restart(false)
 		check("after the upgrade")
 		w.wantAnswer("a task of the earlier release", old.NetNS, outside, 1500, 1500)

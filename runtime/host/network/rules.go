@@ -21,10 +21,9 @@ const (
 
 // The priorities of the rules for the cluster's packets, as long as the machine has no rules of its own.
 const (
-	earlyPriority    = 32761
-	routedPriority   = 32762
-	releasedPriority = 32763
-	refusedPriority  = 32764
+	earlyPriority   = 32761
+	routedPriority  = 32762
+	refusedPriority = 32764
 )
 
 // outsiderRules route the answers to outsiders.
@@ -64,7 +63,7 @@ func (m *machine) clusterRules(c, next host.NetworkConfig, instance string) (rul
 			rules = append(rules, routed)
 		}
 		r.priority = refusedPriority
-		rules = append(rules, releasedRuleFor(r), r)
+		rules = append(rules, r)
 	}
 	confine(rule{from: c.Subnet, to: c.Services, table: unix.RT_TABLE_DEFAULT})
 	for _, network := range []netip.Prefix{next.Tasks, next.Services} { // names resolve to them already

@@ -35,7 +35,6 @@ func (r rule) netlink() *netlink.Rule {
 	out := netlink.NewRule()
 	out.Family, out.Protocol, out.Priority = netlink.FAMILY_V4, protocol, r.priority
 	out.IifName, out.Table, out.SuppressPrefixlen = r.link, r.table, r.minBits-1
-	// After a downgrade, 0.2.3 can remove only the rules with this mask.
 	out.Mark, out.Mask = r.mark, new(uint32(nftables.OutsideMark))
 	if r.mark&nftables.SourceMask != 0 {
 		out.Mask = new(uint32(nftables.SourceMask))

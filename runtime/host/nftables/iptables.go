@@ -60,7 +60,7 @@ func AcceptDNS(bridge string) error {
 var accepting sync.Mutex
 
 // accept adds rules to a chain of both kinds of iptables, if that drops by default. In any case it moves all our rules
-// there to their place: the owner may have appended a rule, and releases up to 0.2.4 put ours first.
+// there to their place: the owner may have appended a rule.
 func accept(c *nftables.Conn, name string, rules ...rule) error {
 	accepting.Lock()
 	defer accepting.Unlock()

@@ -11,7 +11,7 @@ import (
 )
 
 // protection is a drop-in that leaves only deliberate ways to stop the unit, since that stops warren for good.
-// RefuseManualStart refuses restarts, too. Unlike RefuseManualStop it allows systemctl stop, and Remove in any release.
+// RefuseManualStart refuses restarts, too. Unlike RefuseManualStop it allows systemctl stop, and Remove.
 const protection = `# Written by warren. To restart the node, which keeps its tasks running: systemctl restart warren
 [Unit]
 RefuseManualStart=yes
@@ -19,13 +19,13 @@ IgnoreOnIsolate=yes
 Conflicts=rescue.target
 `
 
-// protectionFile is beside the transient unit, so systemd removes the two together. Anywhere else it would keep an
-// earlier release from starting the unit again.
+// protectionFile is beside the transient unit, so systemd removes the two together. Anywhere else it would keep the
+// unit from being started again.
 func (u *Unit) protectionFile() string {
 	return filepath.Join("/run/systemd/transient", u.name+".d", "50-warren.conf")
 }
 
-// protect applies the protection to the active unit, which an earlier release may have started. It cannot be among the
+// protect applies the protection to the active unit, unless it has it. It cannot be among the
 // unit's first properties, since systemd would refuse that start as well.
 func (u *Unit) protect(ctx context.Context, bus *dbus.Conn) error {
 	refuses, err := bus.GetUnitPropertyContext(ctx, u.name, "RefuseManualStart")

@@ -38,7 +38,7 @@ func OwnService(ctx context.Context) (own *Service, err error) {
 	return own, err
 }
 
-// isThisNode reports whether a process is this one, or the earlier release that guards it during an upgrade.
+// isThisNode reports whether a process is this one, or the program that guards it during an upgrade.
 func isThisNode(pid int) bool {
 	if pid != os.Getppid() {
 		return pid == os.Getpid()

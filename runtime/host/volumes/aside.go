@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/osfile"
 )
@@ -48,13 +47,6 @@ func (s *Snapshots) release(top string) error {
 // in front, and those that are damaged stay.
 func (f folders) takeSnapshots(from, id string) error {
 	paths, err := f.snapshotPaths(from)
-	// Release 0.2.5 could not finish an adoption that has left some of them behind, so they go by one rename if they can.
-	if !mayExist(f.find(snapshotsDir, id)) && !slices.ContainsFunc(paths, isUnsound) {
-		for _, dir := range f.each(snapshotsDir, from) {
-			err = errors.Join(err, osfile.IgnoreMissing(durable.Rename(dir, f.beside(dir, snapshotsDir, id))))
-		}
-		return err
-	}
 	for _, path := range slices.DeleteFunc(paths, isUnsound) {
 		name := filepath.Base(path)
 		if osfile.Exists(f.find(snapshotsDir, id, name)) {

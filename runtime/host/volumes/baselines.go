@@ -12,8 +12,7 @@ import (
 	"warren.io/warren/runtime/internal/volume/blocks"
 )
 
-// baselinesDir has a directory for the blocks.Tracker of each volume. Releases that would not watch its size remove it
-// at their start, because of its prefix.
+// baselinesDir has a directory for the blocks.Tracker of each volume. Despite its prefix, it outlasts a restart.
 const baselinesDir = removedPrefix + "baselines"
 
 // baselines keeps the clones by which captures find changes, for as long as they are worth their space.

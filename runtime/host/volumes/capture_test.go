@@ -1,9 +1,7 @@
 package volumes
 
 import (
-	"context"
 	"errors"
-	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -14,7 +12,6 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/volume/blocks"
-	"warren.io/warren/runtime/mirror"
 )
 
 func TestCaptureNoticesARestore(t *testing.T) {
@@ -46,41 +43,6 @@ func TestSnapshotPauseIsBounded(t *testing.T) {
 	_, err := s.Make(t.Context(), "db-7", host.Snapshot{Name: "b"}, nil)
 	if _, ok := errors.AsType[*blocks.PauseError](err); !ok {
 		t.Errorf("error = %v, want a PauseError", err)
-	}
-}
-
-// TestMoveBetweenReleases changes the release of either node between the passes of a move.
-func TestMoveBetweenReleases(t *testing.T) {
-	type releases struct{ oldSender, oldReceiver bool }
-	for _, passes := range [][]releases{{{}, {oldSender: true}, {}}, {{oldReceiver: true}, {}}} {
-		from, top := t.TempDir(), t.TempDir()
-		for i, r := range passes {
-			want := "abc"[:i+1]
-			if err := os.WriteFile(filepath.Join(from, "rows"), []byte(want), 0o600); err != nil {
-				t.Fatal(err)
-			}
-			p := movePass{top: top, last: i == len(passes)-1, progress: func(int64) {}}
-			p.dial = func() (io.ReadWriteCloser, error) {
-				near, far := net.Pipe()
-				go func() {
-					defer far.Close()
-					if r.oldSender {
-						mirror.Send(t.Context(), from, far)
-					} else {
-						sendPass(t.Context(), from, blocks.Tree{Dir: from}.Capture, far, &blocks.Sender{})
-					}
-				}()
-				return near, nil
-			}
-			run := p.run
-			if r.oldReceiver {
-				run = func(ctx context.Context) error { return p.connected(ctx, p.receiveMirror) }
-			}
-			err := run(t.Context())
-			if got, _ := os.ReadFile(filepath.Join(top, contentDir, "rows")); err != nil || string(got) != want {
-				t.Fatalf("pass %d of %+v: rows = %q, %v, want %q", i, passes, got, err, want)
-			}
-		}
 	}
 }
 

@@ -136,7 +136,7 @@ func TestEnforced(t *testing.T) {
 		t.Errorf("moved data: %+v", s)
 	}
 	refused("moved data", filepath.Join(there.env.path("db-9"), "sub", "a"), true)
-	// Data of an earlier release has no project yet: it gets one when it is adopted.
+	// Data that has no project yet gets one when it is adopted.
 	old := filepath.Join(KeptDataPath(dir, "old-3"), contentDir)
 	if err := errors.Join(os.MkdirAll(filepath.Join(old, "sub"), 0o700), os.WriteFile(filepath.Join(filepath.Dir(old), markFile), []byte("{}"), 0o600), put(filepath.Join(old, "sub", "b"), 1<<20)); err != nil {
 		t.Fatal(err)

@@ -15,7 +15,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/internal/osfile"
-	"warren.io/warren/runtime/internal/upgrade/guard"
 	"warren.io/warren/runtime/internal/volume/xfsimage"
 )
 
@@ -116,9 +115,6 @@ func (f folders) ensurePool(ctx context.Context) error {
 	defer poolMu.Unlock()
 	if err := f.poolObstacle(); err != nil || f.hasPool() {
 		return err
-	}
-	if err := guard.DirIn(filepath.Dir(f.dir)).Require(firstReleaseWithPool); err != nil {
-		return fmt.Errorf("create a pool: %w", err)
 	}
 	if err := f.createPool(ctx); err != nil {
 		return errors.Join(fmt.Errorf("create a pool: %w", err), f.removeStagedPool())

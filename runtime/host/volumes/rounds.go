@@ -207,7 +207,7 @@ func (k *standbys) setRoundOf(r round, request message) setRound {
 	with := setRound{number: request.Round, agreement: blocks.NewAgreement(len(r))}
 	with.set, with.members = custody.NextSet(request.Set, labels, request.Round)
 	if slices.ContainsFunc(r, func(p *part) bool { return p.offer.Round != request.Round }) {
-		with.set = 0 // a primary of 0.2.6 captures each volume at its own instant
+		with.set = 0 // a primary of the last release captures each volume at its own instant
 	}
 	return with
 }

@@ -188,7 +188,7 @@ func TestCopiesOfSeparateRoundsAreNoSet(t *testing.T) {
 
 func TestPrimaryWithoutSetsIsServed(t *testing.T) {
 	p := newSetPair(t)
-	p.n1.mesh.Store("n1", func(node string, conn net.Conn) { // as 0.2.6 does
+	p.n1.mesh.Store("n1", func(node string, conn net.Conn) { // as the last release does
 		defer conn.Close()
 		if m, err := readMessage(conn, 0); err == nil {
 			p.n1.standbys.sendCopy(t.Context(), node, message{Verb: m.Verb, Data: m.Data, Request: m.Request}, conn)

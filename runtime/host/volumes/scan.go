@@ -112,7 +112,8 @@ func (e *env) labelOf(id string) custody.Label {
 	return label
 }
 
-// labelText returns a label as the notes have it. round is that of a set, or 0. Release 0.2.6 reads the first two numbers.
+// labelText returns a label as the notes have it. round is that of a set, or 0.
+// The last release reads only the first two numbers.
 func labelText(l custody.Label, round int64) string {
 	text := fmt.Sprintf("%d %d", l.Turn, l.Time.Unix())
 	if l.Set == 0 && round == 0 {

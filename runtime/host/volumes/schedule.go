@@ -90,11 +90,6 @@ func lastBefore(all []snapshotRecord, t time.Time) (name string) {
 	return name
 }
 
-// OnChange does nothing.
-//
-// Deprecated: Reconcile returns the results.
-func (s *Snapshots) OnChange(func()) {}
-
 // Failures returns the number of failed scheduled snapshots since warren started, by the name of the volume.
 func (s *Snapshots) Failures() map[string]int {
 	s.mu.Lock()

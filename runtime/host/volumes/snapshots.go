@@ -61,7 +61,7 @@ type snapshotRecord struct {
 	host.Snapshot
 	// Inode is the inode of the data that a restore moves here. It shows whether an interrupted restore had exchanged the data.
 	Inode uint64 `json:"was,omitempty"`
-	// Number counts the scheduled snapshots of a volume, so that their order does not depend on the clock. Release 0.2 wrote none.
+	// Number counts the scheduled snapshots of a volume, so that their order does not depend on the clock. It may be 0.
 	Number int `json:"number,omitempty"`
 }
 

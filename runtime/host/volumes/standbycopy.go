@@ -95,7 +95,6 @@ type setRound struct {
 func (k *env) receiveCopy(ctx context.Context, v host.Volume, conn io.ReadWriter, memory *blocks.Memory, with setRound) (time.Time, error) {
 	replica, began := k.replica(v.ID()), time.Now()
 	replica.Memory = memory
-	replica.MayRollBack = v.Standby.MayRollBack
 	round, err := replica.Receive(ctx, conn, blocks.ReceiveOptions{
 		Background: v.Move != host.MoveFinish,
 		Agreement:  with.agreement,

@@ -65,7 +65,7 @@ type message struct {
 	Data    string          `json:"data,omitempty"` // the ID of the volume
 	Request standby.Request `json:"request,omitzero"`
 	// Set has the IDs of the volumes that are to be captured in one pause, and Round is another number each time.
-	// The offer repeats Round, unless its release captures each volume alone.
+	// The offer repeats Round, except from the last release, which captures each volume alone.
 	Set   []string `json:"set,omitempty"`
 	Round int64    `json:"round,omitempty"`
 

@@ -24,7 +24,7 @@ func (p movePass) replica() blocks.Replica {
 func (p movePass) run(ctx context.Context) error {
 	if !p.beganWithMirror() {
 		err := p.connected(ctx, p.receiveBlocks)
-		if !needsMirror(err) {
+		if !lacksRoom(err) {
 			return err
 		}
 		if err := p.replica().Forget(); err != nil {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/go-logr/logr"
 
-	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/store"
@@ -76,9 +75,7 @@ func TestCopies(t *testing.T) {
 }
 
 func TestRecords(t *testing.T) {
-	old := meta.New[v1.Node]("m2")
-	old.Status.Role, old.Status.Version = v1.RoleManager, "684ff0f"
-	s := memstore.New(old)
+	s := memstore.New()
 	r := &Records{Store: func() store.Store { return s }, Node: func() string { return "m1" }, Log: logr.Discard()}
 	image := host.Image{Name: "docker.io/library/web:1", Digest: "sha256:a"}
 	check := func(what string, want ...v1.ImageCopySpec) {
@@ -93,11 +90,6 @@ func TestRecords(t *testing.T) {
 		if err != nil || !slices.Equal(got, want) {
 			t.Errorf("%s: %+v, want %+v; %v", what, got, want, err)
 		}
-	}
-	r.Imported(t.Context(), []host.Image{image})
-	check("a manager is of the last release")
-	if _, err := s.Commit(t.Context(), store.Op{Verb: store.Delete, Key: old.Key(), Guard: store.Any}); err != nil {
-		t.Fatal(err)
 	}
 	pinned := image
 	pinned.Pinned = true

@@ -67,7 +67,7 @@ func newRepositories(t *testing.T, keep int) *repositories {
 	r.create(cluster)
 	for name := range r.disks {
 		n := meta.New[v1.Node](name)
-		n.Status.Role, n.Status.State, n.Status.Version = v1.RoleManager, v1.NodeReady, "0.2.1"
+		n.Status.Role, n.Status.State, n.Status.Version = v1.RoleManager, v1.NodeReady, meta.Release
 		r.create(n)
 	}
 	return r
@@ -196,7 +196,7 @@ func TestOnlyPushesOrderVersions(t *testing.T) {
 	r.check("web:0 web:2 web:3 web:4")
 }
 
-// An upgraded cluster keeps all versions. Once it has the setting, what was imported or pushed to release 0.2 still stays.
+// An upgraded cluster keeps all versions. Once it has the setting, what was imported, or has no record of its push, still stays.
 func TestUpgradeDeletesNothing(t *testing.T) {
 	r := newRepositories(t, 0)
 	r.deploy("web:3")

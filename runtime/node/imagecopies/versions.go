@@ -18,7 +18,7 @@ import (
 )
 
 // annotationPushed on an ImageCopy has the repository to which the image was pushed. Only such images count as versions, so none that was
-// imported, or pushed to an earlier release, is ever deleted as an old one. A field would be refused beside a manager of 0.2.
+// imported is ever deleted as an old one.
 // annotationPushedAt has the revision of the store at the last push: a pin changes that of the record, too.
 const annotationPushed, annotationPushedAt = "images.warren.io/pushed", "images.warren.io/pushed-at"
 

@@ -14,7 +14,7 @@ import (
 // That is done below the protocol of registries: with Content-Encoding, ranges would count compressed bytes.
 
 const (
-	// compressHeader asks for zstd. A node of 0.2.5 ignores it.
+	// compressHeader asks for zstd.
 	compressHeader = "Warren-Compress"
 	// plainLengthHeader marks an answer in zstd, and has its size without compression.
 	plainLengthHeader = "Warren-Plain-Length"

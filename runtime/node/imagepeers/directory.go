@@ -40,11 +40,6 @@ func (d Directory) Locate(ctx context.Context, node, image string) (*rpc.LocateI
 	if len(q.routes) == 0 {
 		return found, nil
 	}
-	for _, r := range q.routes {
-		if r.Address != "" && len(found.Addresses) < maxNodes {
-			found.Addresses = append(found.Addresses, r.Address)
-		}
-	}
 	keys, _, err := d.Peers.keys()
 	if err == nil {
 		found.Permit, err = keys.SignPermit(node, image)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
@@ -46,8 +47,8 @@ func TestWhoFetches(t *testing.T) {
 	}
 	for node, want := range map[string][]string{"big": nil, "big2": {"10.0.0.2:7073"}, "small": nil, "small2": {"10.0.0.4:7073"}} {
 		found, err := Directory{Store: s, Peers: p}.Locate(t.Context(), node, digest)
-		if err != nil || !slices.Equal(found.GetAddresses(), want) {
-			t.Errorf("%s is sent to %q, want %q; %v", node, found.GetAddresses(), want, err)
+		if err != nil || !slices.Equal(meshAddresses(found), want) {
+			t.Errorf("%s is sent to %q, want %q; %v", node, meshAddresses(found), want, err)
 		}
 	}
 }
@@ -79,9 +80,9 @@ func TestWhoHasVariants(t *testing.T) {
 	}
 	for node, want := range map[string][]string{"arm10": {"10.0.0.9:7073", "10.0.0.1:7073", "10.0.0.2:7073"}, "m2": {"10.0.0.1:7073"}} {
 		found, err := Directory{Store: s, Peers: p}.Locate(t.Context(), node, digest)
-		got := found.GetAddresses()[:len(want)]
+		got := meshAddresses(found)[:len(want)]
 		if slices.Sort(got[min(1, len(got)):]); err != nil || !slices.Equal(got, want) {
-			t.Errorf("%s is sent to %q, want %q first; %v", node, found.GetAddresses(), want, err)
+			t.Errorf("%s is sent to %q, want %q first; %v", node, meshAddresses(found), want, err)
 		}
 	}
 }
@@ -105,4 +106,14 @@ func TestSilence(t *testing.T) {
 			t.Errorf("%v after %s", err, time.Since(since))
 		}
 	})
+}
+
+// meshAddresses returns the routes of an answer that lead through the mesh.
+func meshAddresses(found *rpc.LocateImageResponse) (all []string) {
+	for _, p := range found.GetPeers() {
+		if p.GetAddress() != "" {
+			all = append(all, p.GetAddress())
+		}
+	}
+	return all
 }

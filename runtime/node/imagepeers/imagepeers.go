@@ -224,11 +224,6 @@ func (p *Peers) Find(ctx context.Context, image string) (all []registry.Peer) {
 		}
 		from = found.Source(image)
 	}
-	if len(from.Peers) == 0 { // the manager may run release 0.2
-		for _, address := range from.Addresses {
-			from.Peers = append(from.Peers, host.ImagePeer{Address: address})
-		}
-	}
 	for _, route := range from.Peers {
 		peer := registry.Peer{ImagePeer: route, Client: clients.direct, Header: http.Header{permitHeader: {from.Permit}, imageHeader: {from.Image}}}
 		if route.Compress {

@@ -69,7 +69,8 @@ func newPeers(t *testing.T) *Peers {
 	t.Cleanup(func() { _ = s.Close() })
 	p.Locate = func(_ context.Context, image string) (*rpc.LocateImageResponse, error) {
 		permit, err := node.SignPermit("m", image)
-		return &rpc.LocateImageResponse{Addresses: []string{l.Addr().String()}, Permit: permit}, err
+		peers := rpc.ToImagePeers([]host.ImagePeer{{Address: l.Addr().String()}})
+		return &rpc.LocateImageResponse{Peers: peers, Permit: permit}, err
 	}
 	return p
 }
@@ -96,7 +97,7 @@ func get(t *testing.T, p registry.Peer, path, bytes string) (int, string, http.H
 	return answer.StatusCode, string(body), answer.Header
 }
 
-// TestStandInGoesOnlyToNodesThatAsk: a node of 0.2.5 would take it for a damaged layer.
+// TestStandInGoesOnlyToNodesThatAsk: a plain request would take it for a damaged layer.
 func TestStandInGoesOnlyToNodesThatAsk(t *testing.T) {
 	const path = "/v2/web/blobs/sha256:recompressed"
 	peer := newPeers(t).Find(t.Context(), digest)[0]
@@ -196,7 +197,7 @@ func TestLocate(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := slices.Sorted(slices.Values(found.GetAddresses())); !slices.Equal(got, x.want) {
+		if got := slices.Sorted(slices.Values(meshAddresses(found))); !slices.Equal(got, x.want) {
 			t.Errorf("%s for %s: at %q, want %q", x.image, x.node, got, x.want)
 		}
 		if node, _, _ := p.keys(); x.want != nil && node.CheckPermit(found.GetPermit(), x.node, x.image) != nil {

@@ -125,17 +125,6 @@ func HeldMemory(group string) (bytes int64, kills int, ok bool) {
 	return resident + swapped, int(readKeyedInts(dir, events)["oom_kill"]), ok
 }
 
-// AnonymousMemory returns the private memory of a group's processes, also of those that are exiting, without tmpfs and
-// shared segments. It returns 0 on a kernel without the memory controller.
-func AnonymousMemory(group string) int64 {
-	root, unified := controllerRoot("memory")
-	stat := readKeyedInts(filepath.Join(root, group), "memory.stat")
-	if unified {
-		return stat["anon"]
-	}
-	return stat["total_rss"]
-}
-
 // Threads returns the number of processes and threads in a group, or 0 if the kernel does not count them.
 func Threads(group string) int64 {
 	root, _ := controllerRoot("pids")

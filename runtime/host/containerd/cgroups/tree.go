@@ -11,7 +11,7 @@ import (
 // Tree has the control groups of a node's tasks. They are below a group that the init system has delegated to the node, or at the top.
 type Tree struct {
 	parent string // of all tasks
-	top    string // of tasks that an earlier release started, until their next start
+	top    string // of tasks that were started without a delegated group, until their next start
 	mu     sync.Mutex
 	atTop  map[string]bool
 }

@@ -61,8 +61,7 @@ type binding struct {
 	source string // see Plugged.Sources
 }
 
-// bindings reads from the variables of Inject what a container was given. They are the last of its environment, also
-// in containers of earlier releases.
+// bindings reads from the variables of Inject what a container was given. They are the last of its environment.
 func (c Container) bindings() (all []binding) {
 	requests := specificFirst(c.Requests)
 	var kinds []string

@@ -203,7 +203,7 @@ func TestShare(t *testing.T) {
 	}
 }
 
-// A Compose task that an earlier release has started shares its device without a restart.
+// A running Compose task begins to share its device without a restart.
 func TestShareAfterUpgrade(t *testing.T) {
 	b := newBench(t, "tty*")
 	b.plug("tty0", null)

@@ -57,7 +57,7 @@ type substitution struct {
 	progress *registry.Pull // may be nil
 	exact    bool           // a stand-in will do only if the layer itself is not to be had
 
-	isRelease atomic.Bool // nodes of earlier releases need its very blobs
+	isRelease atomic.Bool // nodes take no stand-ins for it, so they need its very blobs from each other
 	configs   sync.Map    // the digests of those that were fetched ahead
 }
 

@@ -6,11 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/containerd/containerd/v2/core/images"
-	"github.com/containerd/containerd/v2/pkg/labels"
 	"github.com/containerd/errdefs"
 
 	v1 "warren.io/warren/apis/v1"
@@ -91,20 +89,6 @@ func (s *Store) cached(ctx context.Context, name, last string) (_ Choice, ok boo
 		return Choice{PeersOnly: true}, true
 	}
 	return Choice{}, false
-}
-
-// imported reports whether an image was pushed or imported on this node. Release 0.1 noted no source, but containerd marks what it pulls.
-func (s *Store) imported(ctx context.Context, img images.Image) bool {
-	if source := img.Labels[labelSource]; source != "" {
-		return source == host.FromArchive || source == host.FromPush
-	}
-	info, err := s.client.ContentStore().Info(ctx, img.Target.Digest)
-	for label := range info.Labels {
-		if strings.HasPrefix(label, labels.LabelDistributionSource) {
-			return false
-		}
-	}
-	return err == nil
 }
 
 // Resolve returns what a tag means in its registry now.

@@ -18,12 +18,6 @@ import (
 // cachedVersions is how many unused images of a repository stay of those that were fetched for tasks.
 const cachedVersions = 10
 
-// isCached also checks the source, since release 0.2.1 leaves the label on a name that it gives to an import.
-func isCached(img images.Image) bool {
-	source := img.Labels[labelSource]
-	return img.Labels[labelCached] != "" && (source == host.FromNode || source == host.FromRegistry)
-}
-
 // requested describes an image that a user or manager wants to have here, and which so is no longer merely cached.
 func (c *catalog) requested(ctx context.Context, img images.Image) (host.Image, error) {
 	if img.Labels[labelCached] != "" {
@@ -197,7 +191,7 @@ func (s *serials) assign(ctx context.Context, store images.Store, labels map[str
 	return nil
 }
 
-// serialOf returns 0 for a name that an earlier release has created.
+// serialOf returns 0 for a name without a serial number, which thus counts as the oldest.
 func serialOf(img images.Image) int {
 	serial, _ := strconv.Atoi(img.Labels[labelSerial])
 	return serial

@@ -18,7 +18,7 @@ import (
 // The deltas to an image are the layers of a manifest of their own, the delta index. Its tag follows from the image's
 // digest, as that of a signature by cosign does, since many registries lack the API for referrers.
 //
-// A delta between tar archives names diff IDs. No node of 0.2.5 looks for those, unless they are the digests of blobs.
+// A delta between tar archives names diff IDs.
 const (
 	annotationLayer = "io.warren.delta.layer" // on a delta: the digest of its result
 	annotationBase  = "io.warren.delta.base"  // on a delta: the digest of the layer that it needs
@@ -26,8 +26,6 @@ const (
 	// tells a node whether a delta is missing because it would save too little.
 	annotationFrom    = "io.warren.delta.from"
 	annotationHistory = "io.warren.delta.history" // on the layer of an index that is no delta, but a history
-	// annotationVersions is the history of release 0.2.5: the digests of the last images, the newest first.
-	annotationVersions = "io.warren.delta.versions"
 
 	deltaSuffix = ".delta"
 	// lastDeltaTag is a second tag of the index that was pushed last.

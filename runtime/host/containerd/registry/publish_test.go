@@ -372,19 +372,6 @@ func TestLostLayersAreReported(t *testing.T) {
 	}
 }
 
-func TestHistoryOfTheLastReleaseGoesOn(t *testing.T) {
-	p := newPipeline(t, harbor)
-	one, two := p.push(1, "shops"), p.push(2, "shops")
-	legacy := newManifest([]ocispec.Descriptor{p.put("any", ocispec.MediaTypeImageConfig, emptyConfig)})
-	p.put(deltaTag(two), legacy.MediaType, toJSON(legacy))
-	legacy.Annotations = map[string]string{annotationVersions: two.String() + " " + one.String()}
-	p.put(lastDeltaTag, legacy.MediaType, toJSON(legacy))
-	p.covers(p.build(3, "shops"), 1, 2)
-	if all, untagged := p.ours(); all != 3 || untagged > 0 {
-		t.Errorf("%d manifests are ours, and %d have no tag", all, untagged)
-	}
-}
-
 func TestOverlappingRunsAreBothRemembered(t *testing.T) {
 	p := newPipeline(t, harbor)
 	for build := 1; build <= 2; build++ {

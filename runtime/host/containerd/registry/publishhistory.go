@@ -35,20 +35,11 @@ func historyIn(index ocispec.Manifest) (blob ocispec.Descriptor, ok bool) {
 }
 
 // readHistory returns the history in an index, without what is malformed.
-func (p *publisher) readHistory(ctx context.Context, index ocispec.Manifest, image version) (past history, err error) {
+func (p *publisher) readHistory(ctx context.Context, index ocispec.Manifest) (past history, err error) {
 	if blob, ok := historyIn(index); ok {
 		if past, err = readJSON[history](ctx, p.fetcher, blob, maxManifest); err != nil {
 			return past, fmt.Errorf("read the history, which you can reset by deleting the tag %s: %w", lastDeltaTag, err)
 		}
-	}
-	// Release 0.2.5 noted no tags. Its last versions count for this series, and leave room for two of its tags.
-	for _, sum := range first(strings.Fields(index.Annotations[annotationVersions]), max(lastTags, p.Versions-2)) {
-		v, err := p.readVersion(ctx, p.repository+"@"+sum, nil)
-		if err != nil && !p.skips(sum, err) {
-			return past, err
-		}
-		v.Tag = image.Tag
-		past.Versions = append(past.Versions, v)
 	}
 	past.Versions = slices.DeleteFunc(past.Versions, func(v version) bool { return !v.isValid() })
 	past.Indexes = slices.DeleteFunc(past.Indexes, func(sum digest.Digest) bool { return sum.Validate() != nil })
@@ -64,7 +55,7 @@ func (v version) isValid() bool {
 
 // survey returns the history in an index, and the versions that are to follow it, beginning with the image.
 func (p *publisher) survey(ctx context.Context, index ocispec.Manifest, image version) (past history, next []version, _ error) {
-	past, err := p.readHistory(ctx, index, image)
+	past, err := p.readHistory(ctx, index)
 	if err != nil {
 		return past, nil, err
 	}
@@ -137,9 +128,6 @@ func (p *publisher) record(ctx context.Context, past history, known []version, r
 	if err := p.keepLayers(ctx, known); err != nil {
 		p.OnSkipped(fmt.Errorf("the registry may drop the layers from which the next version would get deltas: %w", err))
 	}
-	if _, isLegacy := last.Annotations[annotationVersions]; isLegacy {
-		_ = p.deleteManifest(ctx, last.digest) // it is the last one that 0.2.5 leaves behind
-	}
 	if err := p.prune(ctx, replaced, pushed, past.Indexes, next.Indexes); err != nil {
 		p.OnSkipped(fmt.Errorf("cannot delete a manifest of deltas that is no longer needed: %w", err))
 	}
@@ -187,7 +175,7 @@ func (p *publisher) prune(ctx context.Context, replaced index, pushed digest.Dig
 	}
 	var err error
 	for _, old := range obsolete {
-		// Without a history, it may be a user's image, or an index of 0.2.5 that several images share.
+		// Without a history, it may be a user's image, or an index that several images share.
 		if _, isOwn := historyIn(old.Manifest); isOwn && old.digest != pushed {
 			err = cmp.Or(err, p.deleteManifest(ctx, old.digest))
 		}

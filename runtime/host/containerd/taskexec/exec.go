@@ -241,9 +241,6 @@ func execError(err error, command string) error {
 	if _, short, found := strings.Cut(text, "exec failed: "); found {
 		text = short
 	}
-	if strings.Contains(text, " /tmp/runc-process") || strings.Contains(text, " /tmp/pty") {
-		text += "; restart the task, since those that release 0.2.4 or earlier has started need /tmp"
-	}
 	return fmt.Errorf("start process: %s", text)
 }
 

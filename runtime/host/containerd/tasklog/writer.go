@@ -6,7 +6,7 @@
 // current.log; full files move to 1.log, 2.log and so on.
 //
 // The tags U and C mark previews of an unfinished line: U has its beginning, and C what has come since. The next F or P
-// record of the stream repeats their text, so a reader may skip them, as those before release 0.2.6 do.
+// record of the stream repeats their text, so a reader may skip them.
 package tasklog
 
 import (

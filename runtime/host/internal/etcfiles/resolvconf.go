@@ -37,7 +37,7 @@ type dnsSettings struct {
 	v1.DNS
 	HostNetwork bool `json:"hostNetwork,omitempty"`
 	// Written has the contents that the node may have left in the file. Any other is the task's.
-	// It is nil for a new file, and for the read-only one of an earlier release.
+	// While it is nil, the task cannot have written the file.
 	Written []string `json:"written,omitempty"`
 }
 

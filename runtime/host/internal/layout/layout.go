@@ -21,7 +21,7 @@ type Paths struct {
 	Tasks, Commands, Secrets          string // in RUN_DIR
 	BinCopies                         string // in RUN_DIR
 	Socket, ShimSockets               string
-	SharedSockets                     string // of shared shims; release 0.2.1 would remove them from ShimSockets
+	SharedSockets                     string // of shared shims
 	ShortRun                          string // has the sockets if RUN_DIR is too long for them
 }
 

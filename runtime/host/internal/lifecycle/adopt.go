@@ -29,7 +29,7 @@ type Found struct {
 
 // Adopt continues the lifecycle of a container that has only its Name, its stored Record and the PID, if it runs.
 func (c *Container) Adopt(f Found, now time.Time) {
-	// Early releases stored no boot, but a network goes when the machine does.
+	// A record need not name its boot, but a network goes when the machine does.
 	lostNetwork := !f.HasNetwork && !c.HostNetwork && c.Result != host.Failed
 	c.Cold = lostNetwork || c.Boot != "" && c.Boot != f.Boot
 	c.stage, c.leftovers, c.urgent = running, true, []Action{{Verb: Adopt}}

@@ -183,11 +183,6 @@ func (v *Supervisor) ReconcileSnapshots(ctx context.Context, jobs []host.Snapsho
 	return v.snapshots.Reconcile(ctx, jobs)
 }
 
-// WatchSnapshots does nothing.
-//
-// Deprecated: ReconcileSnapshots returns the results.
-func (v *Supervisor) WatchSnapshots(func()) {}
-
 // SnapshotFailures returns how many scheduled snapshots have failed, by volume.
 func (v *Supervisor) SnapshotFailures() map[string]int { return v.snapshots.Failures() }
 

@@ -10,8 +10,6 @@ import (
 	"warren.io/warren/runtime/host/nftables/nft"
 )
 
-// outsideChain must not have the name that it has in 0.2.4, so that it is created after the chain that uses it.
-// Earlier releases delete unknown chains in the order of their creation.
 const outsideChain = "other-machines"
 
 // fromOutside matches the connections of other machines.

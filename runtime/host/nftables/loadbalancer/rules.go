@@ -110,8 +110,6 @@ func (p networkConfig) refuseUnknown(way expr.Any) [][]expr.Any {
 
 // chains returns the chains that select a slot. Slot 0 is tried last: it exists for every frontend, even if another processor changes the number
 // of slots and the map between the two lookups.
-//
-// The chain that uses the others comes first: a release that does not know them deletes them in this order.
 func (s *scope) chains() []chain {
 	front, _ := s.load()
 	pick := func(slot []expr.Any) []expr.Any { return join(slot, s.dnatToSlot()) }
@@ -209,6 +207,24 @@ func (p networkConfig) install(c *nftables.Conn, have map[string]*nftables.Set, 
 	}
 	if err := c.Flush(); err != nil {
 		return fmt.Errorf("build rules: %w", err)
+	}
+	return nil
+}
+
+// deleteStaleChains deletes the chains that are not among all, whose own rules are flushed already.
+func deleteStaleChains(c *nftables.Conn, all []chain) error {
+	have, err := c.ListChainsOfTableFamily(table.Family)
+	if err != nil {
+		return fmt.Errorf("list chains: %w", err)
+	}
+	stale := slices.DeleteFunc(have, func(old *nftables.Chain) bool {
+		return old.Table.Name != TableName || slices.ContainsFunc(all, func(n chain) bool { return n.Name == old.Name })
+	})
+	for _, old := range stale { // first, since one may jump to another
+		c.FlushChain(old)
+	}
+	for _, old := range stale {
+		c.DelChain(old)
 	}
 	return nil
 }

@@ -27,18 +27,13 @@ type scope struct {
 
 var (
 	onePort, allPorts, published = newScope("ports", true, true), newScope("all-ports", true, false), newScope("published", false, true)
-	// releasedScope has all frontends of 0.1 and 0.2. No rule uses it. It keeps slot 0 of each, since those releases install their rules before
-	// their elements, and would refuse connections in between after a downgrade.
-	releasedScope = &scope{address: true, port: true, slots: &nftables.Set{Table: table, Name: "slots", IsMap: true, Concatenation: true,
-		KeyType:  nftables.MustConcatSetType(nftables.TypeIPAddr, nftables.TypeInetProto, nftables.TypeInetService, nftables.TypeMark),
-		DataType: onePort.slots.DataType}}
 
 	// pingSet has the virtual IPs that have a backend, vacantSet the frontends for all ports that have none.
 	pingSet, vacantSet = newSet("pings", nftables.TypeIPAddr), newSet("vacant", nftables.TypeIPAddr)
 	// directSet has the backends of direct pools. Each address is paired with itself, because a rule cannot compare two fields of a packet.
 	directSet = newSet("direct", nftables.TypeIPAddr, nftables.TypeIPAddr)
 	sets      = slices.Concat(onePort.sets(), allPorts.sets(), published.sets(),
-		[]*nftables.Set{pingSet, vacantSet, directSet, gatewaySet, localhostSet, releasedScope.slots},
+		[]*nftables.Set{pingSet, vacantSet, directSet, gatewaySet, localhostSet},
 		[]*nftables.Set{onePortGate.obeying, onePortGate.bypassing, publishedGate.obeying, publishedGate.bypassing})
 	// dynamicSets are filled by the kernel.
 	dynamicSets = []*nftables.Set{refusedSet, passedSet}
@@ -138,9 +133,6 @@ func elementsBeyond(ways, others map[frontend]pool) elements {
 				continue
 			}
 			out[s.slots][string(binary.NativeEndian.AppendUint32(key, uint32(i)))] = s.value(t)
-			if i == 0 && s.port {
-				out[releasedScope.slots][string(append(releasedScope.key(f), 0, 0, 0, 0))] = s.value(t)
-			}
 		}
 		if f.isOpenAtGateway(w) {
 			out[gatewaySet][string(key)] = ""
@@ -174,7 +166,7 @@ func (e elements) pools() map[frontend]pool {
 		backend
 	}
 	out, seen := map[frontend]pool{}, map[pair]bool{}
-	for _, s := range []*scope{onePort, allPorts, published, releasedScope} {
+	for _, s := range []*scope{onePort, allPorts, published} {
 		for k, v := range e[s.slots] {
 			if f, t, ok := s.parse([]byte(k), []byte(v)); ok && !seen[pair{f, t}] {
 				seen[pair{f, t}] = true
@@ -276,7 +268,7 @@ func queueSets(c *nftables.Conn, have map[string]*nftables.Set) error {
 	return nil
 }
 
-// deleteStaleSets deletes the sets of another release. That takes a transaction after the one that replaces the rules: a packet that is
+// deleteStaleSets deletes the sets that no rule uses. That takes a transaction after the one that replaces the rules: a packet that is
 // amid the old rules must still find their elements.
 func deleteStaleSets(c *nftables.Conn, have map[string]*nftables.Set) error {
 	for name, old := range have {
@@ -285,7 +277,7 @@ func deleteStaleSets(c *nftables.Conn, have map[string]*nftables.Set) error {
 		}
 	}
 	if err := c.Flush(); err != nil {
-		return fmt.Errorf("delete sets of another release: %w", err)
+		return fmt.Errorf("delete unused sets: %w", err)
 	}
 	return nil
 }

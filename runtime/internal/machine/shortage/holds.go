@@ -30,8 +30,6 @@ type Eviction struct {
 	Tries int `json:"tries,omitempty"`
 	// Held is the sum of the holds before this one.
 	Held time.Duration `json:"held,omitempty"`
-	// Waits is from 0.2.3, where it made a hold endless. It has no effect.
-	Waits bool `json:"waits,omitempty"`
 
 	culprit, culpritService string
 }

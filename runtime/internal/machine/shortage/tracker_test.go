@@ -470,7 +470,6 @@ func TestEveryHoldEnds(t *testing.T) {
 		{"the second", &Eviction{Room: 64 * mebibyte, Hold: 20 * minute}, 20, 20, 80 * minute},
 		{"days of them", &Eviction{Room: 64 * mebibyte, Hold: day}, 0, 20, 4 * day},
 		{"a cheap one after days", &Eviction{Room: 64 * mebibyte, Hold: day, Held: 3 * day}, 31, 1, 30 * time.Hour},
-		{"a record of 0.2.3", &Eviction{Waits: true}, 31, 1, 4 * time.Second},
 	} {
 		f := facts{thresholds: thresholdsOf(v1.SharedDisk, 1<<32), resource: v1.SharedDisk, free: c.free * mebibyte}
 		if got := f.evict(user{Task: Task{Last: c.last}, gain: c.took * mebibyte}, nil).Hold; got != c.want {

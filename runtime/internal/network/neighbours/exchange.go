@@ -14,7 +14,7 @@ import (
 const TickInterval = 2 * time.Second
 
 const (
-	// maxAttempts is how often a message is sent without an answer. Earlier releases never give one.
+	// maxAttempts is how often a message is sent without an answer.
 	maxAttempts = 5
 	// renewTicks is the time between two renewals beyond the local network, for all such nodes together.
 	renewTicks = int(5 * time.Minute / TickInterval)

@@ -14,7 +14,7 @@ import (
 	"warren.io/warren/runtime/mirror"
 )
 
-// Greeting starts a round. It is as long as that of package mirror, so that a sender of either kind answers it.
+// Greeting starts a round. It is as long as that of package mirror, so that a sender can tell which one follows.
 const Greeting = "warren blocks version 1\r\n"
 
 // accepted is the byte with which a Sender answers the greeting.

@@ -110,7 +110,7 @@ func (r Replica) readIndex(l indexLog) (*Index, error) {
 	}
 	index, err := b.index()
 	if err == nil {
-		err = index.checkDigest(l.Digest, errDamaged)
+		err = index.checkStoredDigest(l.Digest)
 	}
 	if err != nil {
 		return nil, err

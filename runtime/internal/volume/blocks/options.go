@@ -38,7 +38,6 @@ type Options struct {
 	partial []*Entry                // files of an interrupted round, which the sink has besides the base
 	dropped func(file uint64) error // the sink will not need a file
 	limit   int64                   // of the index's memory at the sink; 0 for none
-	flat    bool                    // the sink needs Index.flatDigest
 	// frequent says that the next capture follows soon, and should not have to read any large file whole.
 	frequent bool
 	scrubbed period // whose groups are compared although they seem unchanged

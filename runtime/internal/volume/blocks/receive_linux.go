@@ -114,7 +114,7 @@ func greet(conn io.ReadWriter) error {
 		return err
 	}
 	if answer[0] != accepted {
-		return ErrProtocol
+		return errGreeting
 	}
 	return nil
 }
@@ -179,7 +179,9 @@ func (c *receiver) request(ctx context.Context) error {
 func (c *receiver) sendRequest(partial *Index) error {
 	c.round.At = time.Now()
 	request := appendText(appendText(nil, c.notes.Key[:]), c.notes.Index.Digest[:])
-	if err := c.out.put(frameRequest, appendNumbers(request, bit(c.Live), uint64(MemoryLimit()), bit(!c.MayRollBack))); err != nil {
+	const wantsChunkDigest = 1 // without it, the last release answers with another kind of digest
+	request = appendNumbers(request, bit(c.Live), uint64(MemoryLimit()), wantsChunkDigest)
+	if err := c.out.put(frameRequest, request); err != nil {
 		return err
 	}
 	return c.sendIndex(partial)
@@ -372,8 +374,8 @@ func (c *receiver) commit(ctx context.Context, next notes, digest Hash) error {
 	if err != nil {
 		return err
 	}
-	if err := index.checkDigest(digest, fmt.Errorf("%w: the index does not match its digest", errInvalid)); err != nil {
-		return err
+	if index.digest() != digest {
+		return fmt.Errorf("%w: the index does not match its digest", errInvalid)
 	}
 	if err := errors.Join(index.validate(), c.closeFiles()); err != nil {
 		return err

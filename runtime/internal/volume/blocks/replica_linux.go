@@ -25,8 +25,6 @@ type Replica struct {
 	Room func() int64
 	// Memory, if set, makes rounds cheaper, and lets them scrub the copy.
 	Memory *Memory
-	// MayRollBack keeps the notes such that release 0.2.2 can go on from them. Each round then hashes the whole index.
-	MayRollBack bool
 	// IsCommitted reports whether another replica of an Agreement has committed the round that a label is of.
 	// If it is nil, none has.
 	IsCommitted func(label string) (bool, error)
@@ -190,12 +188,8 @@ func (r Replica) prepare(ctx context.Context, urgent bool) (notes, error) {
 	if n.Tree, err = r.fingerprint(ctx); err != nil {
 		return n, err
 	}
-	digest, err := index.digestFor(r.MayRollBack)
-	if err != nil {
-		return n, err
-	}
 	n.Round++
-	if n.Index, err = r.writeIndex(indexLog{Number: n.Round}, &Index{}, index, digest); err != nil {
+	if n.Index, err = r.writeIndex(indexLog{Number: n.Round}, &Index{}, index, index.digest()); err != nil {
 		return n, err
 	}
 	n.Round++

@@ -180,11 +180,7 @@ func (c *receiver) scrub() error {
 	if index == c.base {
 		return nil
 	}
-	digest, err := index.digestFor(c.MayRollBack)
-	if err != nil {
-		return err
-	}
-	if c.notes.Index, err = c.writeIndex(c.notes.Index, c.base, index, digest); err != nil {
+	if c.notes.Index, err = c.writeIndex(c.notes.Index, c.base, index, index.digest()); err != nil {
 		return err
 	}
 	c.base = index

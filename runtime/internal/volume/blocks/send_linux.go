@@ -11,8 +11,7 @@ import (
 	"warren.io/warren/runtime/mirror"
 )
 
-// ErrProtocol means that the other side did not answer or send the Greeting.
-var ErrProtocol = errors.New("the other node runs a release of warren that cannot exchange changed blocks")
+var errGreeting = fmt.Errorf("%w in place of the greeting", errInvalid)
 
 // Sender serves the rounds of a Replica. It remembers the replica's index, so that the replica need only name it.
 // The zero value is ready for use.
@@ -39,7 +38,7 @@ func (s *Sender) send(ctx context.Context, conn io.ReadWriter, source Source) (R
 		return Result{}, err
 	}
 	if string(greeting) != Greeting {
-		return Result{}, ErrProtocol
+		return Result{}, errGreeting
 	}
 	if _, err := conn.Write([]byte{accepted}); err != nil {
 		return Result{}, err
@@ -62,7 +61,7 @@ func (s *Sender) send(ctx context.Context, conn io.ReadWriter, source Source) (R
 	result, err := source(ctx, o)
 	digest := base
 	if err == nil && result.Index != o.Base {
-		digest, err = result.Index.digestFor(o.flat)
+		digest = result.Index.digest()
 	}
 	if err != nil {
 		s.remember(o.Key, map[Hash]*Index{base: o.Base})
@@ -108,11 +107,6 @@ func (s *Sender) readRequest(in *frameReader, out *frameWriter) (o Options, base
 	base = parseHash(m)
 	o.live = m.Number() != 0
 	o.limit = int64(m.Number())
-	if len(m.Left) == 0 {
-		o.flat, o.Overhead = true, flatOverhead
-	} else {
-		o.flat = m.Number() == 0
-	}
 	if kind != frameRequest || m.Err != nil {
 		return o, base, errInvalid
 	}

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"flag"
-	"fmt"
 	"io"
 	"math/rand/v2"
 	"os"
@@ -57,7 +56,10 @@ func transmit(t *testing.T, from, to, base *Index) *Index {
 	}()
 	got, err := readDelta(&frameReader{in: bufio.NewReader(r)}, base)
 	check(t, err)
-	check(t, errors.Join(got.checkDigest(to.digest(), errInvalid), got.validate()))
+	check(t, got.validate())
+	if got.digest() != to.digest() {
+		t.Fatal("the index has arrived with another digest")
+	}
 	return got
 }
 
@@ -99,7 +101,6 @@ func TestSpilledRoundsEqualTheirSource(t *testing.T) {
 		for range 4 {
 			s.changeFile(p.path("table"))
 		}
-		p.replica.MayRollBack = s.IntN(2) == 0
 		p.sync()
 	}
 }
@@ -159,22 +160,5 @@ func TestLostHashesAreFetchedAgain(t *testing.T) {
 	}
 	if r := p.sync(); r.Sent != Size {
 		t.Errorf("sent %d bytes, want one block", r.Sent)
-	}
-}
-
-func TestFlatDigestIsThatOfRelease022(t *testing.T) {
-	const want = "2b7abb9e1e0694a8bf6ab5d93a2e78f4e4c5d55fd16f9c3c8645a72aa5fba6a8"
-	index, err := madeUpIndex(1000)
-	check(t, err)
-	if got, err := index.flatDigest(); err != nil || fmt.Sprintf("%x", got) != want {
-		t.Errorf("digest = %x, %v, want %s", got, err, want)
-	}
-	p := newPair(t, memoryDir(t), memoryDir(t))
-	p.replica.MayRollBack, p.replica.Memory = true, &Memory{}
-	check(t, writeAt(p.path("table"), noise(1, Size), 0))
-	p.sync()
-	n, _ := p.replica.readNotes()
-	if flat, _ := p.replica.Memory.index.flatDigest(); n.Index.Digest != flat {
-		t.Errorf("the notes have the digest %x, want %x", n.Index.Digest, flat)
 	}
 }

@@ -11,8 +11,8 @@ import (
 
 // The stages of a node whose volume is elsewhere.
 
-// The names of kept data end in these. Partial data is what releases up to 0.2.6 have left of data that had to make room.
-const DivergedSuffix, PartialSuffix = "-diverged", "-partial"
+// DivergedSuffix ends the name of data that a node has put aside.
+const DivergedSuffix = "-diverged"
 
 // refuseLaterCopy protects a copy that was sealed in a turn which the node has forgotten. The volume may be here by now.
 func refuseLaterCopy(s *state) Step {

@@ -163,8 +163,7 @@ func (s *state) findAdopted() (_ Place, _ Dir, ok bool) {
 		return Place{Kind: Own, ID: id}, s.Others[id].Own, true
 	}
 	later := slices.DeleteFunc(named(s.Listing.Kept, s.v.Name), func(other string) bool {
-		m := s.Others[other].Kept.Mark
-		return m.Adopted != id && v1.DataID(m.Volume, m.UID) != id // 0.2 left the mark as it was
+		return !s.Others[other].Kept.Mark.hasAdopted(id)
 	})
 	if len(later) != 1 {
 		return Place{}, Dir{}, false

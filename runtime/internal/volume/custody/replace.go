@@ -31,7 +31,7 @@ func takeWantedCopy(s *state) Step {
 		mark.Volume, mark.UID = v1.ParseDataID(id)
 		return s.once(Action{Verb: Verify, At: at}, writeMark(at, mark)).or(toStray)
 	}
-	if h.Copy.HasMark { // 0.2.5 removes the label before the rename
+	if h.hasCopyHalfAdopted() {
 		return toStray
 	}
 	return Step{}

@@ -84,7 +84,7 @@ func (p *Primary) Timeout(now time.Duration) time.Duration {
 }
 
 // isLeftToStandby reports whether a delegation keeps the managers from granting a lease. They have to show the
-// revocation itself: a manager of 0.2.3 hides the field, whatever is stored.
+// revocation itself: if they show nothing, the delegation may still be on its way to them.
 func isLeftToStandby(r Request, w v1.StandbyWriter) bool {
 	if r.Delegation < 0 {
 		return r.Delegation != w.Delegation

@@ -16,14 +16,14 @@ func TestManagersWaitForTheRevocation(t *testing.T) {
 		own, onRecord int64
 		want          Verdict
 	}{
-		"never delegated":              {0, 0, Granted},
-		"delegation on its way":        {5, 0, Deferred},
-		"delegated":                    {5, 5, Deferred},
-		"revocation on its way":        {-5, 5, Deferred},
-		"an earlier revocation":        {-5, -4, Deferred},
-		"hidden by a manager of 0.2.3": {-5, 0, Deferred},
-		"left by an earlier process":   {0, 5, Deferred},
-		"revoked":                      {-5, -5, Granted},
+		"never delegated":            {0, 0, Granted},
+		"delegation on its way":      {5, 0, Deferred},
+		"delegated":                  {5, 5, Deferred},
+		"revocation on its way":      {-5, 5, Deferred},
+		"an earlier revocation":      {-5, -4, Deferred},
+		"both on their way":          {-5, 0, Deferred},
+		"left by an earlier process": {0, 5, Deferred},
+		"revoked":                    {-5, -5, Granted},
 	} {
 		v := meta.New[v1.Volume]("db")
 		v.Metadata.UID, v.Status.Node, v.Status.Standby.Writer.Delegation = 7, "n1", c.onRecord
@@ -49,7 +49,7 @@ func TestDelegationFollowsTheStandby(t *testing.T) {
 	}
 	first := p.Request(0)
 	view.Lease = shortLease
-	answer(first, Granted, 0, 0) // it has not heard yet that the managers know delegations
+	answer(first, Granted, 0, 0) // it has not heard yet how long a lease is
 	answer(first, Granted, 0, 101)
 	answer(first, Unknown, 0, 101) // late
 	answer(p.Request(0), Unknown, 0, -101)
@@ -72,8 +72,8 @@ func TestWhenTheLastLeaseEnds(t *testing.T) {
 		"delegated":                   {5, 5, host.MoveFailOver, granted + v1.LeaseWait(shortLease)},
 		"revoked":                     {-5, 5, host.MoveFailOver, seen + full},
 		"revoked and delegated again": {6, 6, host.MoveFailOver, seen + full},
-		"primary downgraded to 0.2.3": {5, 0, host.MoveFailOver, seen + full},
-		"manager downgraded to 0.2.3": {0, 5, host.MoveFailOver, seen + full},
+		"not offered by the primary":  {5, 0, host.MoveFailOver, seen + full},
+		"not on record":               {0, 5, host.MoveFailOver, seen + full},
 		"promotion":                   {5, 5, host.MovePromote, seen + full},
 	} {
 		var f Follower

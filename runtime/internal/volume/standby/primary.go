@@ -175,8 +175,7 @@ func (p *Primary) EndReplace(now time.Duration) { p.replacing, p.replacedAt = fa
 // IsOfReplacedData reports whether a copy of some time may lack the last restore or reset.
 func (p *Primary) IsOfReplacedData(at time.Duration) bool { return p.replacing || at < p.replacedAt }
 
-// announced returns Behind as others get it. Its sign carries Terms.Replaced, because managers and standbys of 0.2.2
-// hold back a failover for any number, but would drop another field.
+// announced returns Behind as others get it. Its sign carries Terms.Replaced: any number holds back a failover.
 func (p *Primary) announced() int64 {
 	p.behind = cmp.Or(p.behind, p.Terms.Excuse)
 	switch {
@@ -256,7 +255,7 @@ func (p *Primary) CaughtUp() bool { return p.hasCopy && p.behind == 0 && !p.Term
 // after the view was accepted.
 func (p *Primary) Report(view host.Standby, now time.Duration, unleased []string, checked bool) v1.StandbyWriter {
 	p.delegation.lease, p.delegation.every = view.Lease, view.Every
-	if view.Lease == 0 { // no revocation could be recorded, and the standby ignores the delegation
+	if view.Lease == 0 { // writers need no lease
 		p.delegation.number = 0
 	}
 	if !slices.Contains(p.restores, -view.Behind) {

@@ -37,7 +37,7 @@ func (m machine) choose(last home, isAlone bool) (netip.Addr, home) {
 		own = m.detected
 	case own.IsValid():
 		return own, home{last.link, own}
-	case m.linkOf(last.address) != "": // the card has joined a bridge, or an earlier release has recorded no link
+	case m.linkOf(last.address) != "": // the card has joined a bridge, or no link is recorded
 		own = last.address
 	case last.link == "":
 		own = m.detected

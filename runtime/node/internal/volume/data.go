@@ -94,8 +94,7 @@ func (d Data) Fetch(ctx context.Context, volume string) (io.ReadWriteCloser, err
 	return d.fetchFrom(ctx, volume, node)
 }
 
-// fetchFrom connects a manager to another node. Nobody can connect to a worker, so it is asked to open a connection. One of an earlier release
-// cannot do that.
+// fetchFrom connects a manager to another node. Nobody can connect to a worker, so it is asked to open a connection.
 func (d Data) fetchFrom(ctx context.Context, volume, node string) (io.ReadWriteCloser, error) {
 	if worker := d.Link.Conns.Tunnel(node); worker != nil {
 		if conn := d.awaitPush(ctx, worker, volume, node); conn != nil {

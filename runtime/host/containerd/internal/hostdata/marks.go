@@ -10,8 +10,6 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
-	"strings"
-	"sync"
 
 	"github.com/moby/sys/mountinfo"
 
@@ -105,56 +103,7 @@ func (p *Paths) rememberHostPath(name string) {
 
 func (p *Paths) hostPathMarks() string { return filepath.Join(p.DataDir, "host-paths") }
 
-// Init finds out whether tasks have run here under a release that made no marks. It has to be called before the host
-// makes bin, the directory of its programs.
-func (p *Paths) Init(bin string) { p.lacksHostPathMarks = p.predatesHostPathMarks(bin) }
-
-func (p *Paths) predatesHostPathMarks(bin string) bool {
-	if _, err := os.Stat(p.hostPathMarks()); err == nil {
-		return osfile.Exists(p.pendingHostPaths())
-	}
-	if _, err := os.Stat(bin); err == nil {
-		return true
-	}
-	_ = os.MkdirAll(p.hostPathMarks(), 0o700) // the next directory reports a disk that takes none
-	return false
-}
-
-// MarkEarlier records the host paths of the first desired tasks after an upgrade. Calls must not overlap.
-func (p *Paths) MarkEarlier(want map[string]*host.Task) {
-	if !p.lacksHostPathMarks {
-		return
-	}
-	p.lacksHostPathMarks = false
-	var names []string
-	for _, t := range want {
-		names = append(names, t.Template.DataPaths()...)
-	}
-	go p.markHostPaths(names) // nobody waits, since a disk on a server may never answer
-}
-
-// pendingHostPaths returns the file that lists the paths of an earlier release until all have their marks.
-func (p *Paths) pendingHostPaths() string { return p.hostPathMarks() + ".pending" }
-
-// markHostPaths prefers the paths of an interrupted start, since a task that has come later may wait for its data.
-func (p *Paths) markHostPaths(names []string) {
-	pending := p.pendingHostPaths()
-	if earlier, _ := readLines(pending); earlier != nil {
-		names = slices.DeleteFunc(earlier, func(name string) bool { return name == "" })
-	} else if err := durable.Write(pending, []byte(strings.Join(names, "\n"))); err != nil {
-		p.Log.Error(err, "cannot list the host paths of the earlier release")
-	}
-	// Also without host paths, or the next start would trust a task that waits for its data by then.
-	_ = os.MkdirAll(p.hostPathMarks(), 0o700)
-	var marking sync.WaitGroup
-	for _, name := range names {
-		marking.Go(func() { p.rememberHostPath(name) })
-	}
-	marking.Wait()
-	_ = os.Remove(pending) // or the next start marks them again
-}
-
-// RememberDisks records the disks of host paths that a task has opened before it was allowed to create them, as under release 0.2. Its
+// RememberDisks records the disks of host paths that a task has opened before it was allowed to create them. Its
 // next start may be after a reboot without the disk. Nobody waits for that, since a disk on a server may never answer.
 func (p *Paths) RememberDisks(old, t *host.Task) {
 	if t == nil || len(t.CreateHostPaths) == 0 || old != nil && slices.Equal(old.CreateHostPaths, t.CreateHostPaths) {

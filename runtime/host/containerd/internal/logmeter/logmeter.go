@@ -29,7 +29,7 @@ type Counts struct {
 	At      int64 // Unix time in nanoseconds
 }
 
-// Read returns zero if there are no counts, as with a shim of release 0.2.3.
+// Read returns zero if there are no counts.
 func Read(dir string) Counts {
 	var c Counts
 	data, _ := noatime.ReadFile(filepath.Join(dir, countsFile))

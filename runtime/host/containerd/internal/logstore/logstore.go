@@ -101,7 +101,7 @@ func (s *Store) SetOrigin(name string, uid int64, of host.LogOrigin) error {
 	return osfile.Replace(file, data, 0o640)
 }
 
-// readOrigin returns the origin of a log. If an earlier release or a power cut has left none, only the start is known.
+// readOrigin returns the origin of a log. If there is none, as after a power cut, only the start is known.
 func readOrigin(dir string) origin {
 	var o origin
 	if data, err := noatime.ReadFile(filepath.Join(dir, originFile)); err == nil && json.Unmarshal(data, &o) == nil {

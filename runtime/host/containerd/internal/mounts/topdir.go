@@ -66,7 +66,7 @@ func (d topDir) set(dir string) error {
 }
 
 // ownNew gives a new volume its owner and mode. It keeps those from the image where the change would lock the program
-// out, since Compose projects with such a directory have worked in earlier releases.
+// out.
 func ownNew(dir string, v host.Volume, usr writer) error {
 	if v.Owner == "" {
 		return nil

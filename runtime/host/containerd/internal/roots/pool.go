@@ -15,8 +15,7 @@ import (
 	"warren.io/warren/runtime/internal/nilmap"
 )
 
-// PooledPrefix begins the names of the snapshots in a Pool. They are named after no task, since release 0.2.2
-// deletes the files in the snapshot that has the name of an ended attempt.
+// PooledPrefix begins the names of the snapshots in a Pool. They are named after no task, since their holders change.
 const PooledPrefix = images.TaskPrefix + "root."
 
 // Pool passes root file systems from attempts that have ended to new ones of the same image. Making and removing

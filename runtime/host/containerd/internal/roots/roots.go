@@ -19,10 +19,10 @@ import (
 
 // Attempt is an attempt of a container that needs a root file system.
 type Attempt struct {
-	Container               string
-	UID                     int64
-	Number                  int
-	KeepFiles, HasDiskLimit bool
+	Container string
+	UID       int64
+	Number    int
+	KeepFiles bool
 }
 
 // Key names the root file system of an attempt that has one.
@@ -44,21 +44,18 @@ func (a Attempt) OwnKey() string {
 
 // Make returns an empty writable layer on the image, unless the task keeps that of an earlier attempt.
 func (p *Pool) Make(ctx context.Context, a Attempt, img *images.Image) ([]mount.Mount, error) {
-	// Release 0.2.2 enforces a disk limit only on a snapshot with the attempt's name.
-	if !a.KeepFiles && !a.HasDiskLimit {
+	if !a.KeepFiles {
 		return p.makePooledRoot(ctx, a, img.ChainID)
 	}
 	if err := p.removePooledRoot(ctx, a); err != nil {
 		return nil, err
 	}
 	s, key := p.snapshots(), a.OwnKey()
-	if a.KeepFiles {
-		switch kept, err := s.Stat(ctx, key); {
-		case err == nil && kept.Parent == img.ChainID:
-			return s.Mounts(ctx, key)
-		case err != nil && !errdefs.IsNotFound(err):
-			return nil, err
-		}
+	switch kept, err := s.Stat(ctx, key); {
+	case err == nil && kept.Parent == img.ChainID:
+		return s.Mounts(ctx, key)
+	case err != nil && !errdefs.IsNotFound(err):
+		return nil, err
 	}
 	mounts, err := s.Prepare(ctx, key, img.ChainID, images.GCRoot)
 	if !errdefs.IsAlreadyExists(err) {

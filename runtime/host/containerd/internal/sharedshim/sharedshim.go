@@ -4,7 +4,6 @@ package sharedshim
 const (
 	// Flag is the first argument of a shared shim, and is followed by the path of its socket.
 	// The shim inherits that socket as descriptor 3, and accepts new containers until its standard input ends.
-	// It has no -id, since release 0.2.1 kills a shim whose -id is not that of a task.
 	Flag = "-shared"
 
 	// Annotation has the socket of a container's shared shim. The labels of a task cannot set it.

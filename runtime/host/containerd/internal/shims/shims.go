@@ -257,7 +257,6 @@ func (s *Set) Bundles(task string) []string {
 	return []string{
 		filepath.Join(s.Paths.ContainerdState, runtime, s.Namespace, task),
 		filepath.Join(s.Paths.ContainerdState, embedded.WorkDirs, s.Namespace, task),
-		filepath.Join(s.Paths.ContainerdRoot, runtime, s.Namespace, task), // the working directory before 0.2.3
 	}
 }
 

@@ -57,7 +57,7 @@ func sameDigests(a, b []ocispec.Descriptor) bool {
 	return slices.EqualFunc(a, b, func(x, y ocispec.Descriptor) bool { return x.Digest == y.Digest })
 }
 
-// Rewrite stores an ordinary image that has some stand-ins as its layers, for an archive that any release can import.
+// Rewrite stores an ordinary image that has some stand-ins as its layers, for an archive that any program can import.
 // It has the same configuration and files as the target, and another digest. The context needs a lease.
 func (b Blobs) Rewrite(ctx context.Context, cs content.Store, target ocispec.Descriptor) (ocispec.Descriptor, error) {
 	doc, original, err := read(ctx, cs, target)

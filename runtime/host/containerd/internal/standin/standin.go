@@ -16,7 +16,7 @@ import (
 )
 
 // labelPrefix, before the digest of a layer, is the label of a manifest that names the layer's stand-in. To containerd
-// it is a reference, so earlier releases keep the blob, too.
+// it is a reference, so its garbage collection keeps the blob.
 const labelPrefix = "containerd.io/gc.ref.content.standin."
 
 // Blobs are stand-ins, by the digests of their layers.

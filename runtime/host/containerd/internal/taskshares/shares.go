@@ -240,7 +240,7 @@ func (u use) needsShare(want *host.Task, share host.Share) bool {
 	return u.adopted && slices.ContainsFunc(want.Template.Mounts, hasSource)
 }
 
-// silenceMessage begins with the share, by which clients of all releases find its events.
+// silenceMessage begins with the share, by which clients find its events.
 func silenceMessage(share host.Share) string {
 	effect := "reads and writes on it block until it answers"
 	if strings.HasPrefix(share.Source, "//") { // a client of SMB gives up after a while, unless it is told not to

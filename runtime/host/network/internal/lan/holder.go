@@ -95,7 +95,7 @@ func (h *holder) reconcile(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := checkNotWiFi(parent); err != nil { // release 0.2.4 has made the link, or the card has changed its mode
+	if err := checkNotWiFi(parent); err != nil { // the link may be adopted, or the card may have changed its mode
 		h.reportUnavailable(err, false)
 		return nil
 	}

@@ -143,9 +143,8 @@ var stories = map[string]story{
 	"a restored volume is not made a copy": {before: []dir{own(1, 0).marked(func(m *custody.Mark) { m.Step = 30 })}, goals: goals(rejoin),
 		refusal: "has restored", after: "own db-7=1 step:30"},
 
-	// Release 0.2.5 takes some steps in another order.
-	"0.2.5 has sealed a copy to keep it": {before: []dir{sealed(1, 0).whole(10)}, goals: goals(want(custody.Clear, 16, failedOver)),
+	"a copy was sealed to be kept": {before: []dir{sealed(1, 0).whole(10)}, goals: goals(want(custody.Clear, 16, failedOver)),
 		after: "kept db-diverged-15=1 was-copy"},
-	"0.2.5 has taken the label from a copy to adopt it": {before: []dir{sealed(1, 0).in(custody.Copy, earlier)},
+	"a copy has lost its label to be adopted": {before: []dir{sealed(1, 0).in(custody.Copy, earlier)},
 		goals: goals(want(custody.Replace, 6, step(v1.ActionAdopt, earlier))), after: "own db-7=1 step:30"},
 }

@@ -14,10 +14,12 @@ import (
 	"warren.io/warren/runtime/mirror"
 )
 
-// needsMirror reports whether a move has to continue with the protocol of release 0.2.1, which is package mirror's.
-// That keeps no index in memory and no journal on disk, so it also moves the volumes that have no room for these.
-func needsMirror(err error) bool {
-	return errors.Is(err, blocks.ErrProtocol) || errors.Is(err, blocks.ErrTooLarge) || errors.Is(err, unix.ENOSPC)
+// A move that finds no room for the journal or the index of package blocks goes on with the protocol of package mirror.
+// That is slower, but writes the copy in place and keeps no index in memory, so any volume moves where it fits.
+
+// lacksRoom reports whether a pass has failed for lack of disk space or memory, on either node.
+func lacksRoom(err error) bool {
+	return errors.Is(err, blocks.ErrTooLarge) || errors.Is(err, unix.ENOSPC)
 }
 
 // beganWithMirror reports whether the notes are mirror's. A change of protocol would read the whole copy again.
