@@ -28,8 +28,6 @@ func (r *run) updateOrders() {
 func (r *run) orderFor(n *v1.Node) v1.UpgradeOrder {
 	order := n.Status.UpgradeOrder
 	switch {
-	case v1.Lacks(n, v1.FeatureSelfUpgrade):
-		return v1.UpgradeOrder{}
 	case isConfirming(n): // whatever has become of the Upgrade: the other nodes can no longer go back
 		return order
 	case r.status.Phase == v1.UpgradeConfirmed && r.hasPassed(n):
@@ -148,9 +146,6 @@ func (r *run) awaitTurn(n *v1.Node) v1.UpgradeWait {
 func (r *run) awaitProgram(nodes []*v1.Node) (wait v1.UpgradeWait) {
 	for _, n := range nodes {
 		switch {
-		case v1.Lacks(n, v1.FeatureSelfUpgrade):
-			return waitFor(v1.UpgradeWaitRefused, n, "runs %s, which cannot upgrade itself; install the package there",
-				n.Status.Version)
 		case r.stateOf(n) == v1.UpgradeRefused:
 			return waitFor(v1.UpgradeWaitRefused, n, "cannot run %s: %s", r.status.Version, n.Status.Upgrade.Message)
 		case wait.Reason != "", r.isStaged(n):

@@ -11,6 +11,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy/health"
+	"warren.io/warren/runtime/policy/skew"
 )
 
 // Controller has a single work item, since nodes may have to go back when there is no Upgrade any more.
@@ -61,9 +62,6 @@ type run struct {
 // Reconcile implements control.Controller.
 func (c Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (control.Result, error) {
 	r := &run{Controller: c, tx: tx, nodes: control.List[v1.Node](tx)}
-	if v1.ManagerLacking(r.nodes, v1.FeatureSelfUpgrade) != nil {
-		return control.Result{}, nil
-	}
 	slices.SortStableFunc(r.nodes, func(a, b *v1.Node) int { return c.rank(a) - c.rank(b) })
 	u, declared := control.Get[v1.Upgrade](tx, v1.UpgradeName)
 	if !declared {
@@ -213,6 +211,9 @@ func waitFor(reason v1.UpgradeWaitReason, n *v1.Node, format string, args ...any
 func awaitReturn(n *v1.Node, then string) v1.UpgradeWait {
 	if n == nil {
 		return v1.UpgradeWait{}
+	}
+	if err := skew.CheckNode(n); err != nil { // it would get no order
+		return v1.UpgradeWait{Reason: v1.UpgradeWaitNodeAway, Node: n.Metadata.Name, Message: err.Error()}
 	}
 	return waitFor(v1.UpgradeWaitNodeAway, n, "is away, and %s when it returns", then)
 }

@@ -93,7 +93,6 @@ func TestHolds(t *testing.T) {
 	for state, hold := range map[string]func(*site){
 		"Download m1":  func(s *site) { s.answers["m1 Fetch"] = v1.UpgradeFetching },
 		"Refused m1":   func(s *site) { s.answers["m1 Fetch"] = v1.UpgradeRefused },
-		"Refused w1":   func(s *site) { s.node("w1").Status.Version = "0.2.1" },
 		"Paused":       func(s *site) { s.upgrade.Spec.Paused = true },
 		"Unhealthy":    func(s *site) { s.others = append(s.others, service) },
 		"Unhealthy w1": func(s *site) { s.node("w1").Status.State = v1.NodeSuspect },
@@ -169,6 +168,17 @@ func TestAbsentNodesFollow(t *testing.T) {
 	s.expect("", "Confirmed")
 	if st := s.upgrade.Status; st.Failure.Node != "w1" || st.Upgraded != 2 {
 		t.Errorf("status = %+v, want a failure on w1 and two upgraded nodes", st)
+	}
+}
+
+func TestOldNodeIsNotPromisedToFollow(t *testing.T) {
+	s := newSite(t, "m1", "w1")
+	s.node("w1").Status.Version, s.node("w1").Status.State = "0.2.1", v1.NodeDown
+	s.settle()
+	s.request(v1.AnnotationUpgradeConfirm)
+	s.expect("", "Confirmed NodeAway w1")
+	if got := s.upgrade.Status.Waiting.Message; !strings.Contains(got, "runs 0.2.1, which is too old") {
+		t.Errorf("it waits, because %s", got)
 	}
 }
 

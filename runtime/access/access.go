@@ -9,6 +9,7 @@
 //   - services.go finds the grant of a service whose task calls; serviceview.go holds it to that grant
 //   - dockersocket.go makes a viewer of a task that calls through its Docker socket
 //   - users.go and nodes.go tell from memory whether a certificate still belongs to a user or a node
+//   - releases.go keeps out nodes that are too old
 //   - credentials.go does the same for the credentials of programs
 //   - metrics.go says who reads which metrics, and holds a credential with the role metrics to them
 //   - signon.go gives those who have come by single sign-on the rights of their groups, until their session ends
@@ -36,6 +37,7 @@ type Caller struct {
 	User    bool              // a person who has logged in, not the first manager's own key
 	Cert    *x509.Certificate // nil on the node's own socket
 	Machine string            // tells apart the machines that have the key of one node
+	Release string            // that the call names, or ""
 	Address string            // for the log
 	Relayed bool              // the call has come through a relay, which Address names
 	// Credential is the name of the Token with which a program calls, or "". Such a caller has no Cert.
@@ -116,7 +118,7 @@ func (c Caller) forbidden(what string, role v1.Role) error {
 // certSubject returns the caller that a certificate names.
 func certSubject(name string, organization []string) Caller {
 	if len(organization) == 0 {
-		return Caller{Role: v1.RoleAdmin, Name: "key " + name} // from a release without other roles
+		return Caller{Role: v1.RoleAdmin, Name: "key " + name} // a key from before there were roles
 	}
 	text, ok := strings.CutPrefix(organization[0], v1.RolePrefix)
 	switch role := v1.Role(text); {
@@ -171,6 +173,9 @@ func (a *Authorizer) Caller(ctx context.Context, cert *x509.Certificate) Caller 
 // Authorize denies calls that the caller may not make. Managers may make any, since they keep the store; a certificate alone does not make a
 // node a manager, though: without the other managers it counts as a worker.
 func (a *Authorizer) Authorize(ctx context.Context, c Caller, method string) error {
+	if a.Nodes != nil {
+		a.Nodes.noteCall(c)
+	}
 	err := a.authorize(ctx, c, method)
 	if err != nil {
 		a.OnDenied(c, err)
@@ -195,7 +200,7 @@ func (a *Authorizer) authorize(ctx context.Context, c Caller, method string) err
 	return c.forbidden(describeCall(method), g.role)
 }
 
-// checkNode denies what a node's certificate is no longer good for.
+// checkNode denies what a node's certificate is no longer good for, and a node that is too old.
 func (a *Authorizer) checkNode(ctx context.Context, c Caller, g grant) error {
 	state, err := a.certState(ctx, c)
 	switch {
@@ -207,6 +212,8 @@ func (a *Authorizer) checkNode(ctx context.Context, c Caller, g grant) error {
 		return fmt.Errorf("%w: another machine is already node %s, perhaps because a disk was cloned; this one is rejected and runs nothing\ntry: warren reset here, and join again", store.ErrForbidden, c.Name)
 	case state == expired && !a.isManager(c) && g.also&expiredNode == 0:
 		return pki.RefuseExpired(c.Cert)
+	case state != removed && state != duplicate && g.also&oldNode == 0:
+		return a.Nodes.checkRelease(ctx, c)
 	}
 	return nil
 }

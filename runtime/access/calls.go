@@ -30,6 +30,7 @@ const (
 	expiredNode
 	removedNode   // so that it learns that nothing is its own, and stops it. Otherwise it would take itself for cut off, and run its tasks for ever.
 	duplicateNode // a copy of another machine
+	oldNode       // of a release that is too old
 )
 
 // calls are all calls of the API. A call that is missing is denied to everybody, and a test fails for it.
@@ -137,7 +138,7 @@ var calls = map[string]grant{
 	rpc.Metrics_Scrape_FullMethodName:        {v1.RoleAdmin, 0},      // it names a port and a path; viewers use HTTP
 	rpc.TaskAPI_Connect_FullMethodName:       {"", worker},           // for its own tasks
 	rpc.Membership_Heartbeat_FullMethodName:  {"", worker},
-	rpc.Membership_Reach_FullMethodName:      {"", worker | duplicateNode}, // by which a duplicate is seen to be still there
+	rpc.Membership_Reach_FullMethodName:      {"", worker | duplicateNode | oldNode}, // to see whether they still are
 	rpc.Membership_Place_FullMethodName:      {"", newManager | expiredNode},
 	rpc.Membership_Relay_FullMethodName:      {"", 0},
 }

@@ -33,8 +33,6 @@ type feed struct {
 	log      []notice       // oldest first; for the gap between the list of a worker and its watch
 	watchers map[*watcher]bool
 	waiting  int // how many objects may wait for nodes to apply VIPs
-
-	protected map[string][]v1.IngressRule // by Ingress, if it has any
 }
 
 // record is an object of a kind that workers see.
@@ -84,8 +82,7 @@ const minLog = 4096
 func startFeed(source store.Store) *feed {
 	ctx, cancel := context.WithCancel(context.Background())
 	f := &feed{source: source, cancel: cancel, done: make(chan struct{}), revision: -1,
-		objects: map[meta.Key]*record{}, awaited: map[string]int{}, watchers: map[*watcher]bool{},
-		protected: map[string][]v1.IngressRule{}}
+		objects: map[meta.Key]*record{}, awaited: map[string]int{}, watchers: map[*watcher]bool{}}
 	go func() {
 		defer close(f.done)
 		defer cancel()
@@ -164,7 +161,6 @@ func (f *feed) set(key meta.Key, o meta.Object) {
 	if old.object != o {
 		f.countDependencies(o, 1)
 		f.countDependencies(old.object, -1)
-		f.trackProtection(key, o)
 		f.countWaiting(old.object, o)
 	}
 }
@@ -200,9 +196,6 @@ func (f *feed) share(o meta.Object) meta.Object {
 	shared := kinds.Shared(o)
 	if s, ok := shared.(*v1.Service); ok && f.awaited[s.Metadata.Name] == 0 {
 		s.Status.Desired, s.Status.Unready, s.Status.Completed = 0, 0, 0
-	}
-	if ing, ok := shared.(*v1.Ingress); ok {
-		f.markAboveOthers(ing)
 	}
 	return shared
 }

@@ -13,6 +13,7 @@ import (
 	"warren.io/warren/runtime/internal/listwatch"
 	"warren.io/warren/runtime/internal/trust/removal"
 	"warren.io/warren/runtime/pki"
+	"warren.io/warren/runtime/policy/skew"
 	"warren.io/warren/runtime/store"
 )
 
@@ -27,15 +28,19 @@ type Nodes struct {
 	// OnRemoved is called when a node was removed or has another key: connections with other keys are to be closed. It is called in the order
 	// of the changes and should be quick.
 	OnRemoved func(node, key string)
-	// OnMachineChanged is called when Machine returns another machine than before.
+	// OnMachineChanged is called when Machine returns another machine than before, or a node turns out to be too old.
 	OnMachineChanged func(node string)
+	// AskRelease returns nil if a node answers, and is not too old.
+	AskRelease func(ctx context.Context, node string) error
 
 	reports reports
+	unnamed sync.Map // see LastUnnamedCall
 
 	mu        sync.RWMutex
 	keys      map[string]string // by node; "" for the first manager, whose key only the authority has certified
 	machines  map[string]string // by node, where several machines have its key
 	addresses map[string]string // by node, the last of those that are to be managers
+	suspects  map[string]bool   // by each node that has reported, whether it may be too old
 	record    removal.Record
 	feed      *feed // nil until a worker calls
 }
@@ -148,16 +153,22 @@ func (n *Nodes) set(name string, o meta.Object) {
 	n.mu.Lock()
 	oldKey, known := n.keys[name]
 	oldMachine := n.machines[name]
+	wasSuspect, hasReported := n.suspects[name]
 	if n.keys == nil {
 		n.keys, n.machines, n.addresses = map[string]string{}, map[string]string{}, map[string]string{}
+		n.suspects = map[string]bool{}
 	}
 	delete(n.keys, name)
 	delete(n.machines, name)
 	delete(n.addresses, name)
+	delete(n.suspects, name)
 	key, machine := "", ""
 	if exists {
 		key, machine = node.Status.Identity, v1.ActiveMachine(node)
 		n.keys[name] = key
+		if node.Status.Version != "" {
+			n.suspects[name] = skew.IsSuspect(node)
+		}
 		if machine != "" {
 			n.machines[name] = machine
 		}
@@ -165,8 +176,9 @@ func (n *Nodes) set(name string, o meta.Object) {
 			n.addresses[name] = node.Status.Address
 		}
 	}
+	hasGoneBack := hasReported && !wasSuspect && n.suspects[name]
 	n.mu.Unlock()
-	if machine != oldMachine && n.OnMachineChanged != nil {
+	if (machine != oldMachine || hasGoneBack) && n.OnMachineChanged != nil {
 		n.OnMachineChanged(name)
 	}
 	if known && (!exists || oldKey != "" && oldKey != key) && n.OnRemoved != nil {

@@ -103,7 +103,7 @@ func RequireKinds(view store.Store, kinds []string) (store.Store, error) {
 	for _, kind := range kinds {
 		switch kind {
 		case v1.EventKind.Name, v1.CustomResourceDefinitionKind.Name: // they go with other kinds
-		case v1.CustomResourceKind.Name: // as in 0.2.4, this means the granted kinds, whatever others exist
+		case v1.CustomResourceKind.Name: // this means the granted kinds, whatever others exist
 			declared := slices.DeleteFunc(slices.Clone(granted), isBuiltIn)
 			if v.required = append(v.required, declared...); len(declared) == 0 {
 				return nil, v.denied("read", kind)

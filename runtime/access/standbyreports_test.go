@@ -24,19 +24,10 @@ func TestReportsOnStandby(t *testing.T) {
 		}
 	}
 	stripped := meta.CloneOf(old)
-	stripped.Spec.Standby, stripped.Status.Standby = v1.VolumeStandby{}, v1.VolumeStandbyStatus{}
-	restoreStandby("primary", old, stripped)
-	if changes := meta.Diff(old, stripped); len(changes) > 0 {
-		t.Errorf("a node of an earlier release changes %v", changes)
-	}
-	stripped.Status.Standby.Former = ""
-	if restoreStandby("primary", old, stripped); stripped.Status.Standby.Former != "other" {
-		t.Error("a node of 0.2.2 drops the former standby")
-	}
 	old.Status.Standby.Copy = v1.StandbyCopy{Turn: 5, Set: 9}
 	for node, want := range map[string]int64{"primary": 9, "standby": 0} {
 		stripped.Status.Standby.Copy = v1.StandbyCopy{Turn: 5}
-		if restoreStandby(node, old, stripped); stripped.Status.Standby.Copy.Set != want {
+		if keepCopySet(node, old, stripped); stripped.Status.Standby.Copy.Set != want {
 			t.Errorf("after a write by a %s of 0.2.6, the set is %d, want %d", node, stripped.Status.Standby.Copy.Set, want)
 		}
 	}

@@ -65,7 +65,7 @@ func (u *Users) rights(ctx context.Context, cert *x509.Certificate) (none v1.Use
 	case !hasKeyOf(cert, user):
 		return none, nil, fmt.Errorf("%w: %s has since logged in with another key\ntry: warrenctl login with a token from an administrator", store.ErrForbidden, name)
 	case user.Spec.Role == v1.RoleTechnician && user.Spec.Project == "":
-		return none, nil, fmt.Errorf("%w: a manager of an earlier release has dropped the project of %s\n"+
+		return none, nil, fmt.Errorf("%w: the technician %s has no project\n"+
 			"try: ask an administrator for warrenctl user set-role %[2]s technician --project NAME", store.ErrForbidden, name)
 	}
 	return user.Spec, user.Status.SignOn, nil

@@ -113,14 +113,13 @@ func (n *Nodes) checkWorkerWrite(node string, old, new meta.Object, find func(me
 		if old == nil {
 			return errNodeLife
 		}
-		new.Status.HostData = old.(*v1.Node).Status.HostData // the leader's, which a node of an earlier release drops
 		if err := checkNodeStatus(old.(*v1.Node), new); err != nil {
 			return err
 		}
 	case *v1.Volume:
 		if old != nil {
-			restoreStandby(node, old.(*v1.Volume), new)
-			new.Status.Replaced = old.(*v1.Volume).Status.Replaced // the leader's, which a node of an earlier release drops
+			keepCopySet(node, old.(*v1.Volume), new)
+			new.Status.Replaced = old.(*v1.Volume).Status.Replaced // the leader's, which a node of the last release drops
 			if err := checkMove(node, old.(*v1.Volume), new); err != nil {
 				return err
 			}
@@ -128,10 +127,6 @@ func (n *Nodes) checkWorkerWrite(node string, old, new meta.Object, find func(me
 	case *v1.CronJob:
 		if err := checkReport(new); err != nil {
 			return err
-		}
-	case *v1.Task:
-		if old != nil {
-			v1.RestoreUnsupported(old.(*v1.Task), new)
 		}
 	case nil:
 		if old.Key().Kind == v1.NodeKind.Name {
@@ -155,16 +150,8 @@ func checkNodeStatus(old, new *v1.Node) error {
 	return nil
 }
 
-// restoreStandby puts back the fields that a node of an earlier release drops. No node may clear them.
-func restoreStandby(node string, old, new *v1.Volume) {
-	if new.Spec.Standby == (v1.VolumeStandby{}) {
-		new.Spec.Standby = old.Spec.Standby
-	}
-	isDecided := func(s *v1.VolumeStandbyStatus) bool { return s.Turn != 0 || s.Obstacle != "" }
-	if isDecided(&old.Status.Standby) && !isDecided(&new.Status.Standby) {
-		new.Status.Standby = old.Status.Standby
-	}
-	new.Status.Standby.Former = old.Status.Standby.Former
+// keepCopySet puts back the set of another node's copy, which a node of the last release drops.
+func keepCopySet(node string, old, new *v1.Volume) {
 	was, is := &old.Status.Standby, &new.Status.Standby
 	if isOfOther := was.Node != node && is.Copy.Turn != 0; isOfOther && is.Copy.Set == 0 {
 		is.Copy.Set = was.Copy.Set

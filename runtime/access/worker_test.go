@@ -149,36 +149,6 @@ func TestWorkerWritesWhatItsAgentsDeclare(t *testing.T) {
 	}
 }
 
-// TestWorkerOfAnEarlierRelease: the worker drops fields that it does not know, and they keep their values in the store. If the write were refused,
-// the node could not report on any of its tasks.
-func TestWorkerOfAnEarlierRelease(t *testing.T) {
-	mem, w := asWorker()
-	key := meta.Key{Kind: "Task", Name: "web-1-1"}
-	change(t, mem, key, func(t *v1.Task) { t.Spec.AllowPrivilegeEscalation = true })
-	change(t, w, key, func(t *v1.Task) { t.Spec.AllowPrivilegeEscalation, t.Status.PID = false, 7 })
-	o, err := mem.Get(t.Context(), key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got := o.(*v1.Task); !got.Spec.AllowPrivilegeEscalation || got.Status.PID != 7 {
-		t.Errorf("escalation allowed: %v, process %d", got.Spec.AllowPrivilegeEscalation, got.Status.PID)
-	}
-}
-
-func TestWorkerKeepsHostData(t *testing.T) {
-	mem, w := asWorker()
-	key := meta.Key{Kind: "Node", Name: "w1"}
-	change(t, mem, key, func(n *v1.Node) { n.Status.HostData = []v1.HostData{{Path: "/srv", Service: "db", Slot: 1}} })
-	change(t, w, key, func(n *v1.Node) { n.Status.HostData, n.Status.Kernel = nil, "6" })
-	o, err := mem.Get(t.Context(), key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if st := o.(*v1.Node).Status; len(st.HostData) != 1 || st.Kernel != "6" {
-		t.Errorf("hostData = %v, kernel = %q; want the leader's entry and 6", st.HostData, st.Kernel)
-	}
-}
-
 // refusals are writes that a worker has no right to, each wrong in one way.
 var refusals = map[string]attempt{
 	"status of another node's task": {key: meta.Key{Kind: "Task", Name: "web-2-2"}, change: func(o meta.Object) { o.(*v1.Task).Status.PID = 7 }},

@@ -13,7 +13,7 @@ import (
 )
 
 // Guard denies to remove managers without which the others could not decide, and to use fields that a manager does not know yet: as the leader,
-// one of an earlier release drops them from whatever it writes.
+// one of the last release drops them from whatever it writes.
 type Guard struct {
 	store.Store
 	Node string // this one, of which the store may still have the release that ran before
@@ -96,9 +96,6 @@ func (g Guard) check(ctx context.Context, op store.Op) error {
 		}
 	}
 	if op.Verb == store.Put && op.Object != nil {
-		if err := g.checkPromotion(ctx, op.Object); err != nil {
-			return err
-		}
 		if err := g.checkNewRanges(ctx, op.Object); err != nil {
 			return err
 		}

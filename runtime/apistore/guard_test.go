@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -20,16 +19,19 @@ func aNode(name, version string, role v1.Role) *v1.Node {
 	return n
 }
 
-// TestNewFieldsWaitForAllManagers: a manager of an earlier release would silently drop new fields as soon as it leads.
+// withNewField returns an object with a field that the last release lacks.
+func withNewField(name string) *v1.BackupTarget {
+	o := meta.New[v1.BackupTarget](name)
+	o.Spec.ExcludeHostData = []string{"cache"}
+	return o
+}
+
+// TestNewFieldsWaitForAllManagers: a manager of the last release would silently drop new fields as soon as it leads.
 func TestNewFieldsWaitForAllManagers(t *testing.T) {
-	sudo := meta.New[v1.Service]("sudo")
-	sudo.Spec.Image, sudo.Spec.AllowPrivilegeEscalation = "sudo:1", true
-	plain := meta.New[v1.Service]("plain")
-	plain.Spec.Image = "plain:1"
-	there := meta.CloneOf(sudo)
-	there.Metadata.Name = "there"
-	mem := memstore.New(aNode("m1", "684ff0f", v1.RoleManager), aNode("m2", "684ff0f", v1.RoleManager), aNode("w1", "684ff0f", v1.RoleWorker), there)
-	s := Guard{Store: store.Admit(mem, v1.Kinds, time.Now), Node: "m1", IsManager: func(string) bool { return false },
+	plain, newer, there := meta.New[v1.BackupTarget]("plain"), withNewField("newer"), withNewField("there")
+	mem := memstore.New(aNode("m1", meta.Release, v1.RoleManager), aNode("m2", meta.LastRelease, v1.RoleManager),
+		aNode("w1", meta.LastRelease, v1.RoleWorker), there)
+	s := Guard{Store: mem, Node: "m1", IsManager: func(string) bool { return false },
 		OpenSecrets: func(context.Context, meta.Object) error { return nil }}
 	put := func(o meta.Object) error {
 		_, err := s.Commit(t.Context(), store.Op{Verb: store.Put, Key: o.Key(), Object: o, Guard: store.Any})
@@ -38,16 +40,16 @@ func TestNewFieldsWaitForAllManagers(t *testing.T) {
 	if err := put(plain); err != nil {
 		t.Error(err)
 	}
-	want := "manager m2 runs release 0.1, which does not know spec.allowPrivilegeEscalation; upgrade all managers first"
-	if err := put(sudo); err == nil || !strings.Contains(err.Error(), want) {
+	want := "manager m2 runs release " + meta.LastRelease + ", which does not know spec.excludeHostData; upgrade all managers first"
+	if err := put(newer); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("%v, want: %s", err, want)
 	}
-	there.Spec.Image = "sudo:2"
+	there.Metadata.Annotate("note", "changed")
 	if err := put(there); err != nil {
-		t.Errorf("of a service that had it before: %v", err)
+		t.Errorf("of an object that had it before: %v", err)
 	}
 	change(t, mem, meta.Key{Kind: "Node", Name: "m2"}, func(n *v1.Node) { n.Status.Version = meta.Release + "+f186aae" })
-	if err := put(sudo); err != nil {
+	if err := put(newer); err != nil {
 		t.Errorf("all managers are upgraded: %v", err)
 	}
 }
@@ -56,8 +58,7 @@ func TestNewFieldsWaitForAllManagers(t *testing.T) {
 func TestNewManagerReports(t *testing.T) { synctest.Test(t, newManagerReports) }
 
 func newManagerReports(t *testing.T) {
-	o := meta.New[v1.Service]("sudo")
-	o.Spec.Image, o.Spec.AllowPrivilegeEscalation = "sudo:1", true
+	o := withNewField("nas")
 	mem := memstore.New(aNode("m1", meta.Release+"+1", v1.RoleManager), aNode("m2", "", v1.RoleManager))
 	done := make(chan error, 1)
 	go func() { done <- CheckReleases(t.Context(), mem, "m1", o) }()
@@ -74,29 +75,12 @@ func newManagerReports(t *testing.T) {
 // TestSilentManager: one that never reports its release holds nobody up for long, and is named.
 func TestSilentManager(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		o := meta.New[v1.Service]("sudo")
-		o.Spec.Image, o.Spec.AllowPrivilegeEscalation = "sudo:1", true
+		o := withNewField("nas")
 		mem := memstore.New(aNode("m1", meta.Release+"+1", v1.RoleManager), aNode("m2", "", v1.RoleManager))
 		if err := CheckReleases(t.Context(), mem, "m1", o); !errors.Is(err, store.ErrForbidden) || !strings.Contains(err.Error(), "warrenctl node rm m2") {
 			t.Error(err)
 		}
 	})
-}
-
-// TestLockWaitsForAllManagers: a manager of an earlier release would write the unlock key to its disk.
-func TestLockWaitsForAllManagers(t *testing.T) {
-	a := meta.New[v1.Authority](v1.AuthorityName)
-	mem := memstore.New(aNode("m1", meta.Release+"+1", v1.RoleManager), aNode("m2", "684ff0f", v1.RoleManager), a)
-	locked := meta.CloneOf(a)
-	locked.Spec.Autolock = true
-	want := "manager m2 runs release 0.1, which does not know spec.autolock; upgrade all managers first"
-	if err := CheckReleases(t.Context(), mem, "m1", locked); err == nil || !strings.Contains(err.Error(), want) {
-		t.Errorf("%v, want: %s", err, want)
-	}
-	change(t, mem, meta.Key{Kind: "Node", Name: "m2"}, func(n *v1.Node) { n.Status.Version = meta.Release + "+1" })
-	if err := CheckReleases(t.Context(), mem, "m1", locked); err != nil {
-		t.Errorf("all managers are upgraded: %v", err)
-	}
 }
 
 // change writes an object that the test changed.

@@ -85,7 +85,7 @@ func (c *Conn) sendArchive(ctx context.Context, from io.Reader, what string, sen
 		switch {
 		case ended != nil:
 			return nil
-		case status.Code(err) == codes.Unimplemented:
+		case status.Code(err) == codes.Unimplemented: // the node's copy is damaged, or it keeps no blobs
 			continue
 		case err != nil:
 			return c.explain(ctx, err)

@@ -45,6 +45,8 @@ type Options struct {
 	Dial func(ctx context.Context) (net.Conn, error)
 	// DialVolume does so for connections beside the calls. If only Dial is set, there are none.
 	DialVolume func(ctx context.Context) (net.Conn, error)
+	// AnyRelease lets calls through to a node that is too old. Otherwise they fail with ErrTooOld.
+	AnyRelease bool
 
 	relayed bool // see Through
 }
@@ -75,6 +77,8 @@ type Conn struct {
 	// handshakeResult is that of the last TLS handshake, nil before the first.
 	handshakeResult atomic.Pointer[error]
 	stale           func(string)
+	// isRecent is set once the node on the present connection has shown that it is not too old.
+	isRecent atomic.Bool
 	// unhurried is what a worker's watch has last said in rpc.WatchResponse. hurry has a value when that has ended.
 	unhurried atomic.Bool
 	hurry     chan struct{}
@@ -158,6 +162,7 @@ func (bearer) RequireTransportSecurity() bool { return true }
 
 func (c *Conn) options(network string, dial func(context.Context) (net.Conn, error), o Options) []grpc.DialOption {
 	remember := func(ctx context.Context, _ string) (net.Conn, error) {
+		c.isRecent.Store(false)
 		conn, err := dial(ctx)
 		if err != nil {
 			c.dialError.Store(&err)
@@ -178,6 +183,7 @@ func (c *Conn) options(network string, dial func(context.Context) (net.Conn, err
 		grpc.WithStaticStreamWindowSize(rpc.ClientWindow),
 		grpc.WithStaticConnWindowSize(rpc.ClientWindow),
 	}
+	opts = append(opts, c.releaseOptions(o)...)
 	if network == "unix" {
 		opts = append(opts, grpc.WithAuthority("localhost"))
 	} else { // a machine that disappeared sends nothing
@@ -236,7 +242,7 @@ func NewFromConn(name string, conn net.Conn) (*Store, error) {
 		}
 		return conn, nil
 	}
-	t, err := grpc.NewClient("passthrough:///"+name, append(c.options("unix", dial, Options{}), grpc.WithIdleTimeout(0), grpc.WithKeepaliveParams(tunnelPings))...)
+	t, err := grpc.NewClient("passthrough:///"+name, append(c.options("unix", dial, Options{AnyRelease: true}), grpc.WithIdleTimeout(0), grpc.WithKeepaliveParams(tunnelPings))...)
 	if err != nil {
 		return nil, err
 	}

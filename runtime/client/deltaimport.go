@@ -53,13 +53,13 @@ func (h Host) ImportWithDeltas(ctx context.Context, d DeltaImport, o host.Import
 	return images, s.Transfer, err
 }
 
-// importExactly has the node put the archive together again, which nodes before 0.2.6 can do, too.
+// importExactly has the node put the archive together again. It is for archives that a layerImport cannot read.
 func (s *deltaSender) importExactly(ctx context.Context, d DeltaImport, o host.ImportOptions) ([]host.Image, error) {
 	f := archiveFile{SectionReader: d.Archive, sent: &s.Sent}
 	if len(d.Earlier) > 0 {
 		layers := layerdelta.Files(d.Plain, layerdelta.MayBeLayer)
 		switch err := s.findBases(ctx, layerdelta.Bases(d.Earlier), layers); {
-		case errors.Is(err, errNoDeltas), errors.Is(err, errNoBase):
+		case errors.Is(err, errNoBase):
 			d.SendsWhole("the archive", err)
 		case err != nil:
 			return nil, err
@@ -74,11 +74,8 @@ func (s *deltaSender) importExactly(ctx context.Context, d DeltaImport, o host.I
 	return s.conn.Host.ImportImage(ctx, f, o)
 }
 
-// Reasons why a whole archive is sent.
-var (
-	errNoDeltas = errors.New("the node takes no deltas before release 0.2.5")
-	errNoBase   = errors.New("the node has no layer of an earlier archive")
-)
+// errNoBase is why a whole archive is sent.
+var errNoBase = errors.New("the node has no layer of an earlier archive")
 
 // deltaSender sends the deltas of one import.
 type deltaSender struct {
@@ -100,9 +97,6 @@ func (s *deltaSender) findBases(ctx context.Context, earlier []layerdelta.Blob, 
 		ask.Digests = append(ask.Digests, l.Digest.String())
 	}
 	found, err := rpc.NewDeltasClient(s.conn.transport).FindBlobs(ctx, ask)
-	if status.Code(err) == codes.Unimplemented {
-		return errNoDeltas
-	}
 	if err != nil {
 		return s.conn.explain(ctx, err)
 	}

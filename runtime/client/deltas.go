@@ -14,7 +14,7 @@ import (
 )
 
 // WithDeltas returns the store for a worker that keeps a copy of all that it sees. From a list and its watch on, objects
-// travel as deltas in both directions, if the manager supports that.
+// travel as deltas in both directions.
 func (s *Store) WithDeltas() store.Store { return &deltaStore{Store: s} }
 
 type deltaStore struct {
@@ -31,7 +31,6 @@ type bases struct {
 	received map[meta.Key]version
 	last     map[string]version   // received on the present stream, by kind
 	written  map[meta.Key]version // by the last commit, which the watch may not show yet
-	accepted bool                 // the present stream has carried a delta, so the manager takes them, too
 }
 
 // version is an object, with its JSON if that was kept.
@@ -108,7 +107,6 @@ func (b *bases) forgetStream() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.last = map[string]version{}
-	b.accepted = false
 }
 
 // receive decodes a change, and keeps it as the base of the next one.
@@ -124,7 +122,6 @@ func (b *bases) receive(x *rpc.Object, decode decodeFunc) (o meta.Object, err er
 		if x.Json, err = delta.Apply(base, x.GetDelta(), rpc.MaxMessage); err != nil {
 			return nil, err
 		}
-		b.accepted = true
 	}
 	if o, err = decode(x); err != nil {
 		return nil, err
@@ -153,7 +150,7 @@ func (s *deltaStore) Commit(ctx context.Context, ops ...store.Op) (store.Revisio
 		short[i] = b.shorten(op)
 	}
 	rev, err := s.commit(ctx, short)
-	// The manager lacks a base, or is one of an earlier release, which finds no object. Nothing was applied.
+	// The manager lacks a base. Nothing was applied.
 	if errors.Is(err, rpc.ErrInvalid) && !slices.Equal(short, whole) {
 		rev, err = s.commit(ctx, whole)
 	}
@@ -184,7 +181,6 @@ func (b *bases) baseFor(key meta.Key, guard store.Revision) (base []byte, simila
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch last := b.last[key.Kind]; {
-	case !b.accepted:
 	case b.received[key].is(guard):
 		return b.received[key].text(), ""
 	case b.written[key].is(guard):

@@ -8,7 +8,7 @@ import (
 )
 
 // DialDocker opens a connection to the reading part of Docker's Engine API, with the rights of the caller. The
-// connection ends with ctx. Before 0.2.6, a manager answers with rpc.ErrNotServed.
+// connection ends with ctx.
 func (c *Conn) DialDocker(ctx context.Context) (net.Conn, error) {
 	call, cancel := context.WithCancel(ctx)
 	stream, err := rpc.NewDockerClient(c.transport).Connect(call)

@@ -34,8 +34,8 @@ func IsUnreachable(err error) bool { return errors.As(err, new(*unreachable)) }
 
 // explain turns the error of a call into one that says what happened: the error of the other side, or what is wrong with the connection.
 func (c *Conn) explain(ctx context.Context, err error) error {
-	if err == nil {
-		return nil
+	if err == nil || errors.Is(err, ErrTooOld) {
+		return err
 	}
 	if theirs, ok := rpc.FromStatus(err); ok {
 		return theirs

@@ -42,11 +42,7 @@ func (h Host) Exec(ctx context.Context, task string, cmd host.Command) (int, err
 	case errors.As(err, &local):
 		return 0, local.error
 	case err != nil:
-		err = h.conn.explain(ctx, err)
-		if start.As != nil && len(cmd.Args) > 0 && sawNoCommand(err) {
-			return 0, errOldExec
-		}
-		return 0, err
+		return 0, h.conn.explain(ctx, err)
 	}
 	return code, nil
 }

@@ -5,4 +5,4 @@ import "time"
 // ActAsService makes a store behave like that of InCluster.
 func (s *Store) ActAsService() { s.isService = true }
 
-func init() { stalePause, forwardTimeout = 0, time.Second }
+func init() { forwardTimeout = time.Second }

@@ -175,6 +175,9 @@ func (s *failover) allUnreachable(ctx context.Context, order []int) error {
 
 // canRetry reports whether a failed call may be repeated at another manager.
 func canRetry(method string, err error, sent bool) bool {
+	if errors.Is(err, ErrTooOld) {
+		return true
+	}
 	if theirs, answered := rpc.FromStatus(err); answered {
 		return errors.Is(theirs, store.ErrUnavailable) && !errors.Is(theirs, store.ErrUnknown)
 	}
@@ -236,7 +239,7 @@ func (r *retryStream) open() error {
 			return nil
 		}
 		r.failover.avoid(i)
-		if r.ctx.Err() != nil || status.Code(err) != codes.Unavailable || len(r.tried) == len(r.failover.members) {
+		if r.ctx.Err() != nil || !canRetry(r.method, err, false) || len(r.tried) == len(r.failover.members) {
 			return err
 		}
 	}

@@ -38,5 +38,5 @@ func (c *Conn) DialImages(ctx context.Context, node string) (net.Conn, error) {
 	return rpc.NewStreamConn(c.target, stream.Recv, stream.Send, cancel), nil
 }
 
-// Layers returns the service with which a manager passes on the questions of an import. Since 0.2.6.
+// Layers returns the service with which a manager passes on the questions of an import.
 func (h Host) Layers() rpc.LayersClient { return rpc.NewLayersClient(h.conn.transport) }

@@ -37,6 +37,7 @@ func TestLocateImageMovesOn(t *testing.T) {
 		}
 		s := grpc.NewServer()
 		rpc.RegisterImagesServer(s, located{at: at})
+		rpc.RegisterSignOnServer(s, rpc.UnimplementedSignOnServer{}) // or it would count as too old
 		go func() { _ = s.Serve(l) }()
 		t.Cleanup(s.Stop)
 		targets = append(targets, "unix://"+path)

@@ -64,7 +64,7 @@ func (x *layerImport) run(ctx context.Context, o host.ImportOptions) ([]host.Ima
 
 // plan reads the archives, and asks the node what it has of them.
 func (x *layerImport) plan(ctx context.Context) error {
-	// If the node is too old, refuses, or gets an odd archive, the ordinary import works or has the best explanation.
+	// If the node refuses, or gets an odd archive, the ordinary import works or has the best explanation.
 	_, err := x.host.Layers().Find(ctx, &rpc.FindLayersRequest{})
 	if err := x.host.conn.explain(ctx, err); IsUnreachable(err) {
 		return err

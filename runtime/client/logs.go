@@ -7,7 +7,7 @@ import (
 )
 
 // ListLogs returns the logs that the nodes have of an object, including those of removed tasks. ReadLogs takes their
-// IDs. Before 0.2.2, a node answers with rpc.ErrNotServed.
+// IDs.
 func (h Host) ListLogs(ctx context.Context, q *rpc.LogQuery) (*rpc.ListLogsResponse, error) {
 	r, err := rpc.NewTaskLogsClient(h.conn.transport).ListLogs(ctx, q)
 	return r, h.conn.explain(ctx, err)

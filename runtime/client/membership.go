@@ -68,7 +68,7 @@ func (m Membership) CreateToken(ctx context.Context, w TokenParams) (IssuedToken
 
 // Join makes this machine a node.
 func (m Membership) Join(ctx context.Context, j JoinParams) (JoinResult, error) {
-	r, err := m.api.Join(withRelease(ctx), rpc.FromJoinParams(j))
+	r, err := m.api.Join(ctx, rpc.FromJoinParams(j))
 	if err != nil {
 		return JoinResult{}, m.conn.explain(ctx, err)
 	}

@@ -9,7 +9,6 @@ import (
 	"warren.io/warren/apis/rpc"
 )
 
-// A node of 0.2.4 serves a call itself if it names several nodes, as image pull --node did.
 func TestWithNodeNamesOneNode(t *testing.T) {
 	first := WithNode(metadata.AppendToOutgoingContext(t.Context(), "other", "kept"), "a")
 	md, _ := metadata.FromOutgoingContext(WithNode(first, "b"))

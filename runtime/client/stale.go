@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 	"time"
 
@@ -12,46 +11,24 @@ import (
 
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/store"
 )
 
-const (
-	// seekTimeout is how long a stale answer is held back to look for a manager with a current one.
-	seekTimeout = time.Second
-	// staleAttempts is how often a read that needs a majority is made while it gets stale answers. Only a node before
-	// 0.2.6 gives them, and does so during an election, too.
-	staleAttempts = 10
-)
-
-// stalePause is the time between those attempts. Tests shorten it.
-var stalePause = 500 * time.Millisecond
+// seekTimeout is how long a stale answer is held back to look for a manager with a current one.
+const seekTimeout = time.Second
 
 // read makes a call that a node may answer from its own copy, and returns the error of the call. If the answer is stale,
 // it turns to a manager that has a majority. Without one it reports the stale answer, or fails if ctx needs a majority.
 func (c *Conn) read(ctx context.Context, call func(context.Context) (trailer metadata.MD, _ error)) error {
-	needsMajority := store.NeedsMajority(ctx)
-	if needsMajority {
+	if store.NeedsMajority(ctx) { // then the node answers with an error, and never from its copy
 		ctx = metadata.AppendToOutgoingContext(ctx, rpc.MajorityHeader, "true")
 	}
-	for attempt := 1; ; attempt++ {
-		trailer, err := call(ctx)
-		stale := trailer.Get(rpc.StaleTrailer)
-		if len(stale) == 0 {
-			return err
-		}
-		mayRepeat := attempt < staleAttempts
-		switch {
-		case mayRepeat && c.seekMajority(ctx):
-		case !needsMajority:
-			c.reportStale(ctx, stale)
-			return err
-		case !mayRepeat:
-			return fmt.Errorf("%w: no majority of the managers confirms the answer: %s", ErrUnavailable, stale[0])
-		case !delay.Sleep(ctx, stalePause):
-			return context.Cause(ctx)
-		}
+	trailer, err := call(ctx)
+	if len(trailer.Get(rpc.StaleTrailer)) > 0 && c.seekMajority(ctx) {
+		trailer, err = call(ctx)
 	}
+	c.reportStale(ctx, trailer.Get(rpc.StaleTrailer))
+	return err
 }
 
 // reportStale tells Options.Stale and the handler of store.WithStaleHandler why an answer may be outdated.

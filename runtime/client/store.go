@@ -188,11 +188,6 @@ func (c *Conn) decode(x *rpc.Object) (meta.Object, error) {
 	return o, nil
 }
 
-// withRelease tells the server which fields this program knows: decode drops the others, and a write must not remove them.
-func withRelease(ctx context.Context) context.Context {
-	return metadata.AppendToOutgoingContext(ctx, rpc.ReleaseHeader, meta.Release)
-}
-
 // Commit implements store.Store. A custom object keeps the fields that its Go type does not have. They are read first,
 // so a put of one can conflict even with the guard store.Any.
 func (s *Store) Commit(ctx context.Context, ops ...store.Op) (store.Revision, error) {
@@ -235,7 +230,7 @@ func encodeOps(ops []store.Op) ([]*rpc.Op, error) {
 
 func (s *Store) commit(ctx context.Context, ops []*rpc.Op) (store.Revision, error) {
 	var to peer.Peer
-	answer, err := s.api.Commit(withRelease(ctx), &rpc.CommitRequest{Ops: ops}, grpc.Peer(&to))
+	answer, err := s.api.Commit(ctx, &rpc.CommitRequest{Ops: ops}, grpc.Peer(&to))
 	if err != nil {
 		return 0, s.commitError(ctx, err, to.Addr != nil)
 	}
@@ -253,11 +248,7 @@ func (s *Store) Preview(ctx context.Context, o meta.Object) (meta.Object, error)
 	if err != nil {
 		return nil, err
 	}
-	r, err := s.api.Preview(withRelease(ctx), &rpc.PreviewRequest{Object: &rpc.Object{Key: rpc.ToKey(o.Key()), Json: data}})
-	if status.Code(err) == codes.Unimplemented {
-		return nil, fmt.Errorf("%s: %w: this manager runs a release that does not know the kind %s; upgrade all managers first: warrenctl help upgrade",
-			o.Key(), store.ErrForbidden, o.Key().Kind)
-	}
+	r, err := s.api.Preview(ctx, &rpc.PreviewRequest{Object: &rpc.Object{Key: rpc.ToKey(o.Key()), Json: data}})
 	if err != nil {
 		return nil, s.explain(ctx, err)
 	}

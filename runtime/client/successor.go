@@ -18,6 +18,6 @@ func (m Membership) SuccessorEpoch(ctx context.Context) (int64, error) {
 	if _, err := m.api.Whoami(ctx, &rpc.WhoamiRequest{}, grpc.Trailer(&trailer)); err != nil {
 		return 0, m.conn.explain(ctx, err)
 	}
-	epoch, _ := strconv.ParseInt(strings.Join(trailer.Get(succession.EpochTrailer), ""), 10, 64) // 0.2.4 sends none
+	epoch, _ := strconv.ParseInt(strings.Join(trailer.Get(succession.EpochTrailer), ""), 10, 64) // none means 0
 	return epoch, nil
 }

@@ -134,7 +134,7 @@ func (v Volumes) Push(ctx context.Context, volume, word string) error {
 }
 
 // Fetch connects to the node that has the data of a volume. The connection ends with ctx, or when it is closed. If it cannot be opened beside
-// the calls, as to a node of an earlier release, the data goes through a call, whose error is also the better one.
+// the calls, the data goes through a call, whose error is also the better one.
 func (v Volumes) Fetch(ctx context.Context, volume string) (io.ReadWriteCloser, error) {
 	if p, err := v.open(ctx, rpc.FetchPath, volume); err == nil {
 		return p, nil

@@ -133,7 +133,7 @@ func (st *startup) startEtcd(settings config.ServerConfig, opened func()) error 
 	}
 	st.appliedIndex = cindex.NewConsistentIndex(server.Backend()).ConsistentIndex()
 	if st.config.Peer.enabled() {
-		limitSilence(server)
+		limitSilence(server, st.config.Peer)
 	}
 	// raft answers a learner that is ahead of its leader with a snapshot, and panics if there is none.
 	leadsLearners := len(server.Cluster().Members()) > 1 && !hasOtherVoters(server)

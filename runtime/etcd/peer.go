@@ -52,6 +52,9 @@ type PeerConfig struct {
 	// Cert, Key and CA are PEM files. Cert has the organization PeerOrganization, the node's name as its common name, and the DNS name
 	// ServerName, for use as a server and as a client. Cert and Key are read for each connection, CA at the start.
 	Cert, Key, CA string
+	// Admit, if set, fails for the HOST:PORT of a member with which no message may be exchanged. It is called for each
+	// request, from before Start returns.
+	Admit func(ctx context.Context, address string) error
 }
 
 func (p PeerConfig) enabled() bool { return p.Advertise != "" }
@@ -151,6 +154,7 @@ func setUserTimeout(c net.Conn, limit time.Duration) {
 type peerHandler struct {
 	*instance
 	inner   http.Handler
+	peers   *peers
 	ready   <-chan struct{} // closed when this member knows the others
 	refused sync.Map        // reasons that were logged
 }
@@ -159,7 +163,7 @@ func newPeerHandler(i *instance, m *maintenance, ready <-chan struct{}) *peerHan
 	inner := http.NewServeMux()
 	inner.Handle("/", etcdhttp.NewPeerHandler(i.zapLogger(), i.server))
 	inner.HandleFunc("POST /tidy", m.serveDefrag)
-	return &peerHandler{instance: i, inner: inner, ready: ready}
+	return &peerHandler{instance: i, inner: inner, peers: m.peers, ready: ready}
 }
 
 // ServeHTTP implements http.Handler.
@@ -176,6 +180,10 @@ func (h *peerHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if cause := context.Cause(h.disk.untilStalled()); cause != nil { // it must not count towards a majority
 		w.Header().Set(faultHeader, cause.Error())
 		http.Error(w, cause.Error(), http.StatusServiceUnavailable)
+		return
+	}
+	if err := h.peers.admitCaller(r); err != nil { // etcd would take Forbidden for a removal
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		return
 	}
 	if h.startIndex != 0 {

@@ -101,6 +101,12 @@ func (p *peers) probeMember(ctx context.Context, m Member) Member {
 	if resp.TLS != nil && resp.TLS.PeerCertificates[0].Subject.CommonName == m.Name {
 		m.Reachable, m.Fault = resp.StatusCode == http.StatusOK, resp.Header.Get(faultHeader)
 	}
+	if !m.Reachable {
+		return m
+	}
+	if err := p.config.Peer.admit(ctx, m.URL); err != nil {
+		m.Reachable, m.Fault = false, err.Error()
+	}
 	return m
 }
 

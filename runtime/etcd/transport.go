@@ -23,8 +23,8 @@ const (
 // limitSilence has etcd's connections to other members end when a machine is gone. Otherwise they last for minutes, and a member that has moved cannot
 // learn meanwhile that this one has, too. etcd limits its streams, but not single requests. It has neither a setting for that
 // nor a public way to its transport, so this uses private fields; TestConnectionsEnd fails if they change.
-// The server must not have started.
-func limitSilence(server *etcdserver.EtcdServer) {
+// It also applies PeerConfig.Admit. The server must not have started.
+func limitSilence(server *etcdserver.EtcdServer, config PeerConfig) {
 	t := transportOf(server)
 	// etcd calls the others already. RemoveAllPeers waits for its goroutines.
 	t.RemoveAllPeers()
@@ -40,6 +40,8 @@ func limitSilence(server *etcdserver.EtcdServer) {
 		return c, err
 	}
 	sends.IdleConnTimeout = sendKeepAlive
+	config.admitCallees(sends)
+	config.admitCallees((*roundTripper(t, "streamRt")).(*http.Transport))
 	for _, m := range server.Cluster().Members() {
 		if m.ID != server.MemberID() {
 			t.AddPeer(m.ID, m.PeerURLs)

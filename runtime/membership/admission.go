@@ -5,11 +5,9 @@ import (
 	"fmt"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/access"
 	"warren.io/warren/runtime/apistore"
-	"warren.io/warren/runtime/internal/listwatch"
 	"warren.io/warren/runtime/internal/trust/signon"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/server"
@@ -19,8 +17,7 @@ import (
 // Admission lets machines and people into the cluster, with tokens and certificates.
 type Admission struct {
 	*Secrets
-	store, audited *store.Deferred                          // changes through audited are recorded
-	checkSupported func(context.Context, meta.Object) error // fails if another manager would drop fields
+	store, audited *store.Deferred // changes through audited are recorded
 	idTokens       signon.Verifier
 }
 
@@ -66,7 +63,7 @@ func (a *Admission) CreateToken(ctx context.Context, p server.TokenParams) (serv
 	asked := meta.New[v1.Token](p.Role)
 	asked.Spec.Role, asked.Spec.ManagerMode = v1.ParseRole(p.Role)
 	asked.Spec.Project = p.Project
-	if err := a.checkSupported(ctx, asked); err != nil {
+	if err := apistore.CheckReleases(ctx, a.store, a.Name, asked); err != nil {
 		return server.IssuedToken{}, err
 	}
 	spec := v1.TokenSpec{User: p.User, Role: v1.Role(p.Role), Project: p.Project, Uses: p.Uses}
@@ -88,18 +85,10 @@ func (a *Admission) createCredential(ctx context.Context, p server.TokenParams) 
 	if err != nil {
 		return server.IssuedToken{}, err
 	}
-	nodes, _, err := listwatch.List[*v1.Node](ctx, a.store, v1.NodeKind.Name)
-	if err != nil {
-		return server.IssuedToken{}, err
-	}
-	if old := v1.ManagerLacking(nodes, v1.FeatureCredentials, a.Name); old != nil {
-		return server.IssuedToken{}, rpc.Invalid("manager %s %s\ntry: warrenctl help upgrade",
-			old.Metadata.Name, v1.ExplainUnsupported(old, "credentials for programs"))
-	}
 	spec := v1.TokenSpec{User: p.User, Role: v1.Role(p.Role), Project: p.Project, Uses: p.Uses}
 	asked := meta.New[v1.Token](p.Program)
 	asked.Spec = spec
-	if err := a.checkSupported(ctx, asked); err != nil {
+	if err := apistore.CheckReleases(ctx, a.store, a.Name, asked); err != nil {
 		return server.IssuedToken{}, err
 	}
 	author, ttl, err := a.authorAndTTL(ctx, p)
@@ -130,9 +119,6 @@ func (a *Admission) Join(ctx context.Context, p server.JoinParams) (server.JoinR
 	if a.IsRehearsal() { // another node would not know that it is in one
 		return server.JoinResult{}, fmt.Errorf("%w: %w", store.ErrForbidden, ErrRehearsal)
 	}
-	if applicant := (&v1.Node{Status: v1.NodeStatus{Version: p.Release}}); !v1.Supports(applicant, v1.FeatureFences) {
-		issuer.CheckManager = func() error { return apistore.CheckEarlierManager(ctx, a.store, p.Name) }
-	}
 	cert, role, err := issuer.Join(ctx, p.Token, p.Name, p.Address, p.CSR)
 	if err != nil {
 		a.Log.Info("refused to let a machine join", "name", p.Name, "cause", err.Error())
@@ -153,7 +139,7 @@ func (a *Admission) Join(ctx context.Context, p server.JoinParams) (server.JoinR
 }
 
 // authorityFor returns what a node needs to open the authority, if it is to be a manager. Where managers start locked, a former manager waits for
-// people to bring the unlock key, and so does one of an earlier release, which would write it to its disk.
+// people to bring the unlock key.
 func authorityFor(issuer *pki.Issuer, role v1.Role, withUnlockKey bool) ([]byte, error) {
 	if role != v1.RoleManager {
 		return nil, nil
@@ -185,8 +171,7 @@ func (a *Admission) isPromoted(ctx context.Context, node string) bool {
 	if err != nil {
 		return false
 	}
-	n := o.(*v1.Node)
-	return n.Status.Role == v1.RoleWorker && v1.Supports(n, v1.FeatureAutolock)
+	return o.(*v1.Node).Status.Role == v1.RoleWorker
 }
 
 // Login implements server.Membership.

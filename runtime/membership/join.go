@@ -85,7 +85,7 @@ func (j Joiner) join(ctx context.Context, manager string, token pki.Token) (admi
 		return s.Membership.Join(ctx, client.JoinParams{Token: token.String(), Name: name, Address: j.Address, CSR: csr})
 	})
 	if err != nil {
-		admitted = r.ReachedManager() && !errors.Is(err, store.ErrForbidden)
+		admitted = r.ReachedManager() && !errors.Is(err, store.ErrForbidden) && !errors.Is(err, client.ErrTooOld)
 		if hint := client.TokenHint(err); hint != "" {
 			err = fmt.Errorf("%w\ntry: %s", err, hint)
 		}

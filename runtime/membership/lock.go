@@ -9,11 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"warren.io/warren/apis/meta"
-	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/encryption"
-	"warren.io/warren/runtime/internal/listwatch"
 	"warren.io/warren/runtime/internal/retry"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/server"
@@ -31,8 +28,6 @@ const (
 // Autolock lets managers start locked until people bring the unlock key.
 type Autolock struct {
 	*Secrets
-	// CheckSupported fails if a manager does not know a field of an object.
-	CheckSupported func(context.Context, store.Store, meta.Object) error
 	// OnChange is told of changes that are not made through the API store.
 	OnChange func(why.UserChange)
 }
@@ -110,7 +105,7 @@ func (l *Autolock) Lock(ctx context.Context, p *server.LockParams) (server.LockS
 			err = nil // nothing is encrypted yet
 		}
 		if err == nil && p != nil && p.Auto {
-			err = l.checkLockable(ctx, m.Store())
+			err = l.Await(ctx, writeSecretTimeout) // it makes the authority if there has been no secret
 		}
 		if err != nil || p == nil || p.Auto || !now.Autolock {
 			return server.LockStatus{Auto: now.Autolock, Key: now.UnlockKey}, err
@@ -119,30 +114,8 @@ func (l *Autolock) Lock(ctx context.Context, p *server.LockParams) (server.LockS
 	return l.setLock(ctx, m.Store(), *p)
 }
 
-// checkLockable fails while there is a manager that would write the unlock key to its disk.
-func (l *Autolock) checkLockable(ctx context.Context, cluster store.Store) error {
-	if err := l.Await(ctx, writeSecretTimeout); err != nil { // it makes the authority if there has been no secret
-		return err
-	}
-	o, err := cluster.Get(ctx, authorityKey)
-	if err != nil {
-		return err
-	}
-	a := meta.CloneOf(o.(*v1.Authority))
-	a.Spec.Autolock = true
-	return l.CheckSupported(ctx, cluster, a)
-}
-
 // spreadKey brings the next unlock key to the disks of all other managers. Nobody could enter it on one that has missed it.
-func (l *Autolock) spreadKey(ctx context.Context, cluster store.Store, key string) error {
-	nodes, _, err := listwatch.List[*v1.Node](ctx, cluster, v1.NodeKind.Name)
-	if err != nil {
-		return err
-	}
-	if n := v1.ManagerLacking(nodes, v1.FeatureFormerNodes, l.Name); n != nil {
-		return fmt.Errorf("%w: manager %s %s", store.ErrForbidden, n.Metadata.Name,
-			v1.ExplainUnsupported(n, "a new unlock key without autolock"))
-	}
+func (l *Autolock) spreadKey(ctx context.Context, key string) error {
 	for _, r := range l.passKey(ctx, server.UnlockParams{Text: key, Next: true, OnDisk: true}) {
 		if r.Problem != "" {
 			return fmt.Errorf("the unlock key is unchanged, since manager %s did not get the new one: %s\n"+
@@ -156,7 +129,7 @@ func (l *Autolock) spreadKey(ctx context.Context, cluster store.Store, key strin
 func (l *Autolock) setLock(ctx context.Context, cluster store.Store, p server.LockParams) (server.LockStatus, error) {
 	out := server.LockStatus{Auto: p.Auto, Key: p.Key}
 	if p.Auto {
-		if err := l.checkLockable(ctx, cluster); err != nil {
+		if err := l.Await(ctx, writeSecretTimeout); err != nil {
 			return out, err
 		}
 		if err := pki.SetNextUnlockKey(l.KeysDir(), p.Key); err != nil {
@@ -164,7 +137,7 @@ func (l *Autolock) setLock(ctx context.Context, cluster store.Store, p server.Lo
 		}
 		l.passKey(ctx, server.UnlockParams{Text: p.Key, Next: true})
 	} else if p.Key != "" {
-		if err := l.spreadKey(ctx, cluster, p.Key); err != nil {
+		if err := l.spreadKey(ctx, p.Key); err != nil {
 			return out, err
 		}
 	}

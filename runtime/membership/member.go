@@ -46,8 +46,9 @@ type Member struct {
 	Etcd atomic.Pointer[etcd.Server]
 
 	modes   modes
-	key     string // the fingerprint of the key that other managers know
-	trusted string // the trust bundle that etcd has read at its start
+	admit   func(ctx context.Context, address string) error // see etcd.PeerConfig
+	key     string                                          // the fingerprint of the key that other managers know
+	trusted string                                          // the trust bundle that etcd has read at its start
 
 	registered atomic.Bool // this process has found its Node
 }
@@ -86,7 +87,7 @@ func (m *Member) Open(ctx context.Context) (store.Store, error) {
 			return nil, err
 		}
 		m.key, m.trusted = key, pki.TrustBundleID(m.KeysDir())
-		c.Peer = etcd.PeerConfig{Advertise: m.Advertise, Cert: cert.Cert, Key: cert.Key, CA: cert.CA}
+		c.Peer = etcd.PeerConfig{Advertise: m.Advertise, Cert: cert.Cert, Key: cert.Key, CA: cert.CA, Admit: m.admit}
 	}
 	s, err := m.start(ctx, c)
 	if err != nil {

@@ -56,11 +56,11 @@ func hostOf(address string) string {
 
 func addressOf(m etcd.Member) string { return strings.TrimPrefix(m.URL, "https://") }
 
-// call makes one call to another manager, over a connection of its own.
+// call makes one call to another manager, over a connection of its own. Even one that is too old may still be the site.
 func call[T any](ctx context.Context, address string, as *pki.Node, do func(context.Context, *client.Store) (T, error)) (result T, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	s, err := client.Dial(address, client.Options{TLS: as.TLS()})
+	s, err := client.Dial(address, client.Options{TLS: as.TLS(), AnyRelease: true})
 	if err != nil {
 		return result, err
 	}

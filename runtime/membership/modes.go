@@ -7,6 +7,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/listwatch"
+	"warren.io/warren/runtime/policy/skew"
 	"warren.io/warren/runtime/store"
 )
 
@@ -21,6 +22,7 @@ type modes struct {
 type memberState struct {
 	mode            v1.MemberMode
 	healthy, locked bool
+	isSuspect       bool // of being too old
 }
 
 // FollowModes keeps track of the modes of the managers until ctx ends.
@@ -40,7 +42,8 @@ func (m *modes) set(name string, o meta.Object) {
 	fault := v1.DiskFaultOf(n)
 	canWrite := n.Status.DiskFull == "" && (!fault.PreventsTasks() || fault.Reason == v1.DiskUnfit)
 	healthy := n.Status.State == v1.NodeReady && stays && canWrite
-	m.nodes.Store(name, memberState{mode: n.Spec.ManagerMode, healthy: healthy, locked: n.Status.Locked})
+	m.nodes.Store(name, memberState{mode: n.Spec.ManagerMode, healthy: healthy, locked: n.Status.Locked,
+		isSuspect: skew.IsSuspect(n)})
 }
 
 func (m *modes) of(name string) memberState {

@@ -73,7 +73,7 @@ func (r SiteRecovery) planSuccession(objects []meta.Object, self string) error {
 	}
 	if len(others) > 0 {
 		r.warn("the site has more nodes: " + strings.Join(others, ", ") + "; remove those that are lost with warrenctl " +
-			"node rm; a worker of 0.2.4 finds this machine only at the old address, or through another manager")
+			"node rm")
 	}
 	return nil
 }

@@ -11,7 +11,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/retry"
 	"warren.io/warren/runtime/internal/trust/browsers"
 	"warren.io/warren/runtime/internal/trust/removal"
 	"warren.io/warren/runtime/store"
@@ -58,7 +57,7 @@ func (m *Member) AwaitLeft(ctx context.Context, node string) error {
 	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
 	for {
-		left, err := m.hasLeft(ctx, node)
+		left, err := m.hasLeft(node)
 		if left {
 			return nil
 		}
@@ -69,27 +68,11 @@ func (m *Member) AwaitLeft(ctx context.Context, node string) error {
 	}
 }
 
-func (m *Member) hasLeft(ctx context.Context, node string) (bool, error) {
+func (m *Member) hasLeft(node string) (bool, error) {
 	s := m.Etcd.Load()
 	isMember := slices.ContainsFunc(s.Members.Last(), func(x etcd.Member) bool { return x.Name == node })
 	if node == m.Name {
 		return !isMember || errors.Is(s.Err(), etcd.ErrRemoved), s.Err()
 	}
-	// While it is a member, a manager before 0.2.6 can create its Node again. The leader then sees no reason to remove it.
-	err := retry.OnConflict(retry.Forever, func() error {
-		o, err := s.Store().Get(ctx, meta.Key{Kind: v1.NodeKind.Name, Name: node})
-		switch {
-		case errors.Is(err, store.ErrNotFound):
-			return nil
-		case err != nil:
-			return err
-		case o.(*v1.Node).Spec.Role != "" && o.(*v1.Node).Status.Identity != "": // another machine has joined
-			return nil
-		case isMember:
-			return s.Members.Remove(ctx, node)
-		}
-		_, err = s.Store().Commit(ctx, store.DeleteOp(o))
-		return err
-	})
-	return !isMember && err == nil, err
+	return !isMember, nil
 }

@@ -131,8 +131,8 @@ func (s *Service) dialManager(address string) (_ *client.Store, isAdmin bool, _ 
 		}
 		config = own.TLS()
 	}
-	config.ServerName = v1.ManagerName // whatever its address is now
-	other, err := client.Dial(address, client.Options{TLS: config})
+	config.ServerName = v1.ManagerName                                                // whatever its address is now
+	other, err := client.Dial(address, client.Options{TLS: config, AnyRelease: true}) // an old store has to give way, too
 	return other, isAdmin, err
 }
 

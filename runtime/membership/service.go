@@ -37,14 +37,9 @@ type Service struct {
 func NewService(m *Member, secrets *Secrets) *Service {
 	s := &Service{Member: m, Secrets: secrets, Autolock: &Autolock{Secrets: secrets}, Conns: newConnections(m), Store: store.NewDeferred("warren is starting")}
 	s.Admission = &Admission{Secrets: secrets, store: s.Store, audited: store.NewDeferred("warren is starting")}
-	s.Admission.checkSupported = func(ctx context.Context, o meta.Object) error {
-		if s.Autolock.CheckSupported == nil {
-			return nil
-		}
-		return s.Autolock.CheckSupported(ctx, s.Store, o)
-	}
 	s.Heartbeats = newHeartbeats(s.Conns)
 	s.Conns.Nodes.Store, s.Conns.Nodes.IsManager = s.Store, s.IsManager
+	s.Conns.Nodes.AskRelease, m.admit = s.Conns.askRelease, s.Conns.admitMember
 	return s
 }
 

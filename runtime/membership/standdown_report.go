@@ -20,7 +20,7 @@ import (
 	"warren.io/warren/runtime/pki"
 )
 
-// slowestReport is the longest wait between two attempts to report, which an older relay refuses for ever.
+// slowestReport is the longest wait between two attempts to report.
 const slowestReport = 15 * time.Minute
 
 // reportUnsaved tells the site's relay which volumes have changed since their last backup, until that has succeeded.
@@ -83,7 +83,7 @@ func objectsIn[P meta.Object](all []meta.Object) (found []P) {
 // findUnsaved compares the volumes of this machine with the backups in its store.
 func (m *Member) findUnsaved(objects []meta.Object) (u relay.Unsaved, unread error) {
 	id := m.Identity()
-	lastUsed := cmp.Or(id.SuccessorRestored, id.ReplacedAt/maxCommitRate) // a successor of 0.2.5 tells only when it began
+	lastUsed := cmp.Or(id.SuccessorRestored, id.ReplacedAt/maxCommitRate) // or else when the successor began
 	for _, v := range objectsIn[*v1.Volume](objects) {
 		if v.Status.Node != m.Name {
 			continue

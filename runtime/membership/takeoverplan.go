@@ -150,7 +150,7 @@ func withOnlyVoter(all []meta.Object, self string) []meta.Object {
 	if len(voters) != 1 {
 		return all
 	}
-	if n := all[voters[0]].(*v1.Node); !v1.IsWitness(n) && !v1.Lacks(n, v1.FeatureTakeover) {
+	if !v1.IsWitness(all[voters[0]].(*v1.Node)) {
 		setMode(voters[0], v1.ManagerStandby)
 	}
 	return all

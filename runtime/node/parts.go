@@ -205,6 +205,7 @@ func (n *node) tryOpenData(ctx context.Context) (*os.File, error) {
 }
 
 // findData fails while opening the data directory would found a cluster by mistake, or is left to another program.
+// It waits while managers run that are too old.
 func (n *node) findData(ctx context.Context) error {
 	if err := membership.CheckDisks(n.DataDir); err != nil {
 		return err
@@ -216,6 +217,9 @@ func (n *node) findData(ctx context.Context) error {
 		return err
 	}
 	if err := n.retiree.Resume(ctx); err != nil {
+		return err
+	}
+	if err := n.member.AwaitOldManagers(ctx); err != nil {
 		return err
 	}
 	if n.Join != nil && membership.CheckNode(n.DataDir) != nil {

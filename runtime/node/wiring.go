@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	agentnode "warren.io/warren/controllers/agent/node"
 	"warren.io/warren/controllers/registry"
@@ -145,9 +144,6 @@ func (n *node) wireMembership() {
 	n.service.Conns.Nodes.Contracts = registry.AgentContracts()
 	n.service.Heartbeats.IsLeader, n.service.Heartbeats.OnHeartbeat = n.leader.IsLeader, n.leader.RecordHeartbeat
 	n.service.Heartbeats.Interval = n.heartbeat.Interval
-	n.service.Autolock.CheckSupported = func(ctx context.Context, s store.Store, o meta.Object) error {
-		return apistore.CheckReleases(ctx, s, n.id.Name, o)
-	}
 }
 
 // newServer connects each call of the API with the part that answers it.

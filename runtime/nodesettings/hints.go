@@ -54,12 +54,7 @@ func FeatureOf(name v1.SettingName) v1.Feature {
 // Obstacle says why a node does not take a value from the cluster, or returns "".
 func Obstacle(n *v1.Node, v v1.NodeSetting) string {
 	replaces := func(own v1.NodeSetting) bool { return own.Source == Machine && Compete(own, v) }
-	isUnknown := v1.Lacks(n, FeatureOf(v.Name))
 	switch status := n.Status.Settings; {
-	case isUnknown && v1.AwaitsConfirmation(n):
-		return "its upgrade is not confirmed"
-	case isUnknown:
-		return "it runs an earlier release"
 	case IsLocked(status.Locked, v.Name):
 		return "the machine has locked it"
 	case slices.ContainsFunc(status.Values, replaces):

@@ -19,9 +19,6 @@ import (
 
 // Issuer creates tokens, and issues certificates to machines and people that have one.
 type Issuer struct {
-	// CheckManager, if set, may refuse a machine that has a valid token for a manager, before that is used up.
-	CheckManager func() error
-
 	ca    pair
 	dir   string
 	store store.Store
@@ -140,11 +137,6 @@ func (d *Issuer) admitNode(ctx context.Context, token Token, name, address strin
 	}
 	if err := d.checkAuthor(ctx, t); err != nil {
 		return "", err
-	}
-	if t.Spec.Role == v1.RoleManager && d.CheckManager != nil {
-		if err := d.CheckManager(); err != nil {
-			return "", err
-		}
 	}
 	used, err := countUse(t)
 	if err != nil {

@@ -42,7 +42,7 @@ func (s callers) ofCall(ctx context.Context) access.Caller {
 		conn, _ := ctx.Value(connKey{}).(net.Conn)
 		c = s.ofTLS(ctx, conn, metadata.ValueFromIncomingContext(ctx, "authorization"))
 	}
-	c.Address, c.Machine = p.Addr.String(), machineID(ctx)
+	c.Address, c.Machine, c.Release = p.Addr.String(), machineID(ctx), callerRelease(ctx)
 	c.Relayed = isRelayed(p.Addr) || isRelayedConn(ctx)
 	return c
 }

@@ -111,7 +111,7 @@ func newWorkerCopy(t *testing.T, change func(proto.Message)) *workerCopy {
 	rpc.RegisterWarrenServer(g, w)
 	go func() { _ = g.Serve(l) }()
 	t.Cleanup(g.Stop)
-	s, err := client.Dial(l.Addr().String(), client.Options{})
+	s, err := client.Dial(l.Addr().String(), client.Options{AnyRelease: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -234,13 +234,6 @@ func TestWorkerCopyEqualsManagers(t *testing.T) {
 		{"deltas", func(proto.Message) {}, false},
 		{"some are damaged", damage(17), true},
 		{"all are damaged", damage(1), true},
-		{"manager of 0.2.1", func(m proto.Message) {
-			if r, ok := m.(*rpc.WatchRequest); ok {
-				r.Deltas = false
-			}
-			dropOpDelta(m)
-		}, false},
-		{"only commits reach a manager of 0.2.1", dropOpDelta, true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
@@ -274,12 +267,6 @@ func TestWorkerCopyEqualsManagers(t *testing.T) {
 				t.Errorf("%d calls for %d watches and commits, want repeats = %t", got, calls, tc.repeats)
 			}
 		})
-	}
-}
-
-func dropOpDelta(m proto.Message) {
-	if op, ok := m.(*rpc.Op); ok {
-		op.Delta, op.Similar = nil, ""
 	}
 }
 

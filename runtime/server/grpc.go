@@ -22,6 +22,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/access"
 	"warren.io/warren/runtime/server/internal/auditing"
@@ -186,6 +187,8 @@ func (c contextStream) Context() context.Context { return c.ctx }
 // intercept calls do if the call is authorized, and otherwise denied.
 func (s interceptors) intercept(ctx context.Context, method string, denied func(*auditing.Call), trailer func(metadata.MD),
 	do func(context.Context, *auditing.Call) error) error {
+	// No header, which for some streams means that the call is accepted.
+	trailer(metadata.Pairs(rpc.ReleaseHeader, meta.Release))
 	c := s.callers.ofCall(confirmRefusal(ctx, method))
 	err := cmp.Or(s.callers.access.Authorize(ctx, c, method), checkRights(ctx, c))
 	if err == nil && !s.membership && method != rpc.Membership_Whoami_FullMethodName && strings.HasPrefix(method, "/"+rpc.Membership_ServiceDesc.ServiceName+"/") {

@@ -90,7 +90,7 @@ func (s jsonReads) writing(do func(*writeRequest, context.Context) error, params
 			return err
 		}
 		err := do(x, x.context())
-		if errors.Is(err, store.ErrInUse) { // gRPC has released this as a refusal, and the audit log has it for both
+		if errors.Is(err, store.ErrInUse) { // in gRPC this is a refusal, and the audit log has it for both
 			s.calls.auditRefusal(access.CallerOf(r.Context()), r)
 			return httpError{http.StatusConflict, err}
 		}
@@ -169,16 +169,17 @@ func ofStatus(do func(*writeRequest, context.Context) error) func(*writeRequest,
 type requestStore struct {
 	store.Store
 	dryRun bool
+	sent   map[meta.Key][]byte // see commitCall
 }
 
 // Commit implements store.Store. A dry run adds a condition that never holds, which the store looks at last.
 func (s requestStore) Commit(ctx context.Context, ops ...store.Op) (store.Revision, error) {
 	if !s.dryRun {
-		return commitCall(ctx, s.Store, ops)
+		return commitCall(ctx, s.Store, ops, s.sent)
 	}
 	never := store.Op{Verb: store.Check, Key: ops[0].Key, Guard: math.MaxInt64}
 	never.Key.Name += "!" // no object has this name, and the caller may read its kind
-	_, err := commitCall(ctx, s.Store, append(slices.Clone(ops), never))
+	_, err := commitCall(ctx, s.Store, append(slices.Clone(ops), never), s.sent)
 	if conflict, ok := errors.AsType[*store.ConflictError](err); ok && conflict.Key == never.Key {
 		return 0, nil
 	}
@@ -229,6 +230,7 @@ func (x *writeRequest) replace(ctx context.Context) error {
 		return err
 	}
 	return x.bodies.use(x.w, x.r, func(body []byte) error {
+		x.to.sent = map[meta.Key][]byte{x.key: body}
 		return x.update(ctx, func(old meta.Object) (meta.Object, error) {
 			o, err := x.decode(body)
 			if err == nil {

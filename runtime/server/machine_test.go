@@ -11,8 +11,7 @@ import (
 	"warren.io/warren/apis/rpc"
 )
 
-// TestMachineOf: a worker of an earlier release connects to each address of a manager that it knows, perhaps over different links. It must not be
-// taken for two machines, of which one is refused.
+// TestMachineOf: a caller without an ID may call from several addresses. It must not be taken for two machines.
 func TestMachineOf(t *testing.T) {
 	from := func(address, machine string) context.Context {
 		ctx := peer.NewContext(t.Context(), &peer.Peer{Addr: &net.TCPAddr{IP: net.ParseIP(address), Port: 40000}})
@@ -28,6 +27,6 @@ func TestMachineOf(t *testing.T) {
 		t.Errorf("two machines behind one address are %q and %q", a, b)
 	}
 	if a, b := machineID(from("192.0.2.1", "a")), machineID(from("192.0.2.1", "")); a == b {
-		t.Errorf("a machine and one of an earlier release are both %q", a)
+		t.Errorf("a machine and a caller without an ID are both %q", a)
 	}
 }

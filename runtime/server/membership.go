@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"net"
 	"slices"
 	"strconv"
@@ -16,6 +17,8 @@ import (
 	"warren.io/warren/runtime/access"
 	"warren.io/warren/runtime/internal/sites/succession"
 	"warren.io/warren/runtime/policy/projects"
+	"warren.io/warren/runtime/policy/skew"
+	"warren.io/warren/runtime/store"
 )
 
 // Messages about nodes and users.
@@ -78,16 +81,15 @@ type Membership interface {
 // TargetNode returns the node that a call is for, "" for the one that receives it.
 func TargetNode(ctx context.Context) string {
 	if names := metadata.ValueFromIncomingContext(ctx, rpc.NodeHeader); len(names) > 0 {
-		return names[len(names)-1] // with --node, warrenctl before 0.2.5 can name one twice
+		return names[0]
 	}
 	return ""
 }
 
-// unidentified is the ID of machines that do not send one.
-const unidentified = "earlier-release"
+// unidentified is the ID of callers that do not send one.
+const unidentified = "unidentified"
 
-// machineID returns how the machine of a node identifies itself: copies of a disk have the same certificate. Machines of earlier releases count as
-// one, since one with several addresses may call from each.
+// machineID returns how the machine of a node identifies itself: copies of a disk have the same certificate.
 func machineID(ctx context.Context) string {
 	if ids := metadata.ValueFromIncomingContext(ctx, rpc.MachineHeader); len(ids) == 1 && meta.CheckName(ids[0]) == "" {
 		return ids[0]
@@ -109,9 +111,10 @@ func (m membershipServer) CreateToken(ctx context.Context, r *rpc.CreateTokenReq
 
 // Join implements the API.
 func (m membershipServer) Join(ctx context.Context, r *rpc.JoinRequest) (*rpc.JoinResponse, error) {
-	params := r.Params()
-	params.Release = callerRelease(ctx)
-	j, err := m.config.Membership.Join(ctx, params)
+	if skew.IsTooOld(callerRelease(ctx)) {
+		return nil, fmt.Errorf("%w: %w", store.ErrForbidden, skew.Refuse("this machine"))
+	}
+	j, err := m.config.Membership.Join(ctx, r.Params())
 	return rpc.FromJoinResult(j), err
 }
 

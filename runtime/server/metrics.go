@@ -181,13 +181,9 @@ func (s *metricsServer) servePage(find targetFinder) func(http.ResponseWriter, *
 // explainFailure says why a node has sent no metrics. A scrape of a node reads the store only for this, since metrics
 // matter most when the store is in trouble.
 func (s *metricsServer) explainFailure(ctx context.Context, node string, cause error) error {
-	o, err := s.config.Store.Get(ctx, meta.Key{Kind: v1.NodeKind.Name, Name: node})
+	_, err := s.config.Store.Get(ctx, meta.Key{Kind: v1.NodeKind.Name, Name: node})
 	if errors.Is(err, store.ErrNotFound) {
 		return fmt.Errorf("node %.80q: %w\ntry: warrenctl get nodes", node, store.ErrNotFound)
-	}
-	if n, ok := o.(*v1.Node); ok && errors.Is(cause, rpc.ErrNotServed) {
-		return fmt.Errorf("%w: node %s runs %s, but scraping through a manager needs 0.2.5\n"+
-			"try: warrenctl help upgrade", rpc.ErrNotServed, node, n.Status.Version)
 	}
 	if strings.HasPrefix(cause.Error(), "node "+node+" ") {
 		return cause

@@ -108,7 +108,11 @@ func (s warrenServer) Commit(ctx context.Context, r *rpc.CommitRequest) (*rpc.Co
 	if err != nil {
 		return nil, err
 	}
-	rev, err := commitCall(ctx, view, ops)
+	sent := map[meta.Key][]byte{}
+	for i, op := range ops {
+		sent[op.Key] = r.GetOps()[i].GetJson()
+	}
+	rev, err := commitCall(ctx, view, ops, sent)
 	if err != nil {
 		return nil, err
 	}
@@ -116,7 +120,8 @@ func (s warrenServer) Commit(ctx context.Context, r *rpc.CommitRequest) (*rpc.Co
 }
 
 // commitCall commits the operations of a call to its caller's view. Every write by gRPC or HTTP passes here.
-func commitCall(ctx context.Context, view store.Store, ops []store.Op) (store.Revision, error) {
+// sent has the JSON of the objects that the caller has sent whole.
+func commitCall(ctx context.Context, view store.Store, ops []store.Op, sent map[meta.Key][]byte) (store.Revision, error) {
 	ctx = withController(ctx)
 	if err := checkLockOut(ctx, ops); err != nil {
 		return 0, err
@@ -124,7 +129,7 @@ func commitCall(ctx context.Context, view store.Store, ops []store.Op) (store.Re
 	if err := checkStatusWrites(ctx, view, ops); err != nil {
 		return 0, err
 	}
-	return commitAs(ctx, view, callerRelease(ctx), ops)
+	return writerOf(ctx, sent).commit(ctx, view, ops)
 }
 
 // withController passes the controller that a call names on to admission.
@@ -150,7 +155,8 @@ func (s warrenServer) Preview(ctx context.Context, r *rpc.PreviewRequest) (*rpc.
 	if err != nil {
 		return nil, err
 	}
-	if op, err = keepUnsupported(ctx, view, callerRelease(ctx), op); err != nil {
+	sent := map[meta.Key][]byte{op.Key: r.GetObject().GetJson()}
+	if op, err = writerOf(ctx, sent).complete(ctx, view, op); err != nil {
 		return nil, err
 	}
 	o, err := store.Preview(ctx, view, op.Object)

@@ -54,7 +54,7 @@ func (s jsonReads) check(w http.ResponseWriter, r *http.Request) error {
 		return err
 	})
 	if special, ok := errors.AsType[httpError](err); ok {
-		return special.error // this route was released with the status 400 for a body that is too large
+		return special.error // this route has the status 400 for a body that is too large
 	}
 	return err
 }

@@ -147,7 +147,7 @@ func TestRemovalShutsEveryDoor(t *testing.T) {
 				b, open = <-watch
 			}
 			h.checkShutOut(t, "on a new connection", c.address)
-			if h.key.Kind == "Node" { // as the agent of a manager of 0.2.5 does
+			if h.key.Kind == "Node" { // not even a new Node of its name helps
 				commit(t, c.store, store.CreateOp(meta.New[v1.Node](tc.name)))
 			}
 			h.checkShutOut(t, "after a restart", c.restarted(t))

@@ -56,7 +56,7 @@ func atPage(ctx context.Context) context.Context {
 
 // Logout implements the API.
 func (s signOnServer) Logout(ctx context.Context, _ *rpc.LogoutRequest) (*rpc.LogoutResponse, error) {
-	m, ok := s.config.Membership.(interface{ Logout(context.Context) error }) // the interface Membership is released
+	m, ok := s.config.Membership.(interface{ Logout(context.Context) error })
 	if !ok || !access.CallerOf(ctx).User {
 		return nil, notServed("logout")
 	}

@@ -14,7 +14,7 @@ const statusRule = "would be ignored; write it with the gRPC metadata warren-con
 	"or over HTTP at /v1/KIND/NAME/status"
 
 // checkStatusWrites refuses to drop a status that the caller has written on purpose. One that is merely passed back
-// is ignored as before: it is unchanged, or comes from an earlier revision, or from an object that is gone.
+// is ignored: it is unchanged, or comes from an earlier revision, or from an object that is gone.
 func checkStatusWrites(ctx context.Context, view store.Store, ops []store.Op) error {
 	if store.ControllerOf(ctx) != "" {
 		return nil

@@ -19,18 +19,15 @@ func TestTechnicianPullsNoImages(t *testing.T) {
 	}
 }
 
-func TestTechnicianAndEarlierManagers(t *testing.T) {
+func TestTechnicianWithoutProjectSeesNothing(t *testing.T) {
 	c := newCluster(t, nil)
 	tom := c.login(t, v1.RoleTechnician, "tom")
 	o, err := c.store.Get(t.Context(), meta.Key{Kind: "User", Name: "tom"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	u, token := o.Clone().(*v1.User), meta.New[v1.Token]("t")
-	u.Spec.Project, token.Spec.Role = "", v1.RoleTechnician // as 0.2.2 writes it
-	if len(v1.UnsupportedFields(u, "0.2.2")) == 0 || len(v1.UnsupportedFields(token, "0.2.2")) == 0 {
-		t.Error("the role can be given beside a manager of 0.2.2")
-	}
+	u := o.Clone().(*v1.User)
+	u.Spec.Project = ""
 	commit(t, c.store, put(u))
 	if _, _, err := tom.List(t.Context()); !errors.Is(err, store.ErrForbidden) {
 		t.Errorf("after the project was dropped: error = %v, want ErrForbidden", err)

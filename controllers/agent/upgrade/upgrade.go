@@ -44,9 +44,6 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (cont
 		return control.Result{}, nil
 	}
 	report := c.Host.Follow(n.Status.UpgradeOrder)
-	if v1.ManagerLacking(control.List[v1.Node](tx), v1.FeatureNodeReasons) != nil {
-		report.Reason = ""
-	}
 	if report != n.Status.Upgrade && c.describesProgram(n) {
 		control.Modify(tx, n, func(n *v1.Node) { n.Status.Upgrade = report })
 	}

@@ -100,14 +100,3 @@ func TestMistakesInDefaults(t *testing.T) {
 	}
 	commit(t, s, "bytes with its defaults", put(definition("Camera", multiplying)))
 }
-
-func TestDefaultsNeedTheirRelease(t *testing.T) {
-	for schema, isNew := range map[string]bool{
-		`{"type":"array","items":` + lens + `}`:                      true,
-		`{"type":"object","properties":{"default":` + integer + `}}`: false,
-	} {
-		if got := v1.UnsupportedFields(definition("Camera", schema), "0.2.4"); (len(got) > 0) != isNew {
-			t.Errorf("%s: %q", schema, got)
-		}
-	}
-}

@@ -9,8 +9,8 @@ import (
 
 func TestWorkersSeeTheFallbackOfManagers(t *testing.T) {
 	n := meta.New[v1.Node]("m")
-	n.Status = v1.NodeStatus{Role: v1.RoleManager, Version: meta.Release, FallbackVersion: "0.2.1"}
-	if got := v1.EffectiveRelease(onlyMesh(n)); got != "0.2.1" {
-		t.Errorf("for a worker, the manager counts as %s, want 0.2.1", got)
+	n.Status = v1.NodeStatus{Role: v1.RoleManager, Version: meta.Release, FallbackVersion: meta.LastRelease}
+	if got := v1.EffectiveRelease(onlyMesh(n)); got != meta.LastRelease {
+		t.Errorf("for a worker, the manager counts as %s, want the last release", got)
 	}
 }

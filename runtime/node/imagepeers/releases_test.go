@@ -6,6 +6,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/upgrade/release"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
 )
@@ -39,7 +40,7 @@ func TestWhoFetchesARelease(t *testing.T) {
 			Upgrade:      v1.UpgradeReport{State: x.state},
 		}
 		if x.name == "late" {
-			n.Status.Upgrade.Message = "no ready node has image shop/warren:3" // as released nodes say it
+			n.Status.Upgrade.Reason = release.ReasonNotImported
 		}
 		ops = append(ops, store.CreateOp(n))
 	}

@@ -25,7 +25,7 @@ func TestRefusedLoginIsNoUnknownKind(t *testing.T) {
 	}))
 	go server.Serve(l)
 	defer server.Stop()
-	s, err := client.Dial("unix://"+l.Addr().String(), client.Options{})
+	s, err := client.Dial("unix://"+l.Addr().String(), client.Options{AnyRelease: true})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -91,7 +91,7 @@ func annotate(r *v1.Relay, name string, value any) {
 func (s *Site) Request(now time.Time) Request {
 	r := s.record.Request
 	r.Stop = s.answer.Stop
-	if r.Phase == Asking && now.Sub(s.record.Asked) > requestLifetime { // a leader of 0.2.5 would never end it
+	if r.Phase == Asking && now.Sub(s.record.Asked) > requestLifetime { // there may be no leader to end it
 		r.Phase = Ended
 	}
 	return r
@@ -119,7 +119,7 @@ func (s *Site) Ask(n *v1.Node, nodes []*v1.Node, now time.Time) bool {
 	return true
 }
 
-// unnamed precedes the running kernel of a node that does not name its next one, as on 0.2.5.
+// unnamed precedes the running kernel of a node that does not name its next one.
 const unnamed = "after "
 
 func (t Target) isRunBy(n *v1.Node) bool {

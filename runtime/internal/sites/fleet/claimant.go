@@ -13,7 +13,7 @@ import (
 // nonceSize is the random part of a nonce. The time follows it.
 const nonceSize = 10
 
-// issued returns when a site token was made, or the zero time if warrenctl 0.2.5 made it. The secret of a site depends
+// issued returns when a site token was made, or the zero time if its nonce has none. The secret of a site depends
 // on its nonce, so not even the site's thief can change that time.
 func issued(nonce string) time.Time {
 	millis, err := strconv.ParseInt(nonce[min(len(nonce), nonceSize):], 36, 64)
@@ -103,7 +103,7 @@ func (s Secret) Claimants(e Evidence) []Claimant {
 		case slices.ContainsFunc(e.Sites, func(site relay.Site) bool { return site.Name == c.Site }):
 			c.Standing, c.Message = Disputed, "the relay has this name for another cluster; one may have replaced the other"
 		case c.Issued.IsZero():
-			c.Standing, c.Message = Undated, "its token is from 0.2.5, which kept no record of removed sites"
+			c.Standing, c.Message = Undated, "its token has no date, so the site may have been removed since"
 		}
 	}
 	return all
@@ -121,7 +121,7 @@ func (s Secret) verifyClaim(claim relay.Claim, removals []relay.Removal) Claiman
 		c.Standing, c.Message = Foreign, "it was removed, and has not proven its name"
 		return c
 	case err != nil:
-		c.Standing, c.Message = Unproven, "it has not proven its name yet; its managers may be starting or locked"
+		c.Standing, c.Message = Unproven, "it has not proven its name yet; its managers may be starting, locked, or too old"
 		return c
 	case v.Authority != claim.Authority || !s.Verify(claim.Site, v):
 		c.Standing, c.Message = Foreign, "its token does not come from you or a colleague"

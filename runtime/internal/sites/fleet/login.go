@@ -155,7 +155,7 @@ func updateUser(old *v1.User, spec v1.UserSpec) (store.Op, error) {
 	rights.KeepProject(old, u)
 	staysTechnician := old.Spec.Role == v1.RoleTechnician && spec.Role == v1.RoleTechnician
 	if staysTechnician && u.Spec.Project == "" {
-		return store.Op{}, fmt.Errorf("a manager of an earlier release has dropped the project of %s; "+
+		return store.Op{}, fmt.Errorf("the technician %s has no project; "+
 			"add --project with its name, or '*' for all", u.Metadata.Name)
 	}
 	return store.UpdateOp(u), nil

@@ -8,7 +8,7 @@ import (
 	"warren.io/warren/runtime/internal/sites/relay"
 )
 
-// SightingOf returns what a site says about its reboots. Of its managers, one may lag or run 0.2.5.
+// SightingOf returns what a site says about its reboots. Of its managers, one may lag.
 func SightingOf(s relay.Site) (latest batches.Sighting) {
 	var stop batches.StopID
 	for _, l := range s.Links {

@@ -36,9 +36,8 @@ type Facts struct {
 	Verdict string `json:"verdict"`
 	Cause   string `json:"cause,omitempty"`
 	// Problems counts the objects that are degraded or failing.
-	Problems int `json:"problems,omitempty"`
-	// Serving is absent from the summaries of 0.2.2.
-	Serving Serving `json:"serving,omitempty"`
+	Problems int     `json:"problems,omitempty"`
+	Serving  Serving `json:"serving,omitempty"`
 	// Probation is set while one of Commits can still fail and be rolled back.
 	Probation bool `json:"probation,omitempty"`
 	// Reboots are the nodes that have waited longest for a reboot, and MoreReboots counts the others.

@@ -64,7 +64,7 @@ func RetriesSoon(err error) bool {
 	return ok && e.RetrySoon
 }
 
-// Claims returns the claims of the last hour, and the removals. A relay of 0.2.5 fails with Unsupported.
+// Claims returns the claims of the last hour, and the removals.
 func (c *Client) Claims(ctx context.Context) (list ClaimList, err error) {
 	err = c.call(ctx, http.MethodGet, "/v1/claims", nil, &list)
 	return list, err

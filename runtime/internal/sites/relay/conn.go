@@ -183,12 +183,11 @@ func (e *endpoint) refusal(resp *http.Response) error {
 	var refusal Error
 	err := json.NewDecoder(io.LimitReader(resp.Body, maxMessage)).Decode(&refusal)
 	if err != nil || refusal.Reason == "" {
-		reason := Invalid
 		if resp.StatusCode == http.StatusNotFound {
-			reason = Unsupported
+			return Errorf(Unsupported, "the relay at %s is too old for this; upgrade it first, which keeps all its sites",
+				e.address)
 		}
-		return Errorf(reason, "the relay at %s answered with status %d; it may need an upgrade",
-			e.address, resp.StatusCode)
+		return Errorf(Invalid, "the relay at %s answered with status %d", e.address, resp.StatusCode)
 	}
 	refusal.Message = strings.Join(strings.FieldsFunc(refusal.Message, unicode.IsControl), " ") // for terminals
 	return &refusal

@@ -39,7 +39,7 @@ type BoxHello struct {
 	Approval int64 `json:"approval,omitempty"`
 	// Installed is set by a box that is a node already, and only has its last reports to make.
 	Installed bool `json:"installed,omitempty"`
-	// Probe, with Installed, only asks whether the token is valid. A relay of 0.2.5 answers as if it were.
+	// Probe, with Installed, only asks whether the token is valid.
 	Probe bool `json:"probe,omitempty"`
 }
 
@@ -136,13 +136,10 @@ func boxPath(code string) string { return "/v1/boxes/" + url.PathEscape(code) }
 
 func enrollmentTokenPath(name string) string { return "/v1/enrollment-tokens/" + url.PathEscape(name) }
 
-// Boxes returns the boxes that wait, and those that were approved recently. A relay that is too old has none.
+// Boxes returns the boxes that wait, and those that were approved recently.
 func (c *Client) Boxes(ctx context.Context) ([]Box, error) {
 	var list BoxList
 	err := c.call(ctx, http.MethodGet, "/v1/boxes", nil, &list)
-	if ReasonOf(err) == Unsupported {
-		return nil, nil
-	}
 	return list.Boxes, err
 }
 

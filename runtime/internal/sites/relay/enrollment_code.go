@@ -23,7 +23,7 @@ func FullBoxCode(key string, encryptionKey []byte) string {
 	return boxCode(key, encryptionKey, fullGroups)
 }
 
-// BoxCode returns the beginning of FullBoxCode, which names a box. A box of 0.2.5 shows no more.
+// BoxCode returns the beginning of FullBoxCode, which names a box.
 func BoxCode(key string, encryptionKey []byte) string {
 	return boxCode(key, encryptionKey, shortGroups)
 }
@@ -54,7 +54,7 @@ func parseBoxCode(text string) (code string, groups int) {
 
 // IsNamed reports whether a text is the code, the serial number or a MAC address of the box. What has the form of a
 // code is only ever taken for one, since a box can claim any serial number. The text alone decides how much of the
-// code is checked, so a relay gains nothing by listing the box as one of 0.2.5.
+// code is checked, and nothing that a relay says about the box.
 func (b Box) IsNamed(text string) bool {
 	switch code, groups := parseBoxCode(text); groups {
 	case shortGroups:

@@ -17,7 +17,7 @@ type Installation struct {
 	Site   string    `json:"site"`
 	Action BoxAction `json:"action"`
 	Time   time.Time `json:"time"`
-	// Token is the name of the box's enrollment token, or "" if a relay of 0.2.5 has approved the box.
+	// Token is the name of the box's enrollment token, or "" if that was not recorded.
 	Token        string `json:"token,omitempty"`
 	TokenRevoked bool   `json:"tokenRevoked,omitempty"`
 }
@@ -90,8 +90,5 @@ func (l InstallationList) UsedUp(name, site string) string {
 // Installations returns the boxes that were installed.
 func (c *Client) Installations(ctx context.Context) (list InstallationList, err error) {
 	err = c.call(ctx, http.MethodGet, "/v1/installations", nil, &list)
-	if ReasonOf(err) == Unsupported {
-		return InstallationList{Unsupported: true}, nil
-	}
 	return list, err
 }

@@ -17,6 +17,7 @@ import (
 
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/network/proxy"
+	"warren.io/warren/runtime/internal/sites/batches"
 	"warren.io/warren/runtime/internal/sites/succession"
 )
 
@@ -35,8 +36,8 @@ type Link struct {
 	OnAttempt func(address string, err error)
 	// Revoke, if set, carries out a revocation. The relay repeats it after any error but one that is Forbidden.
 	Revoke func(context.Context, Revocation) error
-	// Turns, if set, gets the turns to reboot.
-	Turns Turns
+	// StoreTurn, if set, keeps an answer to a request to reboot. The relay repeats it after an error.
+	StoreTurn func(context.Context, batches.Answer) error
 	// OnReplaced, if set, gets the notice with which a relay has refused the link. It is not verified.
 	OnReplaced func(context.Context, succession.Notice)
 	// PingAfter replaces the constant of that name, if it is not 0.
@@ -125,8 +126,8 @@ func HTTP2(pingAfter time.Duration) (*http.Protocols, *http.HTTP2Config) {
 func (l *Link) serve(ctx context.Context, conn net.Conn, address string) {
 	defer conn.Close()
 	routes := http.NewServeMux()
-	routes.HandleFunc("GET "+ReportsPath, l.serveReports)
-	if l.Turns != nil {
+	routes.HandleFunc("GET "+ReportsPath, l.Reporter.ServeHTTP)
+	if l.StoreTurn != nil {
 		routes.HandleFunc("POST "+RebootPath, l.serveRebootAnswer)
 	}
 	if l.Revoke != nil {

@@ -29,18 +29,15 @@ func (m Move) Warnings() (all []string) {
 		"warrenctl site each %[1]s -- site connect --address %[3]s")
 	add(m.PendingSites, "the unused tokens of the sites %[1]s have the relay's former address %[2]s; "+
 		"make new ones with warrenctl site add")
-	add(m.Boxes, "the boxes %[1]s still dial the relay's former address %[2]s: they cannot reach %[3]s, or run 0.2.5; "+
+	add(m.Boxes, "the boxes %[1]s still dial the relay's former address %[2]s: they cannot reach %[3]s, or are too old; "+
 		"approve them while the former address works, or give them a new image")
 	add(m.Tokens, "the enrollment tokens %[1]s have the relay's former address %[2]s; switch on each spare box once "+
 		"while that works, and make a token for new images with warrenctl site token")
 	return all
 }
 
-// Move returns the zero value for a relay of 0.2.5, which does not know its former addresses.
+// Move returns what still depends on the former addresses of the relay.
 func (c *Client) Move(ctx context.Context) (m Move, err error) {
 	err = c.call(ctx, http.MethodGet, "/v1/move", nil, &m)
-	if ReasonOf(err) == Unsupported {
-		return Move{}, nil
-	}
 	return m, err
 }

@@ -57,8 +57,8 @@ type Hello struct {
 	Revision int64  `json:"revision"`
 	// Succession is set by a machine that has replaced another.
 	Succession *succession.Notice `json:"succession,omitempty"`
-	// Voucher is that of the summary, for a relay that has lost the site. Vouches is set even while there is none,
-	// but not by a manager of 0.2.5.
+	// Voucher is that of the summary, for a relay that has lost the site. Vouches is always set, or a relay of the
+	// last release would open a link to look for it.
 	Voucher json.RawMessage `json:"voucher,omitempty"`
 	Vouches bool            `json:"vouches,omitempty"`
 }

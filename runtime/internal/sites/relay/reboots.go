@@ -11,7 +11,7 @@ import (
 
 // What a relay sends over a link about reboots. The requests of a site are in its summary.
 const (
-	// RebootsHeader is in the request for ReportsPath if the relay gives turns. One of 0.2.5 does not.
+	// RebootsHeader is in the request for ReportsPath. Without it, a site of the last release takes no turns.
 	RebootsHeader = "Warren-Reboots"
 	RebootPath    = "/v1/reboot" // POST: a batches.Answer; the status 503 asks for it again
 )
@@ -34,21 +34,6 @@ func (c *Client) ResumeReboots(ctx context.Context) (was Reboots, err error) {
 	return was, err
 }
 
-// Turns is a manager's part in the reboots of the relay's sites.
-type Turns interface {
-	// Store keeps an answer of the relay, which repeats it after an error.
-	Store(context.Context, batches.Answer) error
-	// GrantAll answers each request itself until ctx ends, which is when the link to a relay without turns does.
-	GrantAll(ctx context.Context)
-}
-
-func (l *Link) serveReports(w http.ResponseWriter, r *http.Request) {
-	if l.Turns != nil && r.Header.Get(RebootsHeader) == "" {
-		go l.Turns.GrantAll(r.Context())
-	}
-	l.Reporter.ServeHTTP(w, r)
-}
-
 func (l *Link) serveRebootAnswer(w http.ResponseWriter, request *http.Request) {
 	var a batches.Answer
 	if json.NewDecoder(io.LimitReader(request.Body, maxMessage)).Decode(&a) != nil {
@@ -60,7 +45,7 @@ func (l *Link) serveRebootAnswer(w http.ResponseWriter, request *http.Request) {
 	}
 	ctx, cancel := context.WithTimeout(request.Context(), requestTimeout)
 	defer cancel()
-	if l.Turns.Store(ctx, a) != nil {
+	if l.StoreTurn(ctx, a) != nil {
 		w.WriteHeader(http.StatusServiceUnavailable)
 	}
 }

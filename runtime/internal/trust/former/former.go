@@ -28,7 +28,6 @@ func Recovered(objects []meta.Object, node string, backup, now time.Time) []meta
 func withRecord(objects []meta.Object, record v1.FormerNode) *v1.Authority {
 	var a *v1.Authority
 	var node *v1.Node
-	var others []*v1.Node
 	for _, o := range objects {
 		switch o := o.(type) {
 		case *v1.Authority:
@@ -36,12 +35,10 @@ func withRecord(objects []meta.Object, record v1.FormerNode) *v1.Authority {
 		case *v1.Node:
 			if o.Metadata.Name == record.Name {
 				node = o
-			} else {
-				others = append(others, o)
 			}
 		}
 	}
-	if a == nil || node == nil || v1.ManagerLacking(others, v1.FeatureFormerNodes) != nil {
+	if a == nil || node == nil {
 		return nil
 	}
 	record.Secrets = exposure.SecretsKnownTo(node, objects)

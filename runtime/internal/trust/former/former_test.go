@@ -54,14 +54,6 @@ func TestRecoveredManagerKnewEverything(t *testing.T) {
 	}
 }
 
-func TestNoRecordBesideAnOlderManager(t *testing.T) {
-	older := node("n2", v1.RoleManager)
-	older.Status.Version = "0.2.3"
-	if a := withRecord([]meta.Object{authority(), node("n1", v1.RoleManager), older}, v1.FormerNode{Name: "n1"}); a != nil {
-		t.Errorf("got %v, want no record", records(a))
-	}
-}
-
 func TestOldestRecordsGo(t *testing.T) {
 	half := make([]v1.KnownSecret, maxSecrets/2)
 	got := newest([]v1.FormerNode{{Name: "a", Secrets: half}, {Name: "b", Secrets: half}, {Name: "c"}})

@@ -14,8 +14,8 @@ import (
 	"warren.io/warren/runtime/store"
 )
 
-// annotation holds the record in the Authority, which no user can write. Earlier releases keep an annotation, whereas
-// they would drop a field. Each line has the name of a node and, unless it had none, its key.
+// annotation holds the record in the Authority, which no user can write. Each line has the name of a node and,
+// unless it had none, its key.
 const annotation = "warren.io/removed-nodes"
 
 // maxEntries keeps the record below 64 KiB. Beyond it the oldest entries go, whose keys are still in no Node.
@@ -81,7 +81,7 @@ func (r Record) Accepts(name, nodeKey, key string) bool {
 }
 
 // CheckPeer fails unless the holder of a key is a node in the store of a manager, or in the cache of a worker.
-// A cache that a manager before 0.2.6 has filled has no keys, so there the name has to do.
+// Where that has no key for the node, the name has to do.
 func CheckPeer(ctx context.Context, s store.Store, name, key string) error {
 	o, err := s.Get(ctx, nodeKey(name))
 	if err != nil {

@@ -19,7 +19,7 @@ const maxAttempts = 10
 type Store struct {
 	store.Store
 	// HasRegistered reports whether a node is this manager, and has had a Node. It must not create that again, even if
-	// an earlier release has removed it without a record.
+	// a full store had no room to record its removal.
 	HasRegistered func(node string) bool
 	// CheckRemove fails if the other managers could not go on without these nodes.
 	CheckRemove func(ctx context.Context, nodes []string) error

@@ -10,7 +10,7 @@ import (
 )
 
 // annotation has the project to which a user was limited as a technician. The spec cannot keep it under another role,
-// since earlier releases refuse that.
+// where a project has another meaning.
 const annotation = "warren.io/technician-project"
 
 // limitAnnotation has the projects to which a user was limited as a viewer or an operator, or AllProjects. It is apart

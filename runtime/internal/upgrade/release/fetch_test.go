@@ -161,7 +161,7 @@ func TestBadReleasesAreNotStored(t *testing.T) {
 		"changed statement": {func(_ *Release, v *Variant) { v.Envelope.Text += " " }, "signature does not match"},
 		"other version":     {restate(func(s *Statement) { s.Version = "0.2.2" }), "it has version 0.2.2, not"},
 		"oversized":         {restate(func(s *Statement) { s.Size = MaxProgram + 1 }), "512Mi are allowed"},
-		"no way back":       {restate(func(s *Statement) { s.RollbackTo = "99.1" }), "upgrade to 99.1 first"},
+		"no way back":       {restate(func(s *Statement) { s.RollbackTo = "99.1" }), "release by release to 99.1"},
 		"swapped variant":   {func(r *Release, v *Variant) { *v = *r.Variants[otherArch] }, "the program is for mips"},
 		"missing variant":   {func(r *Release, _ *Variant) { delete(r.Variants, runtime.GOARCH) }, "only for mips"},
 		"other program":     {repack(strings.ToUpper(script)), "does not match its checksum"},

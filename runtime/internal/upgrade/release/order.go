@@ -14,8 +14,7 @@ const ReasonNotImported = "NotImported"
 
 // AwaitsImport reports whether a node has refused its order with ErrNotImported.
 func AwaitsImport(n *v1.Node) bool {
-	report := n.Status.Upgrade
-	return v1.UpgradeStateOf(n) == v1.UpgradeRefused && (report.Reason == ReasonNotImported || saysNotImported(report))
+	return v1.UpgradeStateOf(n) == v1.UpgradeRefused && n.Status.Upgrade.Reason == ReasonNotImported
 }
 
 // IsOrdered reports whether a node was told to upgrade with an image, which is given by its full name or its digest.

@@ -44,7 +44,7 @@ func (r *Release) Add(arch string, program []byte, level zstd.EncoderLevel) erro
 		return fmt.Errorf("the release has a program for %s already", arch)
 	}
 	text, err := json.Marshal(Statement{
-		Build: r.Build, Arch: arch, RollbackTo: RollbackTo,
+		Build: r.Build, Arch: arch, RollbackTo: meta.LastRelease,
 		Size: int64(len(program)), SHA256: digest.FromBytes(program).Encoded(),
 	})
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/policy/skew"
 	"warren.io/warren/runtime/signature"
 )
 
@@ -48,8 +49,7 @@ type Statement struct {
 // CheckRollback returns an error unless a node could go back from the program to a version.
 func (s Statement) CheckRollback(version string) error {
 	if compareNumbers(version, s.RollbackTo) < 0 {
-		return fmt.Errorf("there would be no way back from %s to %s; upgrade to %s first",
-			s.Version, version, s.RollbackTo)
+		return skew.Refusal("this node", version, s.Version, s.RollbackTo)
 	}
 	return nil
 }

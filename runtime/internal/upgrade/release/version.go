@@ -48,7 +48,7 @@ var versionPattern = meta.Pattern(`^v?[0-9]+\.[0-9]+[-+.0-9A-Za-z]{0,100}$`)
 
 func checkVersion(version string) error {
 	if !versionPattern().MatchString(version) || compareNumbers(version, "") == 0 {
-		return fmt.Errorf("%.120q is not a version like 0.2.3, 0.3.0-rc.1 or 0.2.3+5793c0ab", version)
+		return fmt.Errorf("%.120q is not a version like 1.2.3, 1.3.0-rc.1 or 1.2.3+5793c0ab", version)
 	}
 	return nil
 }

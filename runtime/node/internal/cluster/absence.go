@@ -8,7 +8,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/store"
 )
 
@@ -41,17 +40,6 @@ func recordStop(ctx context.Context, s store.Store, name string) error {
 }
 
 func markStopped(ctx context.Context, s store.Store, name string) error {
-	all, err := manifest.ListKinds(ctx, s, v1.NodeKind.Name)
-	if err != nil {
-		return err
-	}
-	var nodes []*v1.Node
-	for _, o := range all {
-		nodes = append(nodes, o.(*v1.Node))
-	}
-	if v1.ManagerLacking(nodes, v1.FeaturePlannedStop) != nil {
-		return nil
-	}
 	o, err := s.Get(ctx, meta.Key{Kind: v1.NodeKind.Name, Name: name})
 	if err != nil {
 		return err

@@ -19,7 +19,7 @@ type LiveWatches struct {
 }
 
 // watchGrace lets a watch outlast an election that takes several rounds. A watch that begins without a majority lasts
-// as long, because released clients open the next one without a pause.
+// as long, because clients open the next one without a pause.
 const watchGrace = 3 * time.Second
 
 // Watch implements store.Store.

@@ -58,6 +58,7 @@ func (w *Worker) SendHeartbeats(ctx context.Context) {
 
 // open opens the connection to the managers and the cache.
 func (w *Worker) open(context.Context) error {
+	w.Link.Member.RecordRelease()
 	machine, err := membership.MachineID(w.RunDir)
 	if err != nil {
 		return err

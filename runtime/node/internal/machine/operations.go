@@ -3,7 +3,6 @@ package machine
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -246,8 +245,5 @@ func (o *Operations) stays(ctx context.Context, manager string) bool {
 		return false
 	}
 	p, err := other.Process(ctx, &rpc.NodeProcessRequest{Node: manager})
-	if err != nil {
-		return errors.Is(err, rpc.ErrNotServed) // an older one cannot be asked to leave
-	}
-	return !p.GetLeaving()
+	return err == nil && !p.GetLeaving()
 }

@@ -75,7 +75,7 @@ func addSite(ctx context.Context, client *relay.Client, name string) error {
 	if err != nil {
 		return err
 	}
-	summary := `{"releases":["0.2.2"],"commits":["3f9c01d2a7be"],"verdict":"Healthy","padding":"` +
+	summary := `{"releases":["1.2.3"],"commits":["3f9c01d2a7be"],"verdict":"Healthy","padding":"` +
 		strings.Repeat("x", 400) + `"}`
 	authority := relaytest.NewAuthority()
 	for i := range managers {

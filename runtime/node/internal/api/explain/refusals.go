@@ -67,20 +67,17 @@ func collectRefusals(ctx context.Context, recorder fence.Recorder, in *health.In
 	var work sync.WaitGroup
 	answers, obstacles := make([][]fence.Refusal, len(tasks)), make([]string, len(tasks))
 	for i, t := range tasks {
-		switch node := in.NodeOf(t); {
-		case node == nil || node.Status.State == v1.NodeDown:
+		if node := in.NodeOf(t); node == nil || node.Status.State == v1.NodeDown {
 			obstacles[i] = "is down"
-		case v1.Lacks(node, v1.FeatureFences):
-			obstacles[i] = "runs an earlier release"
-		default:
-			work.Go(func() {
-				var err error
-				if answers[i], err = recorder.Refusals(ctx, t.Metadata.Name); err != nil {
-					line, _, _ := strings.Cut(err.Error(), "\n")
-					obstacles[i] = "did not tell: " + line
-				}
-			})
+			continue
 		}
+		work.Go(func() {
+			var err error
+			if answers[i], err = recorder.Refusals(ctx, t.Metadata.Name); err != nil {
+				line, _, _ := strings.Cut(err.Error(), "\n")
+				obstacles[i] = "did not tell: " + line
+			}
+		})
 	}
 	work.Wait()
 	for i, obstacle := range obstacles {

@@ -34,19 +34,16 @@ func (r *recorder) Refusals(_ context.Context, task string) ([]fence.Refusal, er
 		refusal("2001:db8::1", "", v1.UDP, 123, 2), erp}, nil
 }
 
-// inputWith returns a service that has one task on each of five nodes, which has the name of its node.
+// inputWith returns a service that has one task on each of four nodes, which has the name of its node.
 func inputWith(egress *v1.Egress, closed ...v1.ClosedRange) *health.Input {
 	cluster, svc := meta.New[v1.Cluster](v1.ClusterName), meta.New[v1.Service]("web")
 	cluster.Spec.ClosedRanges, svc.Spec.Egress = closed, egress
 	objects := []meta.Object{cluster, svc}
-	for _, name := range []string{"a", "b", "broken", "down", "old"} {
+	for _, name := range []string{"a", "b", "broken", "down"} {
 		n, t := meta.New[v1.Node](name), meta.New[v1.Task](name)
-		n.Status.State, n.Status.Version, n.Status.Features = v1.NodeReady, "0.2.6", []v1.Feature{v1.FeatureFences}
-		switch name {
-		case "down":
+		n.Status.State = v1.NodeReady
+		if name == "down" {
 			n.Status.State = v1.NodeDown
-		case "old":
-			n.Status.Version, n.Status.Features = "0.2.5", nil
 		}
 		t.Spec.Service, t.Spec.Node, t.Spec.Egress, t.Status.Address = "web", name, egress, "10.0.1.2"
 		objects = append(objects, n, t)
@@ -68,8 +65,7 @@ would refuse [2001:db8::1]:123/udp: 4 packets, the last 3s ago
 refused 192.168.10.7:502: 2 packets, the last 3s ago; the range 192.168.10.0/24 is closed
   to allow it, an admin has to run: warrenctl cluster set closed-range=192.168.10.0/24,except=service/web
 what node broken has refused is not known, since it did not tell: no answer
-what node down has refused is not known, since it is down
-what node old has refused is not known, since it runs an earlier release`
+what node down has refused is not known, since it is down`
 	if got != want || r.calls.Load() != 3 {
 		t.Errorf("after %d calls:\n%s\nwant, after 3:\n%s", r.calls.Load(), got, want)
 	}

@@ -37,6 +37,10 @@ func (m *ControlPlane) Open(ctx context.Context) error {
 	if err := m.Service.YieldToTakeover(ctx, booted); err != nil {
 		return err
 	}
+	if err := m.Service.AwaitOldWorkers(ctx); err != nil {
+		return err
+	}
+	m.Service.RecordRelease()
 	s := store.Encrypt(m.Link.Store, &m.Service.Secrets.Keyring)
 	if err := m.awaitStore(ctx); err != nil {
 		return err

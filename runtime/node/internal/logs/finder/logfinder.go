@@ -99,7 +99,7 @@ func (f Finder) list(ctx context.Context, snap *control.Snapshot, sel selection)
 	answers := make([]*rpc.ListLogsResponse, len(nodes))
 	var asking sync.WaitGroup
 	for i, n := range nodes {
-		asking.Go(func() { answers[i] = f.ask(ctx, snap, n, sel) })
+		asking.Go(func() { answers[i] = f.ask(ctx, n, sel) })
 	}
 	asking.Wait()
 	for _, a := range answers {
@@ -112,7 +112,7 @@ func (f Finder) list(ctx context.Context, snap *control.Snapshot, sel selection)
 }
 
 // ask returns the logs of one node, or why they are missing.
-func (f Finder) ask(ctx context.Context, snap *control.Snapshot, n *v1.Node, sel selection) *rpc.ListLogsResponse {
+func (f Finder) ask(ctx context.Context, n *v1.Node, sel selection) *rpc.ListLogsResponse {
 	name := n.Metadata.Name
 	var out *rpc.ListLogsResponse
 	var err error
@@ -121,8 +121,6 @@ func (f Finder) ask(ctx context.Context, snap *control.Snapshot, n *v1.Node, sel
 		out, err = f.ListLocal(ctx, sel.query())
 	case n.Status.State == v1.NodeDown:
 		return gap("node %s is down; its logs are missing", name)
-	case v1.Lacks(n, v1.FeatureKeptLogs):
-		out = gap("node %s runs %s, which keeps no logs of removed tasks", name, n.Status.Version)
 	default:
 		out, err = f.Nodes.LogsOn(ctx, name, sel.query())
 	}
@@ -130,7 +128,6 @@ func (f Finder) ask(ctx context.Context, snap *control.Snapshot, n *v1.Node, sel
 		reason, _, _ := strings.Cut(err.Error(), "\n")
 		return gap("the logs of node %s are missing: %s", name, reason)
 	}
-	out.Logs = append(out.Logs, unfiledLogs(snap, name, sel, out.Logs)...)
 	return out
 }
 

@@ -118,18 +118,13 @@ func TestList(t *testing.T) {
 
 func TestMissingNodesAreNamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		task := meta.New[v1.Task]("web-3-4")
-		task.Spec = v1.TaskSpec{Service: "web", TemplateHash: good, Node: "old"}
-		task.Metadata.Created, task.Status.StartedAt = time.Now(), time.Now()
-		c := newCluster(task, node("off", meta.Release, v1.NodeDown), node("old", "0.2.1", v1.NodeReady),
-			node("silent", meta.Release, v1.NodeReady))
+		c := newCluster(node("off", meta.Release, v1.NodeDown), node("silent", meta.Release, v1.NodeReady))
 		got, err := c.finder().List(t.Context(), selection{of: serviceKey("web"), template: good}.query())
-		if want := "old/web-3-4 a/web-1-1"; err != nil || ids(got) != want {
+		if want := "a/web-1-1"; err != nil || ids(got) != want {
 			t.Fatalf("List = %q, %v; want %q", ids(got), err, want)
 		}
 		want := []string{
 			"node off is down; its logs are missing",
-			"node old runs 0.2.1, which keeps no logs of removed tasks",
 			"the logs of node silent are missing: no answer within 3s",
 		}
 		if !slices.Equal(got.Gaps, want) {

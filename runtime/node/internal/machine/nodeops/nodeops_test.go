@@ -156,23 +156,19 @@ func TestWaysToReboot(t *testing.T) {
 }
 
 func TestRouter(t *testing.T) {
-	down, old := meta.New[v1.Node]("down"), meta.New[v1.Node]("old")
+	down := meta.New[v1.Node]("down")
 	down.Status.State = v1.NodeDown
-	old.Status.Version = "0.2.1"
 	w := newMachine("w")
 	var audit []string
 	x := &Router{Local: &newMachine("m").Local, Store: memstore.New(), CheckManager: func() error { return nil },
 		Audit: func(_ context.Context, verb, node string) { audit = append(audit, verb+" "+node) },
 		Dial: func(node string) (server.NodeOperations, error) {
-			switch node {
-			case "w":
+			if node == "w" {
 				return w, nil
-			case "old":
-				return nil, rpc.ErrNotServed
 			}
 			return nil, store.ErrUnavailable
 		}}
-	if _, err := x.Store.Commit(t.Context(), store.CreateOp(down), store.CreateOp(old)); err != nil {
+	if _, err := x.Store.Commit(t.Context(), store.CreateOp(down)); err != nil {
 		t.Fatal(err)
 	}
 	ask := func(c access.Caller, node, want string) {
@@ -182,7 +178,6 @@ func TestRouter(t *testing.T) {
 	anna := access.Caller{Name: "anna", Role: v1.RoleAdmin, User: true}
 	ask(access.Caller{Name: "m2", Role: v1.RoleManager}, "w", "may not ask")
 	ask(anna, "down", "is Down")
-	ask(anna, "old", "runs release 0.2.1")
 	ask(anna, "typo", "not found")
 	ask(anna, "w", "")
 	mentions(t, "event", w.events, "anna (admin) asked to reboot")

@@ -119,8 +119,6 @@ func (x *Retirement) ask(ctx context.Context, r *rpc.RetireRequest, box *rpc.Ret
 		return x.passOn(ctx, r, box)
 	})
 	switch {
-	case errors.Is(err, rpc.ErrNotServed):
-		answer = &rpc.RetiringBox{Absent: true, Refusal: "runs a release before 0.2.6"}
 	case errors.Is(err, store.ErrUnavailable):
 		answer = &rpc.RetiringBox{Absent: true, Refusal: "does not answer"}
 	case err != nil:

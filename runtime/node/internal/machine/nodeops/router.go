@@ -71,12 +71,6 @@ func (x *Router) explain(ctx context.Context, name string, cause error) error {
 	switch {
 	case errors.Is(err, store.ErrNotFound):
 		return fmt.Errorf("node %q: %w\ntry: warrenctl get nodes", name, store.ErrNotFound)
-	case errors.Is(cause, rpc.ErrNotServed):
-		state = "is too old for this command"
-		if known && v1.Lacks(n, v1.FeatureNodeOperations) {
-			state = v1.ExplainUnsupported(n, "this command")
-		}
-		return classified{fmt.Sprintf("node %s %s\ntry: warrenctl help upgrade", name, state), rpc.ErrNotServed}
 	case errors.Is(cause, store.ErrForbidden):
 		return fmt.Errorf("node %s: %w", name, cause)
 	case known && n.Status.State == v1.NodeDown:

@@ -139,8 +139,8 @@ func (s *session) runLink(ctx context.Context, streams *relay.Listener, certific
 	link := relay.Link{
 		Addresses: s.status.addresses, Fingerprint: s.relay.Spec.Fingerprint,
 		Reporter: &s.reporter, Streams: streams, OnAttempt: s.status.setAttempt, OnReplaced: s.StandDown,
-		Revoke: func(ctx context.Context, r relay.Revocation) error { return s.Revoke(ctx, s.relay.Spec.Site, r) },
-		Turns:  turns{local: s.Local, store: s.Store},
+		Revoke:    func(ctx context.Context, r relay.Revocation) error { return s.Revoke(ctx, s.relay.Spec.Site, r) },
+		StoreTurn: s.storeTurn,
 		Identify: func() (relay.Hello, tls.Certificate) {
 			cert := certificate()
 			shown.Store(&cert)

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"net"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -243,13 +244,14 @@ func TestInvitationLiftsNoLimit(t *testing.T) {
 	f.expect(errorOf(f.admin.Invite(ctx, "bob", false)), "")
 }
 
-func TestEarlierRelayFindsNoLimitedUser(t *testing.T) {
-	f, ctx := newFixture(t, 0), t.Context()
-	must(f.login(must(f.admin.InviteLimited(ctx, "bob"))))
-	must(f.admin.InviteLimited(ctx, "carl"))
-	var found struct{ Users, Invitations map[string]struct{} }
-	f.expect(readJSON(f.file(registryFile), &found), "")
-	if _, ok := found.Users["anna"]; !ok || len(found.Users)+len(found.Invitations) != 1 {
-		t.Errorf("0.2.2 reads %+v, want only the user anna", found)
+func TestLimitedUsersOfTheLastReleaseStayLimited(t *testing.T) {
+	path := filepath.Join(t.TempDir(), registryFile)
+	const stored = `{"users":{"anna":{"admin":true}},"limitedUsers":{"bob":{"limited":true}},` +
+		`"limitedInvitations":{"carl":{"token":{"hash":"1"},"limited":true}}}`
+	if err := os.WriteFile(path, []byte(stored), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if r := must(readRecords(path)); !r.Users["anna"].Admin || !r.Users["bob"].Limited || !r.Invitations["carl"].Limited {
+		t.Errorf("users = %+v, invitations = %+v", r.Users, r.Invitations)
 	}
 }

@@ -1,13 +1,10 @@
 package relayserver
 
 import (
-	"bufio"
 	"cmp"
-	"context"
 	"encoding/json"
 	"maps"
 	"net"
-	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
@@ -23,17 +20,15 @@ const (
 	maxClaims = 2000
 	// claimLifetime is how long a claim stays after its last attempt. A refused site tries every 15 minutes at least.
 	claimLifetime = time.Hour
-	// peekAfter gives warrenctl site connect the time to see a refusal, before a peek makes the site seem connected.
-	peekAfter = 20 * time.Second
 )
 
 // claim is a relay.Claim with what its adoption needs.
 type claim struct {
 	relay.Claim
-	authority     authority
-	hello         relay.Hello
-	source        netip.Addr
-	since, peeked time.Time
+	authority authority
+	hello     relay.Hello
+	source    netip.Addr
+	since     time.Time
 }
 
 // claimOf returns nil unless the caller is a manager that has the key of a certificate from its own authority.
@@ -65,12 +60,12 @@ type claims struct {
 	byID map[string]*claim
 }
 
-// add records an attempt. It returns when the cluster has made its first, and whether the relay should peek.
-func (all *claims) add(x claim, needsPeek bool) (since time.Time, peek bool) {
+// add records an attempt. It returns when the cluster has made its first.
+func (all *claims) add(x claim) (since time.Time) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if old := all.byID[x.ID]; old != nil { // the managers of a cluster share a claim, and some may be locked
-		x.since, x.peeked = old.since, old.peeked
+		x.since = old.since
 		x.hello.Succession = cmp.Or(x.hello.Succession, old.hello.Succession)
 		if x.Voucher == nil {
 			x.Voucher = old.Voucher
@@ -78,12 +73,8 @@ func (all *claims) add(x claim, needsPeek bool) (since time.Time, peek bool) {
 	} else {
 		all.makeRoomLocked()
 	}
-	peek = needsPeek && x.Voucher == nil && time.Since(x.since) > peekAfter && time.Since(x.peeked) > claimLifetime
-	if peek {
-		x.peeked = time.Now()
-	}
 	all.byID[x.ID] = &x
-	return x.since, peek
+	return x.since
 }
 
 // makeRoomLocked drops the oldest claim of the busiest source, so that a flood mostly hits itself.
@@ -115,56 +106,15 @@ func (all *claims) settle(l *link, certs chain) {
 	})
 }
 
-func (all *claims) setVoucher(id string, voucher json.RawMessage) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	if x := all.byID[id]; x != nil {
-		x.Voucher = voucher
-	}
-}
-
 // refuseLink lists a refused cluster, since the relay may have been restored from a copy that lacks it.
 func (s *Server) refuseLink(c call, hello relay.Hello, refusal error) error {
 	x := claimOf(c, hello)
 	if x == nil || relay.ReasonOf(refusal) != relay.Unauthenticated || relay.SuccessionOf(refusal) != nil {
 		return refusal
 	}
-	since, peek := s.claims.add(*x, !hello.Vouches)
-	if peek {
-		s.claims.setVoucher(x.ID, s.peek(c))
-		return nil
-	}
+	since := s.claims.add(*x)
 	mayBeAdopted := x.Voucher != nil && !s.registry.get().hasRemoved(x.Key) && time.Since(since) < claimLifetime
 	return &relay.Error{Reason: relay.Unauthenticated, Message: refusal.Error(), RetrySoon: mayBeAdopted}
-}
-
-// peek returns the voucher of a manager of 0.2.5, which sends that only over a link. The link carries nothing else,
-// and keeps the limits of an unknown connection until it is closed.
-func (s *Server) peek(c call) json.RawMessage {
-	defer s.unknown.admit(c.Request)
-	conn := c.upgrade(relay.LinkProtocol)
-	if conn == nil {
-		return nil
-	}
-	defer rawConn(conn).Close()
-	ctx := context.WithValue(context.Background(), connKey{}, conn)
-	client, err := s.transport.NewClientConn(ctx, "http", "site:80")
-	if err != nil {
-		return nil
-	}
-	request, _ := http.NewRequestWithContext(ctx, http.MethodGet, "http://site"+relay.ReportsPath, nil) // a constant
-	response, err := client.RoundTrip(request)
-	if err != nil {
-		return nil
-	}
-	defer response.Body.Close()
-	lines := bufio.NewScanner(response.Body)
-	lines.Buffer(nil, maxReport)
-	var report relay.Report
-	if !lines.Scan() || json.Unmarshal(lines.Bytes(), &report) != nil {
-		return nil
-	}
-	return relay.VoucherIn(report.Summary)
 }
 
 // isUnknownSuccessor reports whether a manager says that it has replaced the store that the relay takes for the site.
@@ -199,7 +149,7 @@ func (s *Server) openClaims() map[string]claim {
 	return open
 }
 
-// dismiss records the removal of a site that the relay only knows from its claims, as after an upgrade from 0.2.5.
+// dismiss records the removal of a site that the relay only knows from its claims.
 func (r *records) dismiss(name string, open map[string]claim) error {
 	for _, x := range open {
 		if x.Site == name && !r.hasRemoved(x.Key) {

@@ -1,13 +1,7 @@
 package relayserver
 
 import (
-	"bufio"
-	"bytes"
 	"context"
-	"crypto/tls"
-	"encoding/json"
-	"net"
-	"net/http"
 	"net/netip"
 	"os"
 	"strconv"
@@ -180,61 +174,10 @@ func TestDismissalOfARivalLeavesTheSite(t *testing.T) {
 	}
 }
 
-// dialAsReleased makes one attempt as a manager of 0.2.5 does, and serves a link until the relay closes it.
-func (f *fixture) dialAsReleased(cert tls.Certificate) (status int) {
-	config := relay.ClientTLS(f.token.Fingerprint)
-	config.Certificates = []tls.Certificate{cert}
-	conn := must(tls.Dial("tcp", f.token.Address, config))
-	defer conn.Close()
-	body := must(json.Marshal(relay.Hello{Site: "lost", Store: "1", Revision: 1}))
-	request := must(http.NewRequest(http.MethodPost, "https://relay/v1/link", bytes.NewReader(body)))
-	request.Header.Set("Upgrade", relay.LinkProtocol)
-	f.expect(request.Write(conn), "")
-	reader := bufio.NewReader(conn)
-	response := must(http.ReadResponse(reader, request))
-	defer response.Body.Close()
-	if response.StatusCode == http.StatusSwitchingProtocols {
-		one := relay.NewListener()
-		server := &http.Server{Handler: f.vouching(f.link("n1")).Reporter, ConnState: func(_ net.Conn, state http.ConnState) {
-			if state == http.StateClosed {
-				one.Close()
-			}
-		}}
-		server.Protocols, server.HTTP2 = relay.HTTP2(time.Minute)
-		go one.Deliver(f.t.Context(), readerConn{conn, reader})
-		server.Serve(one)
-	}
-	return response.StatusCode
-}
-
-type readerConn struct {
-	net.Conn
-	reader *bufio.Reader
-}
-
-func (c readerConn) Read(b []byte) (int, error) { return c.reader.Read(b) }
-
-func TestVoucherOfAnEarlierReleaseIsFetchedOnce(t *testing.T) {
-	f := newFixture(t, 0)
-	cert := f.ca.Issue("n1", v1.RoleManager)
-	first := f.dialAsReleased(cert)
-	f.claims.mu.Lock()
-	for _, x := range f.claims.byID {
-		x.since = x.since.Add(-peekAfter)
-	}
-	f.claims.mu.Unlock()
-	second := f.dialAsReleased(cert)
-	f.awaitClaim()
-	if third := f.dialAsReleased(cert); first != http.StatusForbidden || second != http.StatusSwitchingProtocols || third != first {
-		t.Errorf("answers = %d, %d, %d; want a link between two refusals", first, second, third)
-	}
-	f.expect(errorOf(f.admin.Dial(t.Context(), "lost", "")), relay.NotFound)
-}
-
 func TestClaimsAreLimitedAndExpire(t *testing.T) {
 	all := claims{byID: map[string]*claim{}}
 	add := func(id, source string, at time.Time) {
-		all.add(claim{Claim: relay.Claim{ID: id, LastAttempt: at}, source: netip.MustParseAddr(source)}, false)
+		all.add(claim{Claim: relay.Claim{ID: id, LastAttempt: at}, source: netip.MustParseAddr(source)})
 	}
 	add("gone", "192.0.2.3", time.Now().Add(-2*claimLifetime))
 	add("shop", "192.0.2.2", time.Now().Add(-claimLifetime/2))

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/internal/sites/relay"
 )
 
@@ -33,15 +32,6 @@ func (r *records) recordRedemption(secret string) {
 	for code, a := range r.Approvals {
 		if a.isOpen() && a.claimsSite() && a.SiteToken == relay.Hash(secret) {
 			r.recordInstallation(code, a, time.Now())
-		}
-	}
-}
-
-// recordEarlierInstallations takes over the boxes that a relay of 0.2.5 has installed, and has not forgotten yet.
-func (r *records) recordEarlierInstallations() {
-	for _, code := range meta.SortedKeys(r.Approvals) {
-		if a := r.Approvals[code]; !a.isOpen() {
-			r.recordInstallation(code, a, a.Done)
 		}
 	}
 }

@@ -2,32 +2,28 @@ package relayserver
 
 import (
 	"cmp"
-	"os"
-	"path/filepath"
 	"slices"
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/internal/sites/relay"
 )
 
-// recordAddress adds the advertised address to those of the relay. A relay of 0.2.5 has kept its first one only in
-// AdminTokenFile.
+// recordAddress adds the advertised address to those of the relay.
 func (s *Server) recordAddress() error {
 	if slices.Contains(s.registry.get().Addresses, s.config.Advertise) {
 		return nil
 	}
-	text, _ := os.ReadFile(filepath.Join(s.config.Dir, AdminTokenFile))
-	first, _ := relay.ParseToken(relay.UserToken, string(text))
+	first := firstAddress(s.config.Dir)
 	return s.update(func(r *records) error {
-		if len(r.Addresses) == 0 && first.Address != "" && first.Address != s.config.Advertise {
-			r.Addresses = []string{first.Address}
+		if len(r.Addresses) == 0 && first != "" && first != s.config.Advertise {
+			r.Addresses = []string{first}
 		}
 		r.Addresses = appendNewest(r.Addresses, s.config.Advertise)
 		return nil
 	})
 }
 
-// addressOr takes what a relay of 0.2.5 has not recorded for the first address of the relay.
+// addressOr takes an address that is not recorded for the first address of the relay.
 func (s *Server) addressOr(recorded string) string {
 	if all := s.registry.get().Addresses; recorded == "" && len(all) > 0 {
 		return all[0]

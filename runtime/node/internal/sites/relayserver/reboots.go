@@ -100,7 +100,7 @@ func (s *Server) giveTurns(ctx context.Context) {
 	}
 }
 
-// answerRequests tells each manager with a quorum, since the relay does not know which of them run 0.2.5.
+// answerRequests tells each manager with a quorum, since any of them may fail to store the answer.
 // A site that does not ask hears only that a stop has begun or ended.
 func (s *Server) answerRequests(sites map[string]batches.Sighting) {
 	state := s.reboots.state.Load()

@@ -22,7 +22,7 @@ import (
 	"warren.io/warren/runtime/internal/sites/relay/relaytest"
 )
 
-// rebooter is a site that asks for one turn. It implements relay.Turns.
+// rebooter is a site that asks for one turn.
 type rebooter struct {
 	f       *fixture
 	link    *relay.Link
@@ -39,7 +39,7 @@ type rebooter struct {
 func (f *fixture) rebooter(name string, reboot func(*rebooter)) *rebooter {
 	token := must(f.admin.AddSite(f.t.Context(), name, false))
 	r := &rebooter{f: f, reboot: reboot, link: relaytest.NewLink(token, relaytest.NewAuthority().Issue("a", v1.RoleManager))}
-	r.link.Turns, r.request = r, batches.Request{Number: 1, Phase: batches.Asking, Node: "a"}
+	r.link.StoreTurn, r.request = r.Store, batches.Request{Number: 1, Phase: batches.Asking, Node: "a"}
 	r.refusals.Store(1) // as if the first commit failed
 	r.report()
 	ctx, cancel := context.WithCancel(f.t.Context())
@@ -64,8 +64,6 @@ func (r *rebooter) Store(_ context.Context, a batches.Answer) error {
 	}
 	return nil
 }
-
-func (r *rebooter) GrantAll(context.Context) { r.f.t.Error("the relay passes for one without turns") }
 
 func (r *rebooter) comeBack() {
 	r.request.Phase, r.request.Last = batches.Ended, batches.Result{Number: 1, Outcome: batches.Booted}

@@ -45,7 +45,6 @@ type records struct {
 	EnrollmentTokens map[string]enrollmentToken `json:"enrollmentTokens,omitempty"` // by name
 	Approvals        map[string]approval        `json:"approvals,omitempty"`        // by the code of the box
 
-	// A relay of 0.2.5 drops these, and so refuses those who have come by single sign-on.
 	SignOn   *relay.SignOnSettings `json:"signOn,omitempty"`   // replaced and never changed
 	Sessions map[string]session    `json:"sessions,omitempty"` // by user
 
@@ -163,12 +162,10 @@ type registry struct {
 
 func openRegistry(dir string) (*registry, error) {
 	r := &registry{path: filepath.Join(dir, registryFile)}
-	var stored storedRecords
-	if err := readJSON(r.path, &stored); err != nil {
+	current, err := readRecords(r.path)
+	if err != nil {
 		return nil, fmt.Errorf("%w; restore it from a backup", err)
 	}
-	current := stored.merged()
-	current.recordEarlierInstallations()
 	r.current.Store(current)
 	return r, nil
 }
@@ -186,7 +183,7 @@ func (r *registry) update(change func(*records) error) error {
 	next.dropOrphanedTokens()
 	next.dropSettledRevocations()
 	next.dropVoidApprovals()
-	data, err := json.Marshal(next.stored())
+	data, err := json.Marshal(next)
 	if err != nil {
 		return err
 	}

@@ -69,7 +69,7 @@ func (s *Server) noteComeback(c chain, hello relay.Hello, report *relay.Unsaved)
 	return err
 }
 
-// noteRefusal covers the machines that never report: those of 0.2.5, and those that cannot verify the notice.
+// noteRefusal covers the machines that never report, such as those that cannot verify the notice.
 func (s *Server) noteRefusal(c chain, hello relay.Hello) {
 	if err := s.noteComeback(c, hello, nil); err != nil && relay.ReasonOf(err) == "" {
 		s.config.Log.Error(err, "cannot record that a replaced machine has returned", "site", hello.Site)

@@ -44,3 +44,6 @@ func commitLabel(all []string) string {
 	}
 	return strings.Join(all, ",")
 }
+
+// isKiosk reports whether what a site has applied is its kiosk directory. A summary has only its title.
+func isKiosk(id string) bool { return strings.HasPrefix(id, "the manifests of ") }

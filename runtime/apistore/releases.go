@@ -12,6 +12,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/listwatch"
+	"warren.io/warren/runtime/policy/skew"
 	"warren.io/warren/runtime/store"
 )
 
@@ -25,7 +26,7 @@ func CheckReleases(ctx context.Context, s store.Store, node string, o meta.Objec
 func CheckAllReleases(ctx context.Context, s store.Store, node string, objects []meta.Object) error {
 	readManagers := sync.OnceValues(func() ([]*v1.Node, error) { return limitingManagers(ctx, s, node) })
 	for _, o := range objects {
-		if len(v1.UnsupportedFields(o, meta.FirstRelease)) == 0 {
+		if len(v1.UnsupportedFields(o, meta.LastRelease)) == 0 {
 			continue
 		}
 		managers, err := readManagers()
@@ -88,7 +89,8 @@ func limitingManagers(ctx context.Context, s store.Store, node string) ([]*v1.No
 		var managers []*v1.Node
 		silent := ""
 		for _, n := range all {
-			counts := n.Metadata.Name != node || v1.BoundByOwnStatus(n)
+			// The last report of this node names the release to which it may go back, unless that is too old.
+			counts := n.Metadata.Name != node || !skew.IsTooOld(n.Status.Version)
 			if n.Status.Role == v1.RoleManager && counts {
 				managers = append(managers, n)
 				if n.Status.Version == "" {

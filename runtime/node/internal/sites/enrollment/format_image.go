@@ -7,10 +7,13 @@ import (
 	"strings"
 	"time"
 
+	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/internal/upgrade/guard"
-	"warren.io/warren/runtime/internal/upgrade/release"
 )
+
+// readsFilesSince is the first release that reads tokenFile and addressFile. An image outlasts all self-upgrades.
+const readsFilesSince = "0.2.6"
 
 // versionTimeout is how long the installed program has to name its release.
 const versionTimeout = 20 * time.Second
@@ -32,8 +35,8 @@ func (r *Retiree) checkImage(ctx context.Context) error {
 		line, _, _ := strings.Cut(string(out), "\n")
 		r.installedVersion = strings.TrimPrefix(line, "warren version ")
 	}
-	if (release.Statement{RollbackTo: "0.2.6"}).CheckRollback(r.installedVersion) != nil {
-		return fmt.Errorf("it goes back to the release of its image, %s, which is before 0.2.6", r.installedVersion)
+	if meta.IsOlder(r.installedVersion, readsFilesSince) {
+		return fmt.Errorf("it goes back to the release of its image, %s, which is before %s", r.installedVersion, readsFilesSince)
 	}
 	return nil
 }
