@@ -200,6 +200,8 @@ var mutants = []mutant{
 		`p.setReplaced(p.Terms.Node != "", lost); err != nil`, "p.setReplaced(false, lost); err == nil", "FailoverUndoesNoRestore$"},
 	{"failover: does not wait for the standby", "controllers/scheduler/internal/volumes/failover.go",
 		"(!m.Forced() || m.Arrived != m.Turn)", "!m.Forced()", failover},
+	{"failover: a leader whose clock is behind cancels it", "controllers/scheduler/internal/volumes/expiry.go",
+		"(hasStayed || hasBegun)", "(hasStayed || hasBegun && false)", "FailoverOutlastsALeaderWhoseClockIsBehind$"},
 	{"failover: goes beyond maxLoss", "controllers/scheduler/internal/volumes/failover.go",
 		"!begun && !st.Fenceable()", "!begun && st.MaxLoss == 0", "LossBeyondMaxLoss$"},
 	{"move: the rest is fetched while tasks may still write", "controllers/agent/volumes/move.go", "v1.MoveStopsTasks(v) && m.Still == m.Turn", "v1.MoveStopsTasks(v)", data},

@@ -44,6 +44,27 @@ func TestShortLeaseServesBeforeNodeIsDown(t *testing.T) {
 	}
 }
 
+// TestFailoverOutlastsALeaderWhoseClockIsBehind: such a leader dates all nodes anew, but cancels no failover for that.
+func TestFailoverOutlastsALeaderWhoseClockIsBehind(t *testing.T) {
+	for seed := range uint64(4) {
+		s := newDelegatedShop(t, seed, shortLease)
+		primary, _ := s.pair()
+		s.isolate(primary, time.Minute)
+		for end := s.w.now.Add(time.Minute); s.volume("data").Status.Move.Phase == "" && s.w.now.Before(end); {
+			must(t, s.w.Run(50*time.Millisecond))
+		}
+		for _, m := range s.w.managers.all {
+			m.skew -= time.Hour
+		}
+		s.w.managers.ReplaceLeader()
+		for ; s.losses == 0; s.second() {
+			if s.stateOf(primary) == v1.NodeDown {
+				s.fatalf("the database has waited until its node is down")
+			}
+		}
+	}
+}
+
 // TestSuspectNodeKeepsItsVolume: in none of these cases does a failover even begin while the node is only Suspect.
 func TestSuspectNodeKeepsItsVolume(t *testing.T) {
 	const d = 12 * time.Second // with the next heartbeat, still less than downAfter under the new leader

@@ -18,7 +18,8 @@ func (p *planner) hasLostLease(v *Volume, n *v1.Node) bool {
 	}
 	// A standby that has just returned may have shared the outage, and the node gets the time to return, too.
 	hasStayed := readiness(p.nodeNamed(st.Node)).TransitionTime.Before(readiness(n).TransitionTime)
-	return hasStayed && !p.ridesOutOutages()
+	hasBegun := v.Status.Move.Phase == v1.MoveFailingOver // a later leader may have dated both nodes anew
+	return (hasStayed || hasBegun) && !p.ridesOutOutages()
 }
 
 func readiness(n *v1.Node) meta.Condition { return n.Status.Conditions.Find(v1.ConditionReady) }
