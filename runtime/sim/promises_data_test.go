@@ -24,7 +24,7 @@ func (s *story) replaceObjectsOfData(a *application) {
 	// Only the user can choose among the copies that a failover leaves, and a removed node takes its kept data with it.
 	// A volume that is gone cannot be moved back to where its service has to run, either.
 	needsUser := slices.ContainsFunc(s.scenes, func(sc scene) bool { return sc.name == "node removed" || sc.name == "failover turned on" })
-	isTiedToNode := a.wanted.features.has("constraint") || a.wanted.features.has("host path")
+	isTiedToNode := slices.ContainsFunc([]string{"constraint", "host path", "second volume"}, a.wanted.features.has)
 	switch {
 	case !exists, s.chance(300):
 		s.rename(a)

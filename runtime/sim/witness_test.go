@@ -73,7 +73,9 @@ type serviceRecord struct {
 	stops         []time.Time
 	// alarmed is when the office last got a failure although the service served.
 	alarmed time.Time
-	// twinFailed is when a broken twin last existed. Its recovery is due from then on.
+	// crasher is the task that the last failure was about, if it kept crashing while the service served.
+	crasher string
+	// twinFailed is when a broken twin or such a replica last existed. Its recovery is due from then on.
 	twinFailed time.Time
 }
 
@@ -196,7 +198,7 @@ func (w *witness) visit(name string) {
 			r.returned = w.now
 		}
 		r.answers = answers
-		if w.isBrokenTwin(name) || w.isBrokenTwin(name+renamedSuffix) {
+		if w.isBrokenTwin(name) || w.isBrokenTwin(name+renamedSuffix) || w.isCrashing(r.crasher) {
 			r.twinFailed = w.now
 		}
 	}
@@ -251,12 +253,20 @@ func (w *witness) receive(a v1.Alert) {
 	r.posted = append(r.posted, a.About.Name)
 	r.failures++
 	r.keepsCrashing = a.Reason == policy.ReasonCrashing
-	task, _, _ := strings.Cut(a.Message, " ")
-	if b := w.tasks[task]; r.serves && r.keepsCrashing && b != nil && b.bug != "" { // that is posted while another replica serves
-		r.twinFailed = w.now
-	} else if r.serves && w.knowableFor(r) > noticeTime && !w.isBrokenTwin(a.About.Name) {
+	if r.crasher = ""; r.serves && r.keepsCrashing { // that is posted while another replica serves
+		r.crasher, _, _ = strings.Cut(a.Message, " ")
+	}
+	if r.serves && w.knowableFor(r) > noticeTime && !w.isBrokenTwin(a.About.Name) && !w.hasBug(r.crasher) {
 		r.alarmed = w.now
 	}
+}
+
+func (w *witness) hasBug(task string) bool { return w.tasks[task] != nil && w.tasks[task].bug != "" }
+
+// isCrashing reports whether the version for whose crashes a task was posted still has a task.
+func (w *witness) isCrashing(task string) bool {
+	isOfVersion := func(t *v1.Task) bool { return t.Spec.Image == w.tasks[task].image() }
+	return w.hasBug(task) && slices.ContainsFunc(w.tasksOf(serviceOfTask(task)), isOfVersion)
 }
 
 // isBrokenTwin reports whether a service runs a version with a bug, while its application also runs under its other
