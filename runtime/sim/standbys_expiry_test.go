@@ -74,6 +74,11 @@ func TestSuspectNodeKeepsItsVolume(t *testing.T) {
 		"the standby returns first": func(s *shopWithStandby, primary, standby int) {
 			s.isolate(standby, 8*time.Second)
 			s.isolate(primary, d)
+			for end := s.w.now.Add(d); s.stateOf(standby) != v1.NodeSuspect; s.second() { // or no leader has missed it
+				if s.w.now.After(end) {
+					s.fatalf("the standby was never Suspect")
+				}
+			}
 		},
 		"the default lease": func(s *shopWithStandby, primary, _ int) {
 			s.setLease(0)
