@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/urfave/cli/v2"
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/node"
@@ -75,7 +75,9 @@ var leadingFlag = regexp.MustCompile(`^--([a-z0-9-]+)`)
 
 // parseConfig returns the names and values of a file in turn, from all its YAML documents. Its errors begin with the line.
 func parseConfig(text []byte) (settings []*yaml.Node, err error) {
-	text, _ = textfile.Decode(text) // what is not text is left to the parser, which names it
+	if text, err = textfile.Decode(text); err != nil {
+		return nil, fmt.Errorf(": %w", err)
+	}
 	for in := yaml.NewDecoder(bytes.NewReader(text)); ; {
 		var doc yaml.Node
 		if err := in.Decode(&doc); errors.Is(err, io.EOF) {

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/compose-spec/compose-go/v2/schema"
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 	"golang.org/x/tools/txtar"
 )
 

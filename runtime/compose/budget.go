@@ -17,6 +17,7 @@ const (
 	maxMerged   = 2_000_000 // values that the library validates, which after each document are all so far
 	maxChains   = 1_000_000 // of depends_on: the library follows each one in search of a cycle
 	maxVariable = 1 << 20   // bytes of a variable that is used
+	maxRepeated = 4 << 20   // bytes that the errors about one text quote
 	maxDefaults = 256       // in a line
 	maxDepth    = 64        // nested maps and lists
 	maxEntries  = 5000      // keys of a map, or aliases and tags of a file: the library compares them in pairs
@@ -71,11 +72,37 @@ func (b *budget) spendDefaults(text string) error {
 	return b.spend(size{text: again})
 }
 
+// dollars matches a variable in braces, the start of one with a default, $$, and then what may begin an invalid one:
+// any other ${, and the escapes of an env file that may make one.
+var dollars = regexp.MustCompile(`\$\{[A-Za-z_]\w*(?:\}|(:?[-+?]))|\$\$|(\$\{|\\\$\$|\\0[0-7]{3})`)
+
+// repeated returns how many bytes the errors about a text may repeat: the library quotes all of it for each invalid ${.
+// The text has passed spendDefaults.
+func repeated(text string) int {
+	invalid := 0
+	for _, found := range dollars.FindAllStringSubmatchIndex(text, -1) {
+		hasDefault, isInvalid := found[2] >= 0, found[4] >= 0
+		if isInvalid || hasDefault && !isClosed(text[found[1]:]) {
+			invalid++
+		}
+	}
+	return max(invalid-1, 0) * len(text)
+}
+
+// isClosed reports whether a default ends in its line. In an env file, an escape may end the line.
+func isClosed(rest string) bool {
+	end := strings.IndexAny(rest, "}\n\\")
+	return end >= 0 && rest[end] == '}'
+}
+
 // expand calls replace, which replaces the variables of a text, with a lookup that pays for each value.
 func (b *budget) expand(text string, lookup template.Mapping, replace func(template.Mapping) error) error {
 	exceeded := b.spendDefaults(text)
 	if exceeded != nil {
 		return exceeded
+	}
+	if repeated(text) > maxRepeated {
+		return errLimit("has too many ${ that begin no valid variable; write $${ for the literal text")
 	}
 	err := replace(func(name string) (string, bool) {
 		value, ok := lookup(name)

@@ -10,16 +10,18 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/policy/composename"
+	"warren.io/warren/runtime/textfile"
 )
 
 // Options configure how files are read.
@@ -36,8 +38,6 @@ type Options struct {
 	Tree Tree
 	// Strict rejects variables that are not set and missing directories, instead of warning. It is for sources that nobody attends.
 	Strict bool
-	// Uncorrected converts services as release 0.2.3 did, for a cluster that still has such nodes.
-	Uncorrected bool
 	// OnInclude and OnExtend, if not nil, are called with the absolute name of each file that include or extends names.
 	OnInclude, OnExtend func(name string)
 }
@@ -49,13 +49,8 @@ type Project struct {
 	Objects          []meta.Object
 	// Warnings say what was omitted, and what somebody has to do.
 	Warnings []manifest.Problem
-	// FormerImages are the names that release 0.2 gave to built images where they differ from Docker's, by service. A cluster may
-	// have an image only under that name.
-	FormerImages map[string]string
 	// Builds say how the images of the services with the key build are made.
 	Builds []Build
-	// Corrected is set if Options.Uncorrected would give other objects.
-	Corrected bool
 	// written maps the names of the services to those in sources.
 	written map[string]string
 	sources sources
@@ -93,8 +88,8 @@ func (p *Project) KeepsPruned(key meta.Key) bool {
 
 // Detect reports whether a text is a Compose file, or an override of one.
 func Detect(text []byte) bool {
-	text = decoded(text)
-	if !bytes.Contains(text, []byte("services")) && !bytes.Contains(text, []byte("include")) {
+	text, err := textfile.Decode(text)
+	if err != nil || !bytes.Contains(text, []byte("services")) && !bytes.Contains(text, []byte("include")) {
 		return false
 	}
 	var n yaml.Node
@@ -119,15 +114,20 @@ func Detect(text []byte) bool {
 func Load(ctx context.Context, files []manifest.Text, o Options) (*Project, error) {
 	files = slices.Clone(files)
 	for i := range files {
-		files[i].Data = decoded(files[i].Data)
+		text, err := textfile.Decode(files[i].Data)
+		if bad, ok := errors.AsType[*textfile.Error](err); ok {
+			p := manifest.Problem{File: files[i].Name, Line: bad.Line, Problem: meta.Problem{Reason: bad.Reason}}
+			return nil, &manifest.Problems{List: []manifest.Problem{p}}
+		}
+		files[i].Data = text
 	}
 	c := &converter{sources: newSources(files), volumes: map[string]*v1.Volume{}, writers: map[string]int{}, configs: map[string]*v1.Config{},
 		secrets: map[string]*v1.Secret{}, healthAwaited: map[string]bool{}, origins: map[string]string{}, dirs: map[string][]string{},
-		sent: map[string][]string{}, globalWriters: map[string]int{}, strict: o.Strict, earlier: o.Uncorrected}
+		sent: map[string][]string{}, globalWriters: map[string]int{}, strict: o.Strict}
 	if err := c.load(ctx, files, o); err != nil {
 		return nil, err
 	}
-	out := &Project{Name: label(c.project.Name), DockerName: c.project.Name, FormerImages: map[string]string{}, disabled: map[string]bool{},
+	out := &Project{Name: label(c.project.Name), DockerName: c.project.Name, disabled: map[string]bool{},
 		services: map[string]manifest.Document{}, written: map[string]string{}, sources: c.sources,
 		files: files, options: o, tree: c.tree, project: c.project, missing: c.missing}
 	for name := range c.project.DisabledServices {
@@ -143,13 +143,10 @@ func Load(ctx context.Context, files []manifest.Text, o Options) (*Project, erro
 	for _, name := range meta.SortedKeys(c.project.Services) {
 		s := c.project.Services[name]
 		o := c.service(&s)
-		if former := c.fullName(name); s.Image == "" && former != o.Spec.Image {
-			out.FormerImages[o.Metadata.Name] = former
-		}
 		services = append(services, o)
 		out.written[o.Metadata.Name] = name
 	}
-	out.Corrected, out.notes, out.Builds = c.corrected, c.noted, c.builds
+	out.notes, out.Builds = c.noted, c.builds
 	c.warnOfFixedAddresses(services)
 	c.standbys()
 	if c.traefik {
@@ -209,8 +206,6 @@ type converter struct {
 	tree               Tree
 	budget             budget
 	strict             bool
-	earlier            bool     // it converts as release 0.2.3 did
-	corrected          bool     // that release would have converted something differently
 	traefik            bool     // its labels become Ingresses
 	accessLog          bool     // of those Ingresses
 	trustedProxies     []string // likewise

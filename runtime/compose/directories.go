@@ -53,7 +53,7 @@ func (c *converter) directory(here []string, m types.ServiceVolumeConfig, near s
 	c.claimName(here, "volume", name, "./"+near)
 	c.volume(name)
 	c.dirs[near] = here
-	if len(entries) == 0 && !c.earlier && !c.isNeverFilled(m.Source) {
+	if len(entries) == 0 && !c.isNeverFilled(m.Source) {
 		c.keepOwner(&c.volumes[name].Spec, m.Source)
 	}
 	switch isUnreadable := err != nil && !errors.Is(err, fs.ErrNotExist); {
@@ -95,9 +95,9 @@ func (c *converter) keepOwner(v *v1.VolumeSpec, dir string) {
 	isLikeNewVolume := uid == 0 && gid == 0 && mode == 0o755
 	switch {
 	case !hasOwner:
-		v.Owner, c.corrected = v1.OwnerTask, true
+		v.Owner = v1.OwnerTask
 	case !isLikeNewVolume:
-		v.Owner, v.Mode, c.corrected = fmt.Sprintf("%d:%d", uid, gid), fmt.Sprintf("%04o", mode), true
+		v.Owner, v.Mode = fmt.Sprintf("%d:%d", uid, gid), fmt.Sprintf("%04o", mode)
 	}
 }
 

@@ -52,14 +52,13 @@ func (c *serviceConverter) dockerSocket(here []string, target string) {
 	}
 }
 
-// dockerLabels keeps the labels of a service for the Docker socket. Those that can be annotations are, as in earlier releases.
+// dockerLabels keeps the labels of a service for the Docker socket. Those that can be annotations are.
 func (c *serviceConverter) dockerLabels(o *v1.Service, labels types.Labels) {
 	for key, value := range labels {
 		if isAnnotationName(key) && value != "" {
 			o.Metadata.Annotate(key, value)
-		} else if !c.earlier {
+		} else {
 			nilmap.Set(&o.Spec.DockerLabels, key, value)
-			c.corrected = true
 		}
 	}
 }

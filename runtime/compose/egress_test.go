@@ -98,9 +98,6 @@ func TestEgress(t *testing.T) {
 			t.Errorf("%s gives %s, want %s in it", keys, got, want)
 		}
 	}
-	if got := egressOf(t, compose.Options{Uncorrected: true}, none); !strings.HasPrefix(got, "egress:{} ") {
-		t.Errorf("the conversion for older nodes gives %s", got)
-	}
 }
 
 func TestEgressWithOverrides(t *testing.T) {

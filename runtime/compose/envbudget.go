@@ -23,22 +23,17 @@ func (t envTree) ReadFile(name string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return envText(data), t.budget.spend(size{text: len(data)})
+	return data, t.budget.spend(size{text: len(data)})
 }
 
-// envText decodes an env file, unless Compose can read it: a line ending within quotes belongs to the value.
-func envText(data []byte) []byte {
-	isUTF16 := bytes.IndexByte(data, 0) >= 0
-	if isUTF16 || bytes.HasSuffix(data, []byte("\n\x1a")) || bytes.Contains(data, []byte("\n\ufeff")) {
-		return decoded(data)
+// envText decodes an env file, unless Compose can read it: a line ending within quotes belongs to the value, and so do
+// the bytes of a code page.
+func envText(data []byte) ([]byte, error) {
+	hasZeros := bytes.IndexByte(data, 0) >= 0 // as UTF-16 has
+	if hasZeros || bytes.HasSuffix(data, []byte("\n\x1a")) || bytes.Contains(data, []byte("\n\ufeff")) {
+		return textfile.Decode(data)
 	}
-	return data
-}
-
-// decoded returns a file as UTF-8, or else unchanged, so that its parser reports the mistake.
-func decoded(data []byte) []byte {
-	text, _ := textfile.Decode(data)
-	return text
+	return data, nil
 }
 
 // parseEnv parses an env file within the budget of its project, or else within one of its own.
@@ -46,8 +41,6 @@ func parseEnv(tree Tree, data []byte, file, format string, into types.Mapping, l
 	b := &budget{}
 	if t, ok := tree.(envTree); ok {
 		b = t.budget
-	} else {
-		data = envText(data)
 	}
 	withEarlier := func(name string) (string, bool) { // the library would take these without asking
 		if value, ok := lookup(name); ok {

@@ -60,6 +60,9 @@ func withEnvFiles(tree Tree, env types.Mapping, dir string, files []string) (typ
 
 func readEnvFile(tree Tree, file, format string, into types.Mapping, lookup dotenv.LookupFn) error {
 	data, err := tree.ReadFile(file)
+	if err == nil {
+		data, err = envText(data)
+	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return fmt.Errorf("env file %s not found: %w", file, osfile.Cause(err))

@@ -11,7 +11,7 @@ import (
 	"unicode"
 
 	"github.com/compose-spec/compose-go/v2/types"
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"warren.io/warren/runtime/compose"
 	"warren.io/warren/runtime/manifest"
@@ -45,7 +45,7 @@ var samples = map[string]string{
 	"volumes.[].type": "tmpfs", "[].source": "y", "[].target": "/y", "ports.[].target": "81", "devices.[].source": "/dev/y",
 	"permissions": "r", "selinux": "z", "create_host_path": "false", "recursive": "disabled", "uid": "'7'", "gid": "'7'",
 	"[].mode": "0400", "x.file": "two", "secrets.x.environment": "SET", "configs.x.environment": "SET", "soft": "1", "hard": "9",
-	"depends_on.x.restart": "true", "build.ssh": "[default]", "storage_opt": "{size: 1G}",
+	"depends_on.x.restart": "true", "build.ssh": "[default]", "storage_opt": "{size: 1G}", "mem_swappiness": "50",
 	"watch.[].action": "restart", "concurrency": "queue", "missed_fires": "skip", "cron": "'0 0 * * *'",
 }
 

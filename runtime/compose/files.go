@@ -27,13 +27,10 @@ func (c *converter) bind(here []string, m types.ServiceVolumeConfig, out v1.Moun
 	missing := errors.Is(err, fs.ErrNotExist)
 	zone := v1.Mount{Path: m.Target, HostPath: m.Source, ReadOnly: true}
 	switch {
-	case zone.ReadsTimeZone() && c.earlier:
-		return c.uploadTimeZone(here, m, out)
 	case zone.ReadsTimeZone():
 		if !m.ReadOnly {
 			c.warn(here, "is read-only, since no task may change the time zone of its node; write :ro")
 		}
-		c.corrected = true
 		return zone, true
 	case !inside:
 		out.HostPath = m.Source
@@ -104,8 +101,8 @@ func (c *converter) bindFile(here []string, m types.ServiceVolumeConfig, near st
 // giveSudoFileToRoot sets the only owner that sudo accepts. Other files stay with the task's user, on which programs
 // may rely by now.
 func (c *converter) giveSudoFileToRoot(m *v1.Mount) {
-	if strings.HasPrefix(m.Path, "/etc/sudo") && m.UID == nil && !c.earlier {
-		m.UID, m.GID, c.corrected = new(int64), cmp.Or(m.GID, new(int64)), true
+	if strings.HasPrefix(m.Path, "/etc/sudo") && m.UID == nil {
+		m.UID, m.GID = new(int64), cmp.Or(m.GID, new(int64))
 	}
 }
 
@@ -180,8 +177,8 @@ func dataKey(file string) string {
 // config converts a config of the project for a mount. A file that was encrypted stays a secret.
 func (c *converter) config(source string, out *v1.Mount) {
 	f, here := types.FileObjectConfig(c.project.Configs[source]), at("configs", source)
-	if zone := (v1.Mount{Path: out.Path, HostPath: f.File, ReadOnly: true}); zone.ReadsTimeZone() && !c.earlier {
-		*out, c.corrected = zone, true
+	if zone := (v1.Mount{Path: out.Path, HostPath: f.File, ReadOnly: true}); zone.ReadsTimeZone() {
+		*out = zone
 		return
 	}
 	if info, err := c.tree.Stat(f.File); f.File != "" && err == nil {

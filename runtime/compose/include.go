@@ -16,10 +16,11 @@ import (
 	"github.com/compose-spec/compose-go/v2/loader"
 	"github.com/compose-spec/compose-go/v2/paths"
 	"github.com/compose-spec/compose-go/v2/types"
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/textfile"
 )
 
 // model is the library's form of merged files: YAML as maps and lists.
@@ -221,13 +222,16 @@ func (x *includer) read(d types.ConfigDetails, name string, found func(string)) 
 		return f, err
 	}
 	data, err := x.tree.ReadFile(f.Filename)
+	if err == nil {
+		data, err = textfile.Decode(data)
+	}
 	if err != nil {
 		return f, fmt.Errorf("%s: %w", name, osfile.Cause(err))
 	}
 	if found != nil {
 		found(f.Filename)
 	}
-	f.Content = append([]byte{}, decoded(data)...)
+	f.Content = append([]byte{}, data...)
 	return f, x.budget.spend(size{text: len(data)})
 }
 

@@ -45,7 +45,7 @@ func (c *serviceConverter) addresses() {
 		})
 	}
 	c.warnIgnored(at("services", c.in.Name), []ignored{{"mac_address", c.in.MacAddress != "" && !usesServiceMAC, chosenByNodes}})
-	if c.isOnlyOnLAN() && !c.earlier {
+	if c.isOnlyOnLAN() {
 		c.confineToLAN()
 	}
 }
@@ -69,7 +69,7 @@ func (c *serviceConverter) confineToLAN() {
 	for i := range x.Ports {
 		x.Ports[i].Publish, x.Ports[i].HostPort = "", 0
 	}
-	x.NodePorts, c.corrected = nil, true
+	x.NodePorts = nil
 	if len(c.in.Ports) > 0 {
 		c.warn(at("services", c.in.Name, "ports"), "are not published, as in Docker, since only macvlan networks lead to "+
 			"the service; to publish them, add the network default")

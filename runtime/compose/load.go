@@ -18,7 +18,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/schema"
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/sirupsen/logrus"
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/manifest"
@@ -231,6 +231,9 @@ var (
 	errorFile  = regexp.MustCompile(`^validating [^ ]+: `)
 )
 
+// maxMessage is how much is shown of an error of the library, which quotes whole values.
+const maxMessage = 4 << 10
+
 // explain finds the place in the files for an error of the library.
 func (c *converter) explain(err error) error {
 	if manifest.IsProblem(err) {
@@ -239,7 +242,11 @@ func (c *converter) explain(err error) error {
 	if located, ok := errors.AsType[*entryError](err); ok {
 		return &manifest.Problems{List: append([]manifest.Problem{located.problem}, c.unset...)}
 	}
-	text := errorFile.ReplaceAllString(strings.TrimSuffix(err.Error(), ": invalid compose project"), "")
+	text := strings.TrimSuffix(err.Error(), ": invalid compose project")
+	if len(text) > maxMessage {
+		text = strings.ToValidUTF8(text[:maxMessage], "") + "..."
+	}
+	text = errorFile.ReplaceAllString(text, "")
 	text = errorWhile.ReplaceAllString(strings.Join(strings.Fields(text), " "), "$1 ")
 	text = errorValue.ReplaceAllString(text, "$1.$2$3 ")
 	var path []string

@@ -11,7 +11,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/types"
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -204,8 +204,9 @@ func (m *meter) filled(n *yaml.Node) (text string, err error) {
 		return value, ok || !tested[name]
 	}
 	err = m.expand(text, quiet, func(paid template.Mapping) error {
+		quoted := size{text: repeated(text)} // the library reports the mistakes of all values together
 		text, _ = template.Substitute(text, paid)
-		return nil
+		return m.spend(quoted)
 	})
 	return text, err
 }

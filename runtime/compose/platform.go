@@ -7,8 +7,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 )
 
-// platform converts the key of that name. A 64-bit one is only a constraint, as in release 0.2.4: a field in the
-// template would replace the tasks of files that have not changed.
+// platform converts the key of that name. A 64-bit one is only a constraint, since its nodes run nothing else
+// by default.
 func platform(text string, x *v1.ServiceSpec) {
 	_, rest, ok := strings.Cut(strings.ToLower(text), "/")
 	if !ok {

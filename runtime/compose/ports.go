@@ -19,7 +19,7 @@ func (c *serviceConverter) allPorts(o *v1.Service) {
 	}
 }
 
-// ports converts published ports. What spec.ports can express is written there, since every release knows that.
+// ports converts published ports. What spec.ports can express is written there.
 func (c *serviceConverter) ports() {
 	var all []v1.NodePort
 	for _, p := range c.in.Ports {
@@ -40,7 +40,12 @@ func (c *serviceConverter) ports() {
 	}
 }
 
-// joinFamilies makes one port of those that are written for both IPv4 and IPv6. Until release 0.2.5, [::] meant both.
+// WritesPorts reports whether the files have ports for a service, whether or not those are published.
+func (p *Project) WritesPorts(service string) bool {
+	return len(p.project.Services[p.written[service]].Ports) > 0
+}
+
+// joinFamilies makes one port of those that are written for both IPv4 and IPv6.
 func (c *serviceConverter) joinFamilies(all []v1.NodePort) (out []v1.NodePort) {
 	written, seen := map[v1.NodePort]bool{}, map[v1.NodePort]bool{}
 	for _, n := range all {
@@ -49,12 +54,8 @@ func (c *serviceConverter) joinFamilies(all []v1.NodePort) (out []v1.NodePort) {
 	for _, n := range all {
 		both := n
 		both.HostIP = ""
-		switch {
-		case !n.IsIPv6Only():
-		case written[both] || c.earlier:
+		if n.IsIPv6Only() && written[both] {
 			n = both
-		default:
-			c.corrected = true
 		}
 		if !seen[n] {
 			out, seen[n] = append(out, n), true

@@ -254,7 +254,7 @@ func swarmRestart(p *types.RestartPolicy) v1.Restart {
 const healthTime = types.Duration(30 * time.Second)
 
 // health converts the health check of a service. Without a test it has that of its image. The image may have none,
-// unless another service waits for it, and to say so in the template would replace the tasks of earlier releases.
+// unless another service waits for it. An annotation says so, which is no part of the template.
 func (c *serviceConverter) health(o *v1.Service) {
 	h := cmp.Or(c.in.HealthCheck, &types.HealthCheckConfig{})
 	switch {
@@ -296,7 +296,6 @@ func (c *serviceConverter) readiness(h *types.HealthCheckConfig) *v1.Readiness {
 		r.StartPeriod = duration(*h.StartPeriod)
 	}
 	if h.Retries != nil {
-		// More would replace the tasks of a project that release 0.2.1 runs, and keep them off its nodes.
 		r.Retries = int(min(*h.Retries, v1.MaxRetries))
 		if *h.Retries > v1.MaxRetries {
 			c.warn(at("services", c.in.Name, "healthcheck", "retries"), "is lowered to %d", v1.MaxRetries)

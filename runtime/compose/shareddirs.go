@@ -10,16 +10,10 @@ import (
 )
 
 // shareDirectory reports whether a directory below /etc becomes a volume after all, so that one service sees what
-// another writes, as nginx has to see the certificates of certbot. The loader undoes that for a deployed project.
+// another writes, as nginx has to see the certificates of certbot.
 func (c *converter) shareDirectory(dir string) bool {
-	if c.earlier || !c.isWrittenForOthers(dir) || c.overlapsVolume(dir) {
-		return false
-	}
-	if c.hasFile(dir, isDecrypted) { // a volume would have it on disk in the clear
-		return false
-	}
-	c.corrected = true
-	return true
+	// A volume would have a decrypted file on disk in the clear.
+	return c.isWrittenForOthers(dir) && !c.overlapsVolume(dir) && !c.hasFile(dir, isDecrypted)
 }
 
 // certificatePath matches the usual names of directories in which a service renews certificates.

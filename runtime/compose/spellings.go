@@ -12,7 +12,6 @@ import (
 // a change would replace running tasks.
 func (c *serviceConverter) respell() {
 	x := c.spec
-	x.Resources.Limits.Memory = max(x.Resources.Limits.Memory, 0) // -1 is no limit
 	if x.ShmSize > 0 {
 		x.ShmSize = max(x.ShmSize, v1.MinTmpfs) // the kernel rounds up to a page, too
 	}
@@ -45,7 +44,7 @@ func (c *serviceConverter) respell() {
 	}
 }
 
-// warnOfGlobalReplicas warns of what Swarm refuses. Obeying a 0 would stop a service that runs under release 0.2.3.
+// warnOfGlobalReplicas warns of what Swarm refuses.
 func (c *serviceConverter) warnOfGlobalReplicas() {
 	key := at("services", c.in.Name, "deploy", "replicas")
 	if c.in.Scale != nil {

@@ -118,8 +118,8 @@ func TestSpellingsMeanTheSame(t *testing.T) {
 			"deploy: {placement: {constraints: [node.role==manager, node.labels.A==B]}}",
 		},
 		{"healthcheck: {test: a, interval: 0s, timeout: 0s}", "healthcheck: {test: a}"},
-		{"mem_limit: -1, user: '7:', platform: Linux/x86-64", "user: '7', platform: linux/amd64"},
-		{`command: "sh -c \"a \\\nb\""`, `command: [sh, -c, "a \nb"]`}, // as in all releases
+		{"mem_limit: 0, user: '7:', platform: Linux/x86-64", "user: '7', platform: linux/amd64"},
+		{`command: "sh -c \"a \\\nb\""`, `command: [sh, -c, "a b"]`},
 		{"platform: linux/armhf", "platform: linux/arm/v7"},
 		{"platform: linux/arm", "platform: Linux/ARM/7"},
 		{"platform: linux/armel", "platform: linux/arm/v6"},
@@ -214,18 +214,29 @@ func TestEncodings(t *testing.T) {
 	}
 	want := load(strings.Clone)
 	for name, encode := range map[string]func(string) string{
-		"mark":                    func(s string) string { return "\ufeff" + s },
-		"CRLF":                    strings.NewReplacer("\n", "\r\n").Replace,
-		"DOS":                     func(s string) string { return s + "\x1a" },
-		"joined":                  strings.NewReplacer("\n", "\n\ufeff").Replace,
-		"UTF-16LE":                func(s string) string { return utf16Of(binary.LittleEndian, "\ufeff"+s) },
-		"UTF-16BE without a mark": func(s string) string { return utf16Of(binary.BigEndian, s) },
+		"mark":     func(s string) string { return "\ufeff" + s },
+		"CRLF":     strings.NewReplacer("\n", "\r\n").Replace,
+		"DOS":      func(s string) string { return s + "\x1a" },
+		"joined":   strings.NewReplacer("\n", "\n\ufeff").Replace,
+		"UTF-16LE": func(s string) string { return utf16Of(binary.LittleEndian, "\ufeff"+s) },
+		"UTF-16BE": func(s string) string { return utf16Of(binary.BigEndian, "\ufeff"+s) },
 	} {
 		if got := load(encode); got.refusal != "" || got.objects != want.objects {
 			t.Errorf("%s: got %s%s, want %s", name, got.refusal, got.objects, want.objects)
 		}
 		if !compose.Detect([]byte(encode(main))) {
 			t.Errorf("%s: not detected as a Compose file", name)
+		}
+	}
+	for _, file := range []string{main, files["in"], files["base"], files[".env"], files["env"]} {
+		got := load(func(s string) string {
+			if s == file {
+				return utf16Of(binary.LittleEndian, s)
+			}
+			return s
+		})
+		if !strings.Contains(got.refusal, "UTF-16 without a byte-order mark") {
+			t.Errorf("%q without a mark: got %s%s", file, got.refusal, got.objects)
 		}
 	}
 }

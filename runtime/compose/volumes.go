@@ -23,7 +23,7 @@ func (c *converter) volume(name string) *v1.Volume {
 }
 
 // anonymous converts a volume without a name, which docker compose keeps for each replica. It is that of the first replica. The cluster
-// creates the others, since only it knows whether they share one from release 0.2.
+// creates the others, since only it knows whether they share that volume already.
 func (c *serviceConverter) anonymous(here []string, out v1.Mount) v1.Mount {
 	out.Volume = c.scoped(c.in.Name + out.Path)
 	c.claimName(here, "volume", out.Volume, c.in.Name+":"+out.Path)

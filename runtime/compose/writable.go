@@ -12,7 +12,7 @@ import (
 
 // allowWrites makes an uploaded file or directory writable, unless the Compose file says :ro.
 func (c *converter) allowWrites(here []string, m types.ServiceVolumeConfig, near string, out *v1.Mount) {
-	if _, isUploaded := out.Source(); !isUploaded || m.ReadOnly || c.earlier {
+	if _, isUploaded := out.Source(); !isUploaded || m.ReadOnly {
 		return
 	}
 	if c.hasFile(m.Source, isDecrypted) {
@@ -20,7 +20,7 @@ func (c *converter) allowWrites(here []string, m types.ServiceVolumeConfig, near
 			"write :ro, and mount what tasks change separately", near)
 		return
 	}
-	out.Writable, c.corrected = true, true
+	out.Writable = true
 	remark := ""
 	if out.Config != "" { // whose files have no write permission by default
 		out.Mode = map[string]string{"": "0644", "0555": "0755"}[out.Mode]

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"maps"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	v1 "warren.io/warren/apis/v1"
 )

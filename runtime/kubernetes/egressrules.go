@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strconv"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/manifest"

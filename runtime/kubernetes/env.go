@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -36,7 +36,7 @@ func (c *converter) spend(size int, n *yaml.Node, path string) bool {
 }
 
 var (
-	// variableName matches the names that nodes of all releases accept in env.
+	// variableName matches the names that are usual in env.
 	variableName = meta.Pattern(`^[A-Za-z_][A-Za-z0-9_.-]*$`)
 	// usualName tells a reference from a command for a shell, like $(date).
 	usualName = meta.Pattern(`^[A-Z][A-Z0-9_]+$`)
@@ -105,7 +105,7 @@ func (c *converter) environment(w *workload, out *v1.Container, resources v1.Res
 			out.EnvFrom = append(out.EnvFrom, v.EnvSource)
 		}
 	}
-	// The written order makes no difference to a program, but another one would replace the tasks that release 0.2 has started.
+	// The written order makes no difference to a program, but it is part of the template: another one would replace tasks.
 	if out.Env = slices.Concat(imported, own); position(n, "env") < position(n, "envFrom") {
 		out.Env = slices.Concat(own, imported)
 	}

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/manifest"

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -197,7 +197,7 @@ func (k *keeper) jobsFrom(from origin) (jobs []*v1.Job) {
 	return jobs
 }
 
-// hasSameConfigs reports whether no change of a hook's ConfigMaps is known. Release 0.2.1 recorded no digest.
+// hasSameConfigs reports whether no change of a hook's ConfigMaps is known. A job may have no digest of them.
 func hasSameConfigs(stored, j *v1.Job) bool {
 	was, is := stored.Metadata.Annotations[annotationHookConfigs], j.Metadata.Annotations[annotationHookConfigs]
 	return was == "" || is == "" || was == is

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -181,7 +181,7 @@ func (in *ingress) allHaveTLS() bool {
 	})
 }
 
-// sslRedirect only warns of other spellings of false: an upgrade must not open a running site to HTTP.
+// sslRedirect only warns of other spellings of false: in doubt a site stays closed to HTTP.
 func (in *ingress) sslRedirect(n *yaml.Node, path string) {
 	in.spec.AllowHTTP = n.Value == "false"
 	if on, err := strconv.ParseBool(n.Value); err == nil && !on && !in.spec.AllowHTTP {

@@ -113,7 +113,7 @@ func TestJobs(t *testing.T) {
 	}
 }
 
-// Routes and jobs follow what keeps the name that release 0.2 gave it. Otherwise a backup job would find an empty volume.
+// Routes and jobs follow what has a name without its namespace. Otherwise a backup job would find an empty volume.
 func TestIngressAndJobsFollowKeptNames(t *testing.T) {
 	const mount = "volumes: [{name: v, persistentVolumeClaim: {claimName: data}}],"
 	app := object("PersistentVolumeClaim", "prod", "data", "") +
@@ -124,6 +124,7 @@ func TestIngressAndJobsFollowKeptNames(t *testing.T) {
 		"name: c,", "name: c, volumeMounts: [{name: v, mountPath: /v}],", 1)
 	c := newCluster(t)
 	c.applyEarlier(app)
+	c.mark("Service", "web", "prod")
 	for _, text := range []string{app + more, more} { // with the Services, and by themselves
 		objects, _, err := convert(text)
 		if err == nil {

@@ -73,6 +73,7 @@ func TestIngressAuthenticationFollowsKeptNames(t *testing.T) {
 		object("Service", "prod", "web", "spec: {selector: {app: web}, ports: [{port: 80}]}")
 	c := newCluster(t)
 	c.applyEarlier(app)
+	c.mark("Service", "web", "prod")
 	objects, _, err := convert(app +
 		nginxIngress("N/auth-type: basic, N/auth-secret: users, N/auth-url: 'http://web.prod.svc'", ""))
 	if err == nil {

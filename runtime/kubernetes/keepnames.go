@@ -12,12 +12,13 @@ import (
 	"warren.io/warren/runtime/store"
 )
 
-// KeepNames returns objects with the names that those from Kubernetes manifests already have in a cluster, and notes for the user. Under
-// another name a workload would run twice, or find empty volumes. Names differ from those of Convert where release 0.2 has applied an
-// object, which ignored namespaces, and where the Services that select a workload have changed.
-// A hook that has changed gets a new name, so that it runs again. Priorities are left out beside nodes that know none.
+// KeepNames returns objects with the names that those from Kubernetes manifests already have in a cluster, and notes
+// for the user. Under another name a workload would run twice, or find empty volumes. Names differ from those of
+// Convert where an object lacks its namespace in its name, and where the Services that select a workload have changed.
+// A hook that has changed gets a new name, so that it runs again.
 //
-// It returns an error if an object would replace one of another namespace, or if only the user can tell what an object of release 0.2 is.
+// It returns an error if an object would replace one of another namespace, or if only the user can tell to which
+// namespace an object of the cluster belongs.
 func KeepNames(ctx context.Context, in store.Store, objects []meta.Object) (kept []meta.Object, notes []string, err error) {
 	if !slices.ContainsFunc(objects, isConverted) {
 		return objects, nil, nil
@@ -42,7 +43,6 @@ func KeepNames(ctx context.Context, in store.Store, objects []meta.Object) (kept
 		}
 		kept = append(kept, o)
 	}
-	k.recognize(services)
 	for _, s := range services {
 		k.nameService(s)
 	}
@@ -61,7 +61,6 @@ func KeepNames(ctx context.Context, in store.Store, objects []meta.Object) (kept
 	for _, o := range data {
 		k.nameData(o)
 	}
-	k.dropPriorities(kept)
 	k.keepSearches(kept)
 	k.keepNetworksOfJobs(kept)
 	k.nameHooks(kept)
@@ -83,17 +82,14 @@ type keeper struct {
 	users    map[meta.Key][]*v1.Service
 	keptData map[string]string        // the nodes with data of deleted volumes, by the names of those
 	wanted   map[meta.Key]meta.Object // by the names of Convert
-	claimed  map[string]string        // the namespaces of services of release 0.2 that were recognized
-	// oldNode and oldManager know no priorities. They are "" if there is no such node.
-	oldNode, oldManager string
-	notes               []string
-	refusals            []error
-	failed              error // of the store
+	notes    []string
+	refusals []error
+	failed   error // of the store
 }
 
 func readCluster(ctx context.Context, in store.Store) (*keeper, error) {
 	k := &keeper{ctx: ctx, in: in, live: map[meta.Key]meta.Object{}, byOrigin: map[origin]*v1.Service{}, users: map[meta.Key][]*v1.Service{},
-		byAlias: map[string]*v1.Service{}, keptData: map[string]string{}, wanted: map[meta.Key]meta.Object{}, claimed: map[string]string{}}
+		byAlias: map[string]*v1.Service{}, keptData: map[string]string{}, wanted: map[meta.Key]meta.Object{}}
 	all, _, err := store.ListRaw(ctx, in, v1.ServiceKind.Name, v1.VolumeKind.Name, v1.NodeKind.Name)
 	if err != nil {
 		return nil, err
@@ -111,7 +107,6 @@ func readCluster(ctx context.Context, in store.Store) (*keeper, error) {
 				k.users[key] = append(k.users[key], o)
 			}
 		case *v1.Node:
-			k.noteLackOfPriorities(o)
 			for _, data := range o.Status.Kept {
 				if name, _ := v1.ParseDataID(data.ID); data.Form == "" {
 					k.keptData[name] = o.Metadata.Name
@@ -138,44 +133,36 @@ func (k *keeper) get(kind, name string) meta.Object {
 	return o
 }
 
-// namespaceOf returns the namespace of an object of the cluster, or "" if that is not known.
-func (k *keeper) namespaceOf(o meta.Object) string {
-	if key := o.Key(); key.Kind == v1.ServiceKind.Name && k.claimed[key.Name] != "" {
-		return k.claimed[key.Name]
-	}
-	return originOf(o).namespace
-}
-
 // hasPlainName reports whether an object of the cluster is of a namespace, and is called without it. The shop-db that Convert has made of
 // db in the namespace shop is not what the manifests there call shop-db.
-func (k *keeper) hasPlainName(o meta.Object, namespace string) bool {
-	return k.namespaceOf(o) == namespace && (namespace == defaultNamespace || !isConverted(o))
+func hasPlainName(o meta.Object, namespace string) bool {
+	return namespaceOf(o) == namespace && (namespace == defaultNamespace || !isConverted(o))
 }
 
 // isUsedIn reports whether a service of a namespace uses an object of the cluster.
 func (k *keeper) isUsedIn(namespace string, key meta.Key) bool {
-	return slices.ContainsFunc(k.users[key], func(s *v1.Service) bool { return k.namespaceOf(s) == namespace })
+	return slices.ContainsFunc(k.users[key], func(s *v1.Service) bool { return namespaceOf(s) == namespace })
 }
 
 // nameService gives a service the name that it has in the cluster.
 func (k *keeper) nameService(s *v1.Service) {
 	from := originOf(s)
-	earlier := k.earlierService(s)
+	earlier := k.plainService(s)
 	switch there := k.get(v1.ServiceKind.Name, s.Metadata.Name); {
 	case there != nil && originOf(there) == from:
-	case there != nil && k.byOrigin[from] != nil && originOf(there).name != "" && k.namespaceOf(there) == from.namespace:
+	case there != nil && k.byOrigin[from] != nil && originOf(there).name != "" && namespaceOf(there) == from.namespace:
 		// Its Service has selected another workload so far. Under the name of that one it would run twice, and that one not at all.
 		k.refusals = append(k.refusals, fmt.Errorf("%s runs as %s, and its Service %s is %s, which runs %s; to switch: warrenctl delete %[4]s",
 			from, refName(k.byOrigin[from]), writtenName(s), refName(there), originOf(there)))
-	case earlier != nil && k.hasPlainName(earlier, from.namespace):
+	case earlier != nil && hasPlainName(earlier, from.namespace):
 		k.rename(s, earlier.Metadata.Name)
 	case k.byOrigin[from] != nil:
 		k.rename(s, k.byOrigin[from].Metadata.Name)
-	case there != nil && from.namespace != defaultNamespace && k.namespaceOf(there) == "":
+	case there != nil && from.namespace != defaultNamespace && namespaceOf(there) == "":
 		k.refuseForeign(s, there)
 	case there != nil:
 		k.checkNamespace(s, there)
-	case earlier == nil || k.namespaceOf(earlier) != "" || !resembles(earlier, s):
+	case earlier == nil || namespaceOf(earlier) != "" || !resembles(earlier, s):
 	case from.namespace == defaultNamespace: // only its Services have changed
 		k.rename(s, earlier.Metadata.Name)
 	default:
@@ -249,8 +236,8 @@ func (k *keeper) dataName(namespace, kind, name string) string {
 	if earlier == nil || isConverted(earlier) && originOf(earlier).namespace == namespace {
 		return name
 	}
-	// Release 0.2 has let several namespaces share an object, and each of them goes on using it.
-	if k.hasPlainName(earlier, namespace) || k.get(kind, name) == nil && k.isUsedIn(namespace, earlier.Key()) {
+	// If several namespaces share an object, each of them goes on using it.
+	if hasPlainName(earlier, namespace) || k.get(kind, name) == nil && k.isUsedIn(namespace, earlier.Key()) {
 		return plain
 	}
 	return name
@@ -274,14 +261,14 @@ func (k *keeper) nameData(o meta.Object) {
 		return
 	}
 	users := k.users[earlier.Key()]
-	isUnknown := func(s *v1.Service) bool { return k.namespaceOf(s) == "" && mayBeConverted(s) }
-	if k.namespaceOf(earlier) == "" && (slices.ContainsFunc(users, isUnknown) || len(users) == 0 && key.Kind == v1.VolumeKind.Name) {
+	isUnknown := func(s *v1.Service) bool { return namespaceOf(s) == "" && mayBeConverted(s) }
+	if namespaceOf(earlier) == "" && (slices.ContainsFunc(users, isUnknown) || len(users) == 0 && key.Kind == v1.VolumeKind.Name) {
 		k.ask(o, earlier)
 	}
 }
 
 func (k *keeper) checkNamespace(o, there meta.Object) {
-	if from, other := originOf(o), k.namespaceOf(there); other != "" && other != from.namespace {
+	if from, other := originOf(o), namespaceOf(there); other != "" && other != from.namespace {
 		k.refusals = append(k.refusals, fmt.Errorf("%s would replace %s, which is in the namespace %s; rename one of them, or: %s",
 			from, refName(there), other, markAs(there, from.namespace)))
 	}
@@ -291,7 +278,7 @@ func (k *keeper) checkNamespace(o, there meta.Object) {
 // that of db in the Compose project shop. One that was created by hand for the namespace is in no set, and nobody else uses it.
 func (k *keeper) checkForeign(o, there meta.Object) {
 	namespace, key := originOf(o).namespace, there.Key()
-	if namespace != defaultNamespace && k.namespaceOf(there) == "" && !k.isUsedIn(namespace, key) &&
+	if namespace != defaultNamespace && namespaceOf(there) == "" && !k.isUsedIn(namespace, key) &&
 		(len(k.users[key]) > 0 || there.Meta().Labels[v1.SetLabel] != "") {
 		k.refuseForeign(o, there)
 	}
@@ -313,7 +300,7 @@ func (k *keeper) checkReference(user meta.Object, key meta.Key) {
 	if o == nil || k.isUsedIn(from.namespace, key) || slices.ContainsFunc(k.users[key], isSelf) {
 		return
 	}
-	if other := k.namespaceOf(o); other != "" && other != from.namespace {
+	if other := namespaceOf(o); other != "" && other != from.namespace {
 		k.refusals = append(k.refusals, fmt.Errorf("%s would use %s, which is in the namespace %s; rename one of them, or: %s",
 			from, refName(o), other, markAs(o, from.namespace)))
 	}
@@ -328,14 +315,6 @@ func (k *keeper) checkUnique(all []meta.Object) {
 		}
 		seen[o.Key()] = o
 	}
-}
-
-// ask refuses an object until the user has said whether one of the cluster is the same.
-func (k *keeper) ask(o, earlier meta.Object) {
-	from := originOf(o)
-	k.refusals = append(k.refusals, fmt.Errorf("%s may be %s as release 0.2 applied it, without its namespace. If it is: %s. "+
-		"If not, name the namespace that it belongs to, as in: %s",
-		refName(earlier), from, markAs(earlier, from.namespace), markAs(earlier, defaultNamespace)))
 }
 
 func markAs(o meta.Object, namespace string) string {

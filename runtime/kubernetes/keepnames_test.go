@@ -59,7 +59,7 @@ func (c cluster) write(objects []meta.Object) string {
 	return strings.Join(names, " ")
 }
 
-// applyEarlier applies manifests as release 0.2 has: without their namespace, and without a mark.
+// applyEarlier applies manifests without their namespace, and without a mark.
 func (c cluster) applyEarlier(text string) {
 	c.Helper()
 	objects, _, err := convert(strings.ReplaceAll(text, "namespace: prod", "namespace: default"))
@@ -119,6 +119,8 @@ func TestEarlierObjectsKeepTheirNames(t *testing.T) {
 	c.applyEarlier(database("prod", "a", ""))
 	c.expect(database("staging", "b", ""), "service/db may be staging/Deployment/db")
 	c.expect(claim("prod"), "volume/data may be prod/PersistentVolumeClaim/data")
+	c.expect(database("prod", "a", ""), "annotate --overwrite service/db kubernetes.warren.io/origin=prod")
+	c.mark("Service", "db", "prod")
 	c.expect(database("prod", "a", ""), plain)
 	c.expect(database("prod", "c", "args: [x],"), plain)
 	c.expect(claim("prod"), "data")
@@ -172,6 +174,7 @@ func TestSeveralNamespacesInTheFiles(t *testing.T) {
 	c := newCluster(t)
 	c.applyEarlier(database("prod", "a", ""))
 	c.expect(database("staging", "a", "")+database("prod", "a", ""), "service/db may be prod/Deployment/db")
+	c.mark("Service", "db", "prod")
 	c.expect(database("staging", "b", "")+database("prod", "a", ""),
 		"staging-data staging-login data login staging-db+staging-login+staging-data db+login+data")
 }

@@ -7,12 +7,12 @@ import (
 	v1 "warren.io/warren/apis/v1"
 )
 
-// nameOther makes a Job, CronJob or Ingress refer to the names that objects have in the cluster. Release 0.2 did not have these kinds, so
-// their own names need no change here. renamed has the services of the files, by their names of Convert.
+// nameOther makes a Job, CronJob or Ingress refer to the names that objects have in the cluster.
+// Their own names always have the namespace. renamed has the services of the files, by their names of Convert.
 func (k *keeper) nameOther(o meta.Object, renamed map[string]*v1.Service) {
 	namespace := originOf(o).namespace
 	if there := k.get(o.Key().Kind, o.Key().Name); there != nil {
-		if k.checkNamespace(o, there); namespace != defaultNamespace && k.namespaceOf(there) == "" {
+		if k.checkNamespace(o, there); namespace != defaultNamespace && namespaceOf(there) == "" {
 			k.refuseForeign(o, there)
 		}
 	}
@@ -51,10 +51,10 @@ func (k *keeper) backendName(namespace, name string) string {
 		return name
 	}
 	plain := plainName(namespace, name)
-	if s := k.get(v1.ServiceKind.Name, plain); s != nil && k.hasPlainName(s, namespace) {
+	if s := k.get(v1.ServiceKind.Name, plain); s != nil && hasPlainName(s, namespace) {
 		return plain
 	}
-	if s := k.byAlias[alias(namespace, plain)]; s != nil && k.namespaceOf(s) == namespace {
+	if s := k.byAlias[alias(namespace, plain)]; s != nil && namespaceOf(s) == namespace {
 		return s.Metadata.Name
 	}
 	return name

@@ -6,7 +6,7 @@ import (
 	"path"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -21,11 +21,13 @@ type origin struct{ namespace, kind, name string }
 
 func (o origin) String() string { return o.namespace + "/" + o.kind + "/" + o.name }
 
-// originOf returns what an object was converted from. Its namespace is "" if it was not, or by release 0.2.
+// originOf returns what an object was converted from. Its namespace is "" if that is not recorded.
 func originOf(o meta.Object) origin {
 	parts := strings.Split(o.Meta().Annotations[v1.AnnotationKubernetes]+"//", "/")
 	return origin{parts[0], parts[1], parts[2]}
 }
+
+func namespaceOf(o meta.Object) string { return originOf(o).namespace }
 
 // writtenName returns the name in the manifests that an object is called after. For a workload that may be the name of its Service, which
 // then follows its origin in the annotation.

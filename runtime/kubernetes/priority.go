@@ -1,7 +1,7 @@
 package kubernetes
 
 import (
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/manifest"
@@ -17,7 +17,7 @@ func newPriorityClasses() priorityClasses {
 	return priorityClasses{values: map[string]int{"system-cluster-critical": v1.MaxPriority, "system-node-critical": v1.MaxPriority}}
 }
 
-// priorityClass reads a PriorityClass. Its mistakes only cause warnings, since earlier releases applied such files.
+// priorityClass reads a PriorityClass. Its mistakes only cause warnings, since a workload also runs without a priority.
 func (c *converter) priorityClass(d document) {
 	value, ok := c.priorityValue(manifest.Child(d.node, "value"), "value")
 	if !ok {

@@ -1,7 +1,7 @@
 package kubernetes
 
 import (
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"

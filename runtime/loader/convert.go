@@ -137,11 +137,6 @@ func (c *conversion) kubernetes() {
 	for _, p := range warnings {
 		c.warnAt(p)
 	}
-	for _, d := range docs {
-		if c.uncorrected && isPodNamedAfterNode(d.Object) {
-			v1.TemplateOf(d.Object).Hostname = ""
-		}
-	}
 	c.addDocuments(docs)
 }
 
@@ -195,7 +190,7 @@ func (l *loader) isPart(p *project) bool {
 }
 
 func (l *loader) composeOptions(p *project) compose.Options {
-	o := compose.Options{Env: slices.Clone(l.Env), Profiles: l.Profiles, Tree: l.tree, Strict: l.FS != nil, Uncorrected: l.uncorrected}
+	o := compose.Options{Env: slices.Clone(l.Env), Profiles: l.Profiles, Tree: l.tree, Strict: l.FS != nil}
 	noteIn := func(all map[string]bool) func(string) {
 		return func(name string) {
 			if !slices.ContainsFunc(p.files, func(t manifest.Text) bool { return l.tree.abs(t.Name) == name }) {
@@ -217,9 +212,6 @@ func (l *loader) addProject(p *project) {
 	l.out.Converted, l.out.Projects = true, append(l.out.Projects, p.out.Name)
 	l.out.Warnings = append(l.out.Warnings, p.out.Warnings...)
 	l.out.projects = append(l.out.projects, p.out)
-	if p.out.Corrected {
-		l.out.input.correctedProjects = append(l.out.input.correctedProjects, p.out)
-	}
 	if p.byName || p.isMain {
 		l.out.Project = p.out
 	}

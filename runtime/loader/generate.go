@@ -87,6 +87,8 @@ type generated struct {
 	values          map[string][]byte
 	// earlier are the namespaces from which kustomizations have moved it.
 	earlier []string
+	// misread are values for another object of its name, which a site may have in this one. See noteMisdirected.
+	misread v1.Values
 }
 
 // generatorValues returns the content of a generator.
@@ -128,9 +130,6 @@ func (l *loader) addGenerated(y *layer, file string, g generator, secret bool) e
 		return nil
 	}
 	bases := y.basesOf(g, secret)
-	if l.state.asEarlier {
-		bases = y.earlierBasesOf(g, secret)
-	}
 	switch {
 	case len(bases) == 0:
 		return errors.New("behavior: no base generates it in this namespace; to change a manifest, write a patch")
@@ -141,6 +140,7 @@ func (l *loader) addGenerated(y *layer, file string, g generator, secret bool) e
 	default:
 		bases[0].values = values
 	}
+	y.noteMisdirected(bases[0], values)
 	return nil
 }
 

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/compose"
@@ -78,7 +78,7 @@ func (l *loader) applyKustomization(file string, values map[string]string) (y la
 	if k == nil || !l.count(file) {
 		return y
 	}
-	l.state.noteRules(k)
+	l.state.acceptsRules = l.state.acceptsRules || scalar(&k.Metadata, "annotations", annotationRules) == "kustomize"
 	l.open, l.out.Converted = append(l.open, at), true
 	defer func() { l.open = l.open[:len(l.open)-1] }()
 	for i, name := range k.Values {

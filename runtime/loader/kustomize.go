@@ -11,10 +11,11 @@ import (
 	"sync"
 	"time"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 	"sigs.k8s.io/kustomize/api/krusty"
 	"sigs.k8s.io/kustomize/kyaml/filesys"
 	"sigs.k8s.io/kustomize/kyaml/openapi"
+	kyaml "sigs.k8s.io/kustomize/kyaml/yaml"
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/manifest"
@@ -27,8 +28,8 @@ type siteState struct {
 	earlier map[*yaml.Node][]identity
 	// needsKustomize is set if they have met a field that they lack, and missedTarget if a patch has selected nothing.
 	needsKustomize, missedTarget bool
-	// asEarlier selects the rules of release 0.2.1. For the others, see noteRules.
-	asEarlier, usesCorrected, wantsCorrected bool
+	// acceptsRules is set if a kustomization has annotationRules.
+	acceptsRules bool
 }
 
 // readSite returns what an outermost kustomization holds. For a tree of Kubernetes manifests, kustomize decides.
@@ -36,14 +37,8 @@ type siteState struct {
 func (l *loader) readSite(file string, values map[string]string) layer {
 	l.state = siteState{orders: orders{}, earlier: map[*yaml.Node][]identity{}}
 	before, images := l.problems, len(l.images)
-	l.state.asEarlier = slices.Contains(l.earlierSites, file)
 	own := l.applyKustomization(file, values)
-	if l.state.asEarlier {
-		return own
-	}
-	if l.state.usesCorrected && !l.state.wantsCorrected && !l.state.needsKustomize {
-		l.out.input.corrected = append(l.out.input.corrected, file)
-	}
+	l.keepMisdirected(own)
 	l.state.orders.restore(&own)
 	if l.state.missedTarget { // kustomize would silently leave the site with the settings of its base
 		return own
@@ -123,7 +118,7 @@ func (s *stage) build(file, dir string) (all []built, err error) {
 		if err = cmp.Or(err, r.SetOrigin(nil)); err != nil {
 			return nil, err
 		}
-		o := built{doc: r.YNode()}
+		o := built{doc: copyOf(r.YNode())}
 		if from != nil {
 			o.origin = s.origins[filepath.Base(from.Path)]
 		}
@@ -134,6 +129,17 @@ func (s *stage) build(file, dir string) (all []built, err error) {
 		all = append(all, o)
 	}
 	return all, nil
+}
+
+// copyOf returns a node of kustomize, which has another version of the YAML library.
+func copyOf(n *kyaml.Node) *yaml.Node {
+	n = cmp.Or(n.Alias, n)
+	out := &yaml.Node{Kind: yaml.Kind(n.Kind), Style: yaml.Style(n.Style), Tag: n.ShortTag(), Value: n.Value,
+		Line: n.Line, Column: n.Column}
+	for _, child := range n.Content {
+		out.Content = append(out.Content, copyOf(child))
+	}
+	return out
 }
 
 // explain returns an error of kustomize for users. Those quote patches and whole objects.

@@ -159,7 +159,7 @@ func TestSameAsKustomize(t *testing.T) {
 	}
 }
 
-// Release 0.2.1 has made these objects. Others would replace running tasks.
+// Sites have stored these objects. Others would replace running tasks.
 func TestKustomizeKeepsReleasedObjects(t *testing.T) {
 	web := func(env string) string {
 		return deployment("name: web", "containers: [{name: c, image: web, env: ["+env+"]}]")

@@ -55,10 +55,6 @@ type Options struct {
 	// MostBytes, if not 0, replaces the limit of what all files together expand to.
 	MostBytes int
 
-	// earlierSites are the outermost kustomizations that are read as in release 0.2.1.
-	earlierSites []string
-	// uncorrected converts services as release 0.2.3 did.
-	uncorrected bool
 	// masked is manifest.Reader.Masked. With it, the result has the objects that could be read, even after a mistake.
 	masked func(variable string) bool
 }
@@ -72,14 +68,14 @@ type Result struct {
 	Project *compose.Project
 	// Converted is set unless all objects stand in Warren's manifests as they are.
 	Converted bool
-	// Misread, if not "", is a file that release 0.2 would overlook without an error.
-	Misread string
 	// Files are all files that were read, sorted by name, and Visited the names of all that were looked for, directories included.
 	Files   []File
 	Visited []string
 
 	input    input
 	projects []*compose.Project
+	// misdirected are the generated Secrets that MisreadSecrets may return.
+	misdirected []*generated
 }
 
 // Builds returns those of all Compose projects.
@@ -115,10 +111,6 @@ type input struct {
 	paths   []string
 	files   map[string]*content
 	stdin   []byte
-	// corrected are the outermost kustomizations that release 0.2.1 may have read differently.
-	corrected []string
-	// correctedProjects are those that release 0.2.3 converted differently.
-	correctedProjects []*compose.Project
 	// hasPrivateValues is set if manifests were read with any.
 	hasPrivateValues bool
 }

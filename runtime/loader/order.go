@@ -6,15 +6,16 @@ import (
 	"strconv"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"warren.io/warren/apis/meta"
 )
 
 // orders has the patched lists of Kubernetes manifests, each with the IDs of its items in the order of their arrival.
 //
-// kustomize puts the items of a patch first, and later operations count on that. Release 0.2.1 has put new ones last.
-// Where the order means nothing, lists return to that one in the end, since another would replace running tasks.
+// kustomize puts the items of a patch first, and later operations count on that. Where the order means nothing,
+// lists return to that of arrival in the end. It is part of the stored templates, so another would replace tasks, and
+// run jobs again.
 type orders map[*yaml.Node][]string
 
 // moveToFront puts the items of a merged list in the order of kustomize.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -182,10 +182,7 @@ func (l *loader) applyPatch(y *layer, file string, to target, patch *yaml.Node) 
 		to = target{Kind: id.kind, Name: id.name, Namespace: id.namespace}
 		version, selects = id.apiVersion, id.selects
 	}
-	if l.state.asEarlier {
-		selects = to.earlierSelector(version)
-	}
-	reachesGenerated := !l.state.asEarlier && (to.Kind != "" || !changesOnlySpec(patch))
+	reachesGenerated := to.Kind != "" || !changesOnlySpec(patch)
 	for _, g := range y.generated {
 		if reachesGenerated && g.isSelected(selects) {
 			return fmt.Errorf("the patch selects %s, which is generated; write a generator with behavior: merge", g.name)
@@ -214,9 +211,7 @@ func (l *loader) applyPatch(y *layer, file string, to target, patch *yaml.Node) 
 			}
 			if p.format == ofKubernetes {
 				dropEmptyLists(own)
-				if !l.state.asEarlier {
-					m.orders = l.state.orders
-				}
+				m.orders = l.state.orders
 			}
 			return m.merge(doc, own, ""), true
 		default:

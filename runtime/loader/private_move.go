@@ -243,20 +243,3 @@ func replaceConfig(t *v1.TaskTemplate, config, secret string) {
 		}
 	}
 }
-
-// unhide gives an applied Compose service the fields of a loaded one in which HideValues has changed it, so that the two can be compared.
-func unhide(applied, loaded *v1.TaskTemplate) {
-	if !hidesValues(applied) {
-		return
-	}
-	applied.Env, applied.EnvFrom, applied.ExpandEnv = loaded.Env, loaded.EnvFrom, loaded.ExpandEnv
-	applied.Command, applied.Args = loaded.Command, loaded.Args
-	if applied.HasPrivateChecks() {
-		applied.Startup, applied.Readiness, applied.Liveness, applied.PreStop = loaded.Startup, loaded.Readiness, loaded.Liveness, loaded.PreStop
-	}
-	for i := range min(len(applied.Mounts), len(loaded.Mounts)) {
-		if strings.Contains(applied.Mounts[i].Secret, v1.PrivateInfix) {
-			applied.Mounts[i] = loaded.Mounts[i]
-		}
-	}
-}

@@ -21,7 +21,7 @@ type Site struct {
 	Submitted func(*Result) ([]meta.Object, error)
 }
 
-// deployed says which private values a site cannot hide, since that would change what runs there.
+// deployed says what runs at a site. It asks the site only once, and only if need be.
 type deployed struct {
 	Site
 	ctx  context.Context
@@ -48,8 +48,8 @@ func (d *deployed) list(kind string) []meta.Object {
 	return all
 }
 
-// before returns the template that the same files gave a workload, if they are read again unasked. Otherwise it returns nil.
-func (d *deployed) before(o meta.Object) *v1.TaskTemplate {
+// unasked returns what the same files gave for an object, if they are read again unasked. Otherwise it returns nil.
+func (d *deployed) unasked(o meta.Object) meta.Object {
 	if d.submitted == nil && d.Submitted != nil {
 		all, err := d.Submitted(d.read)
 		d.submitted, d.err = map[meta.Key]meta.Object{}, errors.Join(d.err, err)
@@ -57,13 +57,13 @@ func (d *deployed) before(o meta.Object) *v1.TaskTemplate {
 			d.submitted[earlier.Key()] = earlier
 		}
 	}
-	return v1.TemplateOf(d.submitted[o.Key()])
+	return d.submitted[o.Key()]
 }
 
 // keepsAsItIs reports whether a workload was deployed with its values in the clear, and must not change for their sake:
 // a kiosk replaces no task at its start, and a job would run again.
 func (d *deployed) keepsAsItIs(o meta.Object) bool {
-	if t := d.before(o); t != nil {
+	if t := v1.TemplateOf(d.unasked(o)); t != nil {
 		return !hidesValues(t)
 	}
 	job, isJob := o.(*v1.Job)
@@ -92,4 +92,20 @@ func (d *deployed) hasOtherUsers(config meta.Key) bool {
 	}
 	kinds := []string{v1.ServiceKind.Name, v1.CronJobKind.Name, v1.GitSourceKind.Name}
 	return slices.ContainsFunc(kinds, func(kind string) bool { return slices.ContainsFunc(d.list(kind), isOther) })
+}
+
+// hasOldNodes reports whether a workload has to run on nodes of the last release, which fill in neither checks nor the
+// name of a program, or had to when its files were last applied.
+func (d *deployed) hasOldNodes(o meta.Object) bool {
+	if t := v1.TemplateOf(d.unasked(o)); t != nil {
+		return !t.HasPrivateChecks() && !slices.ContainsFunc(containersOf(t), func(c container) bool {
+			return c.program() != nil && v1.RefersToPrivate(*c.program())
+		})
+	}
+	sample := meta.New[v1.Service]("sample")
+	sample.Spec.Readiness = &v1.Readiness{Exec: &v1.ExecCheck{Command: []string{"$(" + v1.PrivateVariable(1) + ")"}}}
+	return slices.ContainsFunc(d.list(v1.NodeKind.Name), func(o meta.Object) bool {
+		n := o.(*v1.Node)
+		return n.Status.Version != "" && len(v1.UnsupportedFields(sample, v1.EffectiveRelease(n))) > 0
+	})
 }

@@ -49,9 +49,6 @@ func (l *loader) directory(dir string, recursive bool, values map[string]string)
 			l.warn(to.name, "is left out: it is a link to a directory that has been read")
 			continue
 		}
-		if filepath.Ext(to.name) != "" && !manifest.IsManifest(to.name) {
-			l.out.Misread = to.name
-		}
 		l.out.Links = append(l.out.Links, to.name)
 		s.enter(to.name, to.rules)
 	}

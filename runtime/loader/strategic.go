@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"warren.io/warren/runtime/manifest"
 )

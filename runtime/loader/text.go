@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/textfile"

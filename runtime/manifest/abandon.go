@@ -26,6 +26,8 @@ type Abandoned struct {
 	Successor, Empty string
 	// Below is the part of Path that lies within Empty, if that is mounted further up.
 	Below string
+	// InUpload is set if Service has uploaded files at Path so far, which it may have changed.
+	InUpload bool
 	// Files is the Secret or Config that Successor would have at Path instead.
 	Files meta.Key
 	// PerSlot is set if the data is in the volumes of slots, and OfImage if it is in one that the image declares.
@@ -41,6 +43,12 @@ func (a Abandoned) String() string {
 	if a.Files.Name != "" {
 		return fmt.Sprintf("service %s gets %s at %s, and leaves the data in volume %s behind; to keep the data, keep the mount, "+
 			"or add the data to the files: warrenctl volume export %[4]s", a.Successor, refName(a.Files), a.Path, a.Volume)
+	}
+	if a.InUpload {
+		return fmt.Sprintf("service %s gets the new volume %s at %s, which unlike its uploaded files follows no edits, and "+
+			"lacks what tasks have changed; if they only read, write :ro in all services; to keep the changes, "+
+			`see "Moving changes to a volume" in warrenctl help compose`,
+			a.Successor, a.Empty, a.Path)
 	}
 	gets := fmt.Sprintf("service %s gets %s at %s", a.Successor, strings.TrimSpace("an empty volume "+a.Empty), a.Path)
 	if a.HostPath != "" {
@@ -90,7 +98,7 @@ func FindAbandoned(ctx context.Context, in store.Store, objects []meta.Object, o
 // listStorage returns the state that storageOf reads. Unlike StateOf it fails, since a refusal depends on it.
 func listStorage(ctx context.Context, in store.Store) (State, error) {
 	listed := map[*meta.Kind][]meta.Object{}
-	for _, kind := range []*meta.Kind{v1.ServiceKind, v1.VolumeKind, v1.NodeKind} {
+	for _, kind := range []*meta.Kind{v1.ServiceKind, v1.VolumeKind, v1.NodeKind, v1.TaskKind} {
 		all, err := ListKinds(ctx, in, kind.Name)
 		if err != nil && !errors.Is(err, store.ErrForbidden) {
 			return nil, err
@@ -151,6 +159,7 @@ func findAbandoned(before State, objects []meta.Object, o Options, byHand bool) 
 				all, mounted[a.place()] = append(all, a), true // once is enough
 			}
 		}
+		all = append(all, there.replacedUploads(s, wanted, byHand)...)
 	}
 	return all
 }
@@ -171,6 +180,8 @@ type storage struct {
 	known, filled map[string]bool
 	perSlot       map[string]bool
 	mounted       map[string]bool
+	inSet         map[string]bool
+	changed       map[string]bool         // the services that may have changed their uploaded files
 	spare         map[string]*v1.Volume   // those of a set that have never had data
 	writtenBy     map[string][]*v1.Volume // by the last service
 	ofImage       map[string][]*v1.Volume // by service
@@ -181,8 +192,9 @@ type storage struct {
 func storageOf(before State) *storage {
 	s := &storage{services: map[string]*v1.Service{}, known: map[string]bool{}, filled: map[string]bool{}, perSlot: map[string]bool{},
 		ofImage: map[string][]*v1.Volume{}, nodeOf: map[string]string{}, mounted: map[string]bool{}, writtenBy: map[string][]*v1.Volume{},
-		spare: map[string]*v1.Volume{}}
-	for _, o := range slices.Concat(before(v1.ServiceKind), before(v1.VolumeKind), before(v1.NodeKind)) {
+		spare: map[string]*v1.Volume{}, inSet: map[string]bool{}, changed: map[string]bool{}}
+	all := slices.Concat(before(v1.ServiceKind), before(v1.VolumeKind), before(v1.NodeKind), before(v1.TaskKind))
+	for _, o := range all {
 		switch name, present := o.Meta().Name, o.Meta().Deleted.IsZero(); o := o.(type) {
 		case *v1.Service:
 			if present {
@@ -201,13 +213,19 @@ func storageOf(before State) *storage {
 				}
 			}
 			if present && o.Metadata.Labels[SetLabel] != "" {
-				s.spare[name] = o
+				s.spare[name], s.inSet[name] = o, true
 			}
 			if of := o.Metadata.Annotations[v1.AnnotationImageVolumeOf]; of != "" {
 				s.ofImage[of] = append(s.ofImage[of], o)
 			}
+		case *v1.Task:
+			s.changed[o.Spec.Service] = s.changed[o.Spec.Service] || o.Status.ChangedFiles
 		case *v1.Node:
 			s.nodes = append(s.nodes, name)
+			for _, home := range o.Status.Homes {
+				service, _, _ := strings.Cut(home, "/")
+				s.changed[service] = true
+			}
 			for _, data := range o.Status.Kept {
 				if volume, _ := v1.ParseDataID(data.ID); data.Form == "" {
 					s.known[volume] = true

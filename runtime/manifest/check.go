@@ -33,7 +33,6 @@ type FindingReason string
 
 // The reasons of findings. The help topic api describes them.
 const (
-	AddressesChanged   FindingReason = "AddressesChanged"
 	DataAbandoned      FindingReason = "DataAbandoned"
 	DataCovered        FindingReason = "DataCovered"
 	DataHidden         FindingReason = "DataHidden"
@@ -116,13 +115,11 @@ func check(plan Plan, o Options, before State) ([]Finding, error) {
 		if step.writes() {
 			c.data(step)
 			c.hiddenChanges(step)
-			c.lostHostname(step)
 			c.stricterSchema(step)
 		}
 	}
 	c.standbys()
 	c.unusedSeeds()
-	c.oldAddresses()
 	c.changedNetworks()
 	c.confinedOthers(plan)
 	c.unboundFences()

@@ -166,7 +166,7 @@ func (c *checker) missingSettings(d demand) []lack {
 	var byNode [][]lack
 	for _, n := range nodes {
 		if d.selects(n) {
-			byNode = append(byNode, c.missingOn(n, d, nodes))
+			byNode = append(byNode, c.missingOn(n, d))
 		}
 	}
 	if len(byNode) == 0 {
@@ -208,21 +208,14 @@ func (c *checker) nodesAfter() (nodes []*v1.Node) {
 	return nodes
 }
 
-func (c *checker) missingOn(n *v1.Node, d demand, nodes []*v1.Node) (all []lack) {
-	const onMachine = "set it in /etc/warren/config.yaml there, since "
+func (c *checker) missingOn(n *v1.Node, d demand) (all []lack) {
 	for _, v := range d.settings {
 		if gives(n, c.clusterAfter(), v) {
 			continue
 		}
 		l := lack{NodeSetting: v, nodes: []string{n.Metadata.Name}}
-		reportsPaths := !v1.Lacks(n, v1.FeatureHostPaths) && v1.ManagerLacking(nodes, v1.FeatureHostPaths) == nil
-		switch obstacle := nodesettings.Obstacle(n, v); {
-		case v.Name == nodesettings.HostPath && !reportsPaths:
-			l.obstacle = "it may be allowed, which cannot be checked before all nodes are upgraded"
-		case obstacle != "":
-			l.obstacle = onMachine + obstacle
-		case v1.ManagerLacking(nodes, v1.FeatureNodeSettings) != nil:
-			l.obstacle = onMachine + "not all managers are upgraded"
+		if obstacle := nodesettings.Obstacle(n, v); obstacle != "" {
+			l.obstacle = "set it in /etc/warren/config.yaml there, since " + obstacle
 		}
 		all = append(all, l)
 	}

@@ -15,12 +15,11 @@ import (
 func TestChangeNetworks(t *testing.T) {
 	const before = "10.80.0.0/16 10.81.0.0/16"
 	for _, c := range []struct {
-		spec, version string
-		stored        bool
-		want          string // the networks afterwards, or a part of the error
+		spec   string
+		stored bool
+		want   string // the networks afterwards, or a part of the error
 	}{
 		{spec: `"heartbeat": "2s"`, want: before},
-		{spec: `"heartbeat": "2s"`, version: "0.2.1", want: before},
 		{spec: `"taskNetwork": "10.0.0.0/16"`, want: "10.0.0.0/16 10.81.0.0/16"},
 		{spec: `"taskNetwork": "10.1.0.0/16"`, want: "10.1.0.0/16 10.81.0.0/16"},
 		{spec: `"taskNetwork": "10.0.0.0/16"`, stored: true, want: before},
@@ -29,11 +28,10 @@ func TestChangeNetworks(t *testing.T) {
 		{spec: `"taskNetwork": "10.9.0.0/23"`, want: "subnets for 1 of the 2 nodes"},
 		{spec: `"serviceNetwork": "10.9.0.0/24"`, want: "room for 254 of the 255 virtual IPs"},
 		{spec: `"taskNetwork": "192.168.0.0/16"`, want: "contains 192.168.1.5, the address of node b"},
-		{spec: `"serviceNetwork": "10.9.0.0/16"`, version: "0.2.1", want: "while node b runs 0.2.1"},
 	} {
 		cluster, node := meta.New[v1.Cluster](v1.ClusterName), meta.New[v1.Node]("b")
 		cluster.Spec.TaskNetwork, cluster.Spec.ServiceNetwork, _ = strings.Cut(before, " ")
-		node.Status.Version, node.Status.Endpoints = c.version, []string{"192.168.1.5:7072"}
+		node.Status.Endpoints = []string{"192.168.1.5:7072"}
 		objects := []meta.Object{cluster, meta.New[v1.Node]("a"), node}
 		for i := range 255 {
 			vip := meta.New[v1.VIP](fmt.Sprint("s", i))

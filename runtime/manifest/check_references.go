@@ -153,9 +153,8 @@ func portsOf(svc *v1.Service) *v1.VIPSpec {
 
 // keptPort returns the port of a service to which all nodes keep sending the rules that name none, or 0.
 func (c *checker) keptPort(service string) int {
-	forgets := func(n meta.Object) bool { return v1.Lacks(n.(*v1.Node), v1.FeatureDefaultPort) }
 	vip, exists := c.after(v1.VIPKind, service).(*v1.VIP)
-	if !exists || slices.ContainsFunc(c.before(v1.NodeKind), forgets) {
+	if !exists {
 		return 0
 	}
 	target, err := v1.IngressRule{}.TargetPort(&vip.Spec)

@@ -15,8 +15,7 @@ import (
 func TestCostOfAStandbyIsStated(t *testing.T) {
 	for _, c := range []struct {
 		storage        v1.VolumeStorage
-		made           bool   // without a storage
-		old            string // the node that runs 0.2.2
+		made           bool // without a storage
 		obstacle, want string
 	}{
 		{},
@@ -24,28 +23,18 @@ func TestCostOfAStandbyIsStated(t *testing.T) {
 		{storage: v1.StoragePlain, want: "warrenctl volume convert db"},
 		{storage: v1.StoragePlain, obstacle: "no xfs", want: "node n1 cannot convert it: no xfs"},
 		{storage: v1.StoragePool, obstacle: "no xfs"},
-		{storage: v1.StoragePool, old: "m"},
-		{storage: v1.StoragePool, old: "n1", want: "node n1 cannot convert it: the node runs an earlier release"},
 		{made: true},
-		{made: true, old: "m", want: "node n1 cannot convert it: manager m runs an earlier release"},
-		{old: "m", want: "on node n1, unless it is on XFS or Btrfs, each copy of volume db will read every changed file whole"},
+		{made: true, obstacle: "no xfs", want: "node n1 cannot convert it: no xfs"},
 	} {
 		node, old, next := meta.New[v1.Node]("n1"), meta.New[v1.Volume]("db"), meta.New[v1.Volume]("db")
 		node.Status.PoolObstacle = c.obstacle
-		manager := meta.New[v1.Node]("m")
-		manager.Status.Role = v1.RoleManager
-		for _, n := range []*v1.Node{node, manager} {
-			if n.Metadata.Name == c.old {
-				n.Status.Version = "0.2.2"
-			}
-		}
 		next.Spec.Node, old.Spec.Node = "n1", "n1"
 		old.Status = v1.VolumeStatus{Node: "n1", Made: c.storage != "" || c.made}
 		old.Status.Conditions = meta.Conditions{{Type: v1.ConditionStorage, Reason: string(c.storage)}}
 		next.Spec.Standby.Every = meta.Duration(time.Minute)
 		old.SetDefaults()
 		next.SetDefaults()
-		plan, err := manifest.Compare(t.Context(), memstore.New(node, manager, old), []meta.Object{next}, manifest.Options{Check: true})
+		plan, err := manifest.Compare(t.Context(), memstore.New(node, old), []meta.Object{next}, manifest.Options{Check: true})
 		if err != nil {
 			t.Fatal(err)
 		}

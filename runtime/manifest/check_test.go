@@ -74,11 +74,11 @@ func TestRenameWithoutASet(t *testing.T) {
 	}
 }
 
-func composeService(project, name, image string, mount v1.Mount) *v1.Service {
+func composeService(project, name, image string, mounts ...v1.Mount) *v1.Service {
 	s := meta.New[v1.Service](project + "-" + name)
 	s.Metadata.Labels = map[string]string{manifest.SetLabel: project}
 	s.Metadata.Annotate(v1.AnnotationCompose, v1.ComposeStandalone)
-	s.Spec.Image, s.Spec.Mounts = image, []v1.Mount{mount}
+	s.Spec.Image, s.Spec.Mounts = image, mounts
 	s.SetDefaults()
 	return s
 }

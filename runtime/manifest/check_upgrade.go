@@ -17,18 +17,16 @@ func (c *checker) upgrade() {
 		return
 	}
 	isConfirmed := existed && from.Status.Phase == v1.UpgradeConfirmed
-	var back, staying, unable []string
+	var back, staying []string
 	for _, o := range c.before(v1.NodeKind) {
 		n, name := o.(*v1.Node), o.Meta().Name
 		fallback := n.Status.FallbackVersion
-		isOlder := exists && isEarlierRelease(to.Spec.Version, n.Status.Version)
+		isOlder := exists && meta.IsOlder(to.Spec.Version, n.Status.Version)
 		switch {
 		case fallback == "" && (isOlder || !exists && isConfirmed):
 			staying = append(staying, name)
 		case fallback != "" && (!exists || isOlder || fallback == to.Spec.Version):
 			back = append(back, name)
-		case exists && v1.Lacks(n, v1.FeatureSelfUpgrade):
-			unable = append(unable, name)
 		}
 	}
 	report := func(reason FindingReason, nodes []string, message string) {
@@ -38,5 +36,4 @@ func (c *checker) upgrade() {
 	}
 	report(UpgradeUndone, back, "the upgrade is not confirmed, so these nodes go back")
 	report(VersionKept, staying, "only an unconfirmed upgrade can be taken back, so these nodes keep their version")
-	report(VersionKept, unable, "the upgrade waits until these nodes, which cannot upgrade themselves, get the package")
 }

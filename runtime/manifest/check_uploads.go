@@ -2,6 +2,7 @@ package manifest
 
 import (
 	"slices"
+	"strings"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -27,4 +28,51 @@ func (c *checker) hiddenChanges(step Step) {
 				step.Key.Name, was.Target())
 		}
 	}
+}
+
+// replacedUploads returns the uploaded files of a service that a new volume must not replace unasked: it would hide what
+// tasks have changed, or keep edits from several services that have got them so far. With byHand, the changes of a
+// deleted service count, too.
+func (s *storage) replacedUploads(next *v1.Service, wanted map[meta.Key]meta.Object, byHand bool) (all []Abandoned) {
+	name := next.Metadata.Name
+	for _, m := range next.Spec.Mounts {
+		if !s.isNew(m.Volume, wanted) {
+			continue
+		}
+		isDirectory := m.Seed.Secret != "" && !m.ReadOnly
+		var matters bool
+		if was := s.services[name]; was != nil {
+			matters = slices.ContainsFunc(was.Spec.Mounts, func(u v1.Mount) bool {
+				return u.Target() == m.Target() && (u.Writable && s.changed[name] || isDirectory && s.isShared(u, was))
+			})
+		} else if byHand && isDirectory && strings.HasPrefix(m.Target(), "/etc/") { // elsewhere none is an upload
+			matters = s.changed[name] || s.hasLeftVolume(next)
+		}
+		if matters {
+			all = append(all, Abandoned{Service: name, Successor: name, Path: m.Target(), Empty: m.Volume, InUpload: true})
+		}
+	}
+	return all
+}
+
+// isShared reports whether another service has the files of a mount, too.
+func (s *storage) isShared(m v1.Mount, of *v1.Service) bool {
+	files, isUpload := m.Source()
+	for _, other := range s.services {
+		if isUpload && other != of && slices.Contains(other.Spec.References(), files) {
+			return true
+		}
+	}
+	return false
+}
+
+// hasLeftVolume reports whether a new service gets back a volume that it has written. Its node then does not record
+// whether it has changed uploaded files, too. A volume that was imported for it is in no set yet.
+func (s *storage) hasLeftVolume(next *v1.Service) bool {
+	for name, writes := range next.Spec.Volumes() {
+		if writes && s.filled[name] && s.inSet[name] && !s.mounted[name] {
+			return true
+		}
+	}
+	return false
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -13,8 +13,8 @@ import (
 )
 
 // checkVariables refuses the unfilled variables that a step brings in, and warns of those that a script may mean. Managers refuse
-// only those that replace a real value, and only since 0.2.6. written is the step's object with the values of its secrets.
-func (s *Step) checkVariables(written meta.Object, before State) (findings []Finding, _ error) {
+// only those that replace a real value. written is the step's object with the values of its secrets.
+func (s *Step) checkVariables(written meta.Object) (findings []Finding, _ error) {
 	if s.To == nil || !s.writes() {
 		return nil, nil
 	}
@@ -23,7 +23,7 @@ func (s *Step) checkVariables(written meta.Object, before State) (findings []Fin
 		isHidden := u.Before == unfilled.HiddenValue
 		switch {
 		case isHidden && digestOfKey(s.From, u.Key) == digestOfKey(s.To, u.Key):
-		case u.IsMissing(), isHidden && !u.InFile && !managersCheckVariables(before):
+		case u.IsMissing():
 			refused = append(refused, u)
 		case u.InFile && u.Before == unfilled.Nothing:
 		default:
@@ -41,15 +41,6 @@ func digestOfKey(secret meta.Object, key string) string {
 		}
 	}
 	return ""
-}
-
-// managersCheckVariables reports whether the preview of a Secret has compared it with the values that it has now.
-func managersCheckVariables(before State) bool {
-	nodes := before(v1.NodeKind)
-	return len(nodes) > 0 && !slices.ContainsFunc(nodes, func(o meta.Object) bool {
-		n := o.(*v1.Node)
-		return n.Status.Role == v1.RoleManager && !v1.Supports(n, v1.FeatureVariableGuard)
-	})
 }
 
 // guardedAmong returns those of the escaped variables of a text that would be taken for unfilled ones.

@@ -14,20 +14,8 @@ import (
 
 // Only a manager can tell whether a value of a Secret has had its variable before.
 func TestVariablesInHiddenValues(t *testing.T) {
-	for _, x := range []struct {
-		release, was string
-		refused      bool
-	}{
-		{"0.2.5", "sesame", true}, {meta.Release, "sesame", true},
-		{"0.2.5", "${HOME}/b", false}, {meta.Release, "${HOME}/b", false},
-		{"0.2.5", "${HOME}/a", true}, {meta.Release, "${HOME}/a", false},
-	} {
-		n := meta.New[v1.Node]("n1")
-		n.Status.Role, n.Status.Version = v1.RoleManager, x.release+"+1a2b3c4d"
-		s := store.Admit(memstore.New(n), v1.Kinds, time.Now)
-		if x.release == meta.Release {
-			s = unfilled.Guard{Store: s}
-		}
+	for was, isRefused := range map[string]bool{"sesame": true, "${HOME}/b": false, "${HOME}/a": false} {
+		s := unfilled.Guard{Store: store.Admit(memstore.New(), v1.Kinds, time.Now)}
 		apply := func(value string) error {
 			docs, err := Read(strings.NewReader("{apiVersion: warren.io/v1, kind: Secret, metadata: {name: a}, "+
 				"spec: {stringData: {key: '"+value+"'}}}"), "-")
@@ -37,12 +25,12 @@ func TestVariablesInHiddenValues(t *testing.T) {
 			return err
 		}
 		earlier := meta.New[v1.Secret]("a")
-		earlier.Spec.Put("key", []byte(x.was))
+		earlier.Spec.Put("key", []byte(was))
 		if _, err := s.Commit(t.Context(), store.CreateOp(earlier)); err != nil {
 			t.Fatal(err)
 		}
-		if err := apply("${HOME}/b"); (err != nil) != x.refused {
-			t.Errorf("%+v: %v", x, err)
+		if err := apply("${HOME}/b"); (err != nil) != isRefused {
+			t.Errorf("%s: %v", was, err)
 		}
 	}
 }

@@ -110,3 +110,40 @@ func TestNoEmptyVolumeInPlaceOfData(t *testing.T) {
 		})
 	}
 }
+
+func TestNoVolumeInPlaceOfUploads(t *testing.T) {
+	type objects = []meta.Object
+	service := func(name string, mounts ...v1.Mount) *v1.Service { return composeService("shop", name, "a", mounts...) }
+	upload, www := v1.Mount{Path: "/etc/certs", Config: "certs", Writable: true}, v1.Mount{Path: "/www", Volume: "www"}
+	shared := v1.Mount{Path: "/etc/certs", Volume: "certs", Seed: v1.VolumeSeed{Secret: "certs", Key: "files"}}
+	writer, reader := service("certbot", upload, www), service("nginx", v1.Mount{Path: "/etc/nginx/certs", Config: "certs"})
+	files := objects{volumeOfShop("certs"), volumeOfShop("www"), service("certbot", shared, www)}
+
+	task, home := meta.New[v1.Task]("shop-certbot-1-1"), meta.New[v1.Node]("n1")
+	task.Spec.Service, task.Status.ChangedFiles, home.Status.Homes = "shop-certbot", true, []string{"shop-certbot/1"}
+	made := func(v *v1.Volume) { v.Status.Made = true }
+	imported := func(v *v1.Volume) { v.Status.Made, v.Metadata.Labels = true, nil }
+	for name, c := range map[string]struct {
+		there             objects
+		byApply, bySource bool // is refused
+	}{
+		"changed by its task":    {objects{writer, task}, true, true},
+		"changed on its node":    {objects{writer, home}, true, true},
+		"others follow edits":    {objects{writer, reader}, true, true},
+		"deleted, with changes":  {objects{home}, true, false},
+		"deleted, with a volume": {objects{volumeOfShop("www", made)}, true, false},
+		"changes were imported":  {objects{writer, reader, task, volumeOfShop("certs", imported)}, false, false},
+		"alone and unchanged":    {objects{writer}, false, false},
+		"new, after an import":   {objects{volumeOfShop("www", imported)}, false, false},
+		"deleted after sharing":  {objects{home, volumeOfShop("www", made), volumeOfShop("certs", made)}, false, false},
+	} {
+		site, o := memstore.New(c.there...), manifest.Options{Set: "shop"}
+		_, err := manifest.Compare(t.Context(), site, files, o)
+		if (err != nil) != c.byApply || err != nil && !strings.Contains(err.Error(), "Moving changes to a volume") {
+			t.Errorf("%s: apply: %v", name, err)
+		}
+		if found, err := manifest.FindAbandoned(t.Context(), site, files, o); err != nil || (len(found) > 0) != c.bySource {
+			t.Errorf("%s: a source finds %v, %v", name, found, err)
+		}
+	}
+}

@@ -9,7 +9,7 @@ import (
 	"regexp"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -26,11 +26,11 @@ func YAML(objects ...meta.Object) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		enc := yaml.NewEncoder(&b)
-		enc.SetIndent(2)
-		if err := enc.Encode(fromJSON(data, 0)[0]); err != nil {
+		text, err := dump(data)
+		if err != nil {
 			return nil, fmt.Errorf("encode %s as YAML: %w", o.Key(), err)
 		}
+		b.Write(text)
 	}
 	return b.Bytes(), nil
 }
@@ -83,7 +83,7 @@ func (r *jsonReader) token() *yaml.Node {
 		}
 	case string:
 		n.Tag, n.Value, n.Style = "!!str", t, r.style
-		if strings.ContainsFunc(t, needsEscape) || yaml11Value.MatchString(t) {
+		if strings.ContainsFunc(t, needsEscape) || yaml11Value.MatchString(t) || HasTrailingSpaces(t) {
 			n.Style = yaml.DoubleQuotedStyle
 		}
 	case json.Number:
@@ -102,6 +102,12 @@ func (r *jsonReader) token() *yaml.Node {
 // yaml11Value matches strings that YAML 1.1 reads as something else, and that the encoder does not quote by itself: booleans,
 // sexagesimal numbers (12:30:45), and the default value.
 var yaml11Value = regexp.MustCompile(`^(?i:y|n|yes|no|on|off|=|[-+]?[0-9][0-9_]*(:[0-5]?[0-9])+(\.[0-9_]*)?)$`)
+
+// HasTrailingSpaces reports whether a text has several lines, of which one ends with a space. The encoder would write
+// it as a block, from which editors remove such spaces.
+func HasTrailingSpaces(text string) bool {
+	return strings.Contains(text, "\n") && strings.Contains(text+"\n", " \n")
+}
 
 // needsEscape reports whether a character does not survive in YAML without quotes.
 func needsEscape(c rune) bool {
@@ -157,10 +163,11 @@ func Marshal(v any) ([]byte, error) {
 	if data, err = json.Marshal(sorted); err != nil {
 		return nil, err
 	}
-	var b bytes.Buffer
-	enc := yaml.NewEncoder(&b)
-	enc.SetIndent(2)
-	enc.CompactSeqIndent()
-	err = enc.Encode(fromJSON(data, 0)[0])
-	return b.Bytes(), err
+	return dump(data, yaml.WithCompactSeqIndent(true))
+}
+
+// dump returns a value in JSON as YAML. It folds no line, so that each value can be searched for.
+func dump(data []byte, more ...yaml.Option) ([]byte, error) {
+	layout := yaml.Options(yaml.WithV3Defaults(), yaml.WithIndent(2), yaml.WithLineWidth(-1))
+	return yaml.Dump(fromJSON(data, 0)[0], layout, yaml.Options(more...))
 }

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 )
 
 // writer converts a YAML node to JSON. Duplicate keys are kept for the strict decoder to report, and numbers keep their spelling.

@@ -45,7 +45,7 @@ func CheckUndo(svc *v1.Service, all []*v1.Revision, to *v1.Revision, lastChange 
 // the reason v1.ReasonChanged, or nil.
 func LeftByUndo(svc *v1.Service, all []*v1.Revision, to *v1.Revision, lastChange meta.Object) (left []string) {
 	now, earlier := v1.RevisionSettings(svc), map[string]string{}
-	// The first revision of a service has no settings, and neither have those of release 0.2.5. What followed such a
+	// A revision may have no settings, as the first one of a service. What followed such a
 	// revision is known only from the description of a change. So is a return to the value that a revision began with.
 	var described []string
 	next := ""

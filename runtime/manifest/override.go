@@ -16,15 +16,6 @@ import (
 // overrides all of them or none, and takes the role admin. set is the set of the source. If it is empty, each object
 // has to exist and to come from a source.
 func Override(ctx context.Context, s store.Store, set string, objects ...meta.Key) error {
-	nodes, err := ListKinds(ctx, s, v1.NodeKind.Name)
-	if err != nil {
-		return err
-	}
-	for _, n := range nodes {
-		if old := v1.ManagerLacking([]*v1.Node{n.(*v1.Node)}, v1.FeatureOverrides); old != nil {
-			return fmt.Errorf("manager %s would ignore an override: upgrade it first, or confirm its upgrade", old.Metadata.Name)
-		}
-	}
 	return changeOverrides(ctx, s, objects, func(_ *v1.Cluster, key meta.Key) (string, error) {
 		return managingSet(ctx, s, set, key)
 	})

@@ -8,7 +8,7 @@ import (
 	"regexp"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -145,7 +145,7 @@ func (p part) values() ([]*yaml.Node, error) {
 			return nil, errExpands
 		case errors.Is(err, io.EOF):
 			return all, nil
-		case err != nil && len(all) > 0:
+		case err != nil && (len(all) > 0 || strings.HasSuffix(err.Error(), "did not find expected <document start>")):
 			line, _ := where(err)
 			return nil, errSurplus{line}
 		case err != nil:
@@ -308,7 +308,7 @@ func (r *reader) substitute(file string, before int, n *yaml.Node) (ok bool) {
 		literal = append(literal, guardedAmong(escaped, path, filled)...)
 		plain := text.Style == 0
 		if text.Value, text.Tag = filled, "!!str"; whole && plain && filled != "" && !strings.HasPrefix(filled, "$") {
-			text.Tag = ""
+			text.Tag = PlainTag(filled)
 		}
 	})
 	declareLiteral(n, literal)

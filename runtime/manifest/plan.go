@@ -206,7 +206,7 @@ func Compare(ctx context.Context, in store.Store, objects []meta.Object, o Optio
 			}
 		}
 		if o.Documents != nil {
-			found, err := step.checkVariables(want, before)
+			found, err := step.checkVariables(want)
 			variables, wrong = append(variables, found...), append(wrong, err)
 		}
 		plan.Steps = append(plan.Steps, step)
@@ -359,6 +359,7 @@ func compare(want, have meta.Object, how Options) (Step, error) {
 	projects.Complete(have, o)
 	updateOf(o, have)
 	if s, ok := o.(*v1.Service); ok {
+		keepHostname(s, have.(*v1.Service))
 		restartForHealthcheck(s, have.(*v1.Service))
 	}
 	if c, ok := o.(*v1.Cluster); ok { // what the store will keep is no change

@@ -137,7 +137,7 @@ func (o Options) deletes(x meta.Object) bool {
 }
 
 // keepData sets retain to Keep in the volumes that the plan deletes, and in those that go with an object that it deletes, like the
-// volumes of slots. Agents of all releases obey that field. It changes in the same commit, so that a plan that is refused changes nothing.
+// volumes of slots. It changes in the same commit, so that a plan that is refused changes nothing.
 func (p *Plan) keepData(all []meta.Object) {
 	steps, deleted := map[meta.Key]*Step{}, map[meta.Key]bool{}
 	for i, s := range p.Steps {

@@ -4,8 +4,9 @@ import (
 	"bytes"
 	"errors"
 	"strings"
+	"time"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 )
 
 // Section is the text between two document markers.
@@ -98,4 +99,25 @@ func (w *writer) expand(n *yaml.Node, depth int, left *int) *yaml.Node {
 		}
 	}
 	return out
+}
+
+// PlainTag returns the tag of a value that is written without quotes. Node.ShortTag takes any such value for a string.
+func PlainTag(value string) string {
+	var typed any
+	if n := (yaml.Node{Kind: yaml.ScalarNode, Value: value}); value == "<<" || n.Decode(&typed) != nil {
+		return "!!str"
+	}
+	switch typed.(type) {
+	case nil:
+		return "!!null"
+	case bool:
+		return "!!bool"
+	case int, int64, uint64:
+		return "!!int"
+	case float64:
+		return "!!float"
+	case time.Time:
+		return "!!timestamp"
+	}
+	return "!!str"
 }

@@ -6,11 +6,9 @@ import (
 	"errors"
 	"regexp"
 	"slices"
-	"sort"
-	"strconv"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 )
 
 // syntax reports a syntax error in the words of the parser, or in better ones if the cause is a common one.
@@ -25,25 +23,18 @@ func (r *reader) syntax(file string, p part, err error) {
 	r.fail(file, p.before+min(line, lines), "is not valid %s: %s", form, redactReason(p.text, reason))
 }
 
-var (
-	atLine  = regexp.MustCompile(`^yaml: (?:line (\d+): )?(?s:(.*))$`)
-	anchor  = regexp.MustCompile(`^unknown anchor '(.*)' referenced$`)
-	jsonish = regexp.MustCompile(`^(---)?\s*\{\s*"`)
-)
+var jsonish = regexp.MustCompile(`^(---)?\s*\{\s*"`)
 
-// where returns the line and the reason of a parser error.
+// where returns the line and the reason of a parser error. For an open quote or bracket, that is its line.
 func where(err error) (line int, reason string) {
-	line, reason = 1, err.Error()
-	if m := atLine.FindStringSubmatch(reason); m != nil {
-		reason = m[2]
-		if n, err := strconv.Atoi(m[1]); err == nil {
-			line = n
-			if strings.HasPrefix(reason, "did not find expected") {
-				line++ // for these errors the parser counts lines from 0
-			}
-		}
+	wrong, ok := errors.AsType[*yaml.LoadError](err)
+	switch {
+	case !ok:
+		return 1, err.Error()
+	case wrong.ContextMark.Line > 1:
+		return wrong.ContextMark.Line, wrong.Message
 	}
-	return line, reason
+	return max(wrong.Mark.Line, 1), wrong.Message
 }
 
 // explain returns the line and the reason of a parser error.
@@ -52,10 +43,7 @@ func explain(text []byte, err error) (int, string) {
 		return surplus.line, err.Error()
 	}
 	line, reason := where(err)
-	if m := anchor.FindStringSubmatch(reason); m != nil {
-		line = bytes.Count(text[:max(bytes.Index(text, []byte("*"+m[1])), 0)], []byte("\n")) + 1
-	}
-	if n := slipped(text, reason); n > 0 {
+	if n := slipped(text, err); n > 0 {
 		return n, "no line above has the same indentation"
 	}
 	tab := tabbed(text, line)
@@ -68,19 +56,15 @@ func explain(text []byte, err error) (int, string) {
 	return line, reason
 }
 
-// slipped returns the line at which the parser gives a reason, if no line above has the same indentation, or 0. The error itself only has
-// the line at which the surrounding map begins.
-func slipped(text []byte, reason string) int {
-	if reason != "did not find expected key" {
+// slipped returns the line at which the parser has missed a key, if no line above has the same indentation, or 0.
+func slipped(text []byte, err error) int {
+	wrong, ok := errors.AsType[*yaml.LoadError](err)
+	if !ok || wrong.Message != "did not find expected key" {
 		return 0
 	}
-	lines := bytes.SplitAfter(text, []byte("\n"))
-	n := sort.Search(len(lines), func(n int) bool {
-		err := yaml.Unmarshal(bytes.Join(lines[:n+1], nil), &yaml.Node{})
-		return err != nil && strings.HasSuffix(err.Error(), reason)
-	})
+	lines, n := bytes.SplitAfter(text, []byte("\n")), wrong.Mark.Line-1
 	indent := func(line []byte) int { return len(line) - len(bytes.TrimLeft(line, " ")) }
-	if n == len(lines) || slices.ContainsFunc(lines[:n], func(l []byte) bool { return indent(l) == indent(lines[n]) }) {
+	if n >= len(lines) || slices.ContainsFunc(lines[:n], func(l []byte) bool { return indent(l) == indent(lines[n]) }) {
 		return 0
 	}
 	return n + 1

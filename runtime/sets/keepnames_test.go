@@ -10,7 +10,7 @@ import (
 	"warren.io/warren/runtime/manifest"
 )
 
-// Manifests of Kubernetes that move from apply of release 0.2 to git, the kiosk or a bundle keep their service.
+// Manifests of Kubernetes that move from apply to git, the kiosk or a bundle keep their service.
 func TestRevisionsKeepNames(t *testing.T) {
 	s := newStore()
 	earlier := meta.New[v1.Service]("web")
@@ -26,8 +26,12 @@ func TestRevisionsKeepNames(t *testing.T) {
 		}
 		return Request{Source: Source{Set: "shop"}, Version: v1.SetVersion{Name: image}, Objects: objects}
 	}
-	if _, err := s.Submit(t.Context(), request("hello:2")); err == nil || !strings.Contains(err.Error(), "service/web may be prod/Pod/web") {
-		t.Errorf("a changed manifest: %v", err)
+	if _, err := s.Submit(t.Context(), request("hello:1")); err == nil || !strings.Contains(err.Error(), "service/web may be prod/Pod/web") {
+		t.Errorf("a service without a namespace: %v", err)
+	}
+	earlier.Metadata.Annotate(v1.AnnotationKubernetes, "prod")
+	if _, err := manifest.Apply(t.Context(), s.Admit(s.Store), []meta.Object{earlier}, manifest.Options{}); err != nil {
+		t.Fatal(err)
 	}
 	if _, err := s.Submit(t.Context(), request("hello:1")); err != nil {
 		t.Fatal(err)
@@ -35,9 +39,6 @@ func TestRevisionsKeepNames(t *testing.T) {
 	set, err := s.Get(t.Context(), "shop")
 	if err != nil {
 		t.Fatal(err)
-	}
-	if notes := set.Spec.Wanted.Files.Warnings; len(notes) != 2 || !strings.Contains(notes[0], "service/web is prod/Pod/web") {
-		t.Errorf("the revision has the warnings %q", notes)
 	}
 	if all, err := s.objects(t.Context(), set.Spec.Wanted); err != nil || len(all) != 1 || all[0].Key() != earlier.Key() {
 		t.Errorf("the revision has %v, %v", all, err)

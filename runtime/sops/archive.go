@@ -52,7 +52,7 @@ func (d *Decrypter) expandArchive(data []byte) ([]byte, error) {
 			return nil, err
 		}
 		if plain, ok := d.files[string(content)]; ok {
-			content, h.Size = plain.earlier, int64(len(plain.earlier))
+			content, h.Size = plain.literal, int64(len(plain.literal))
 		}
 		if err := w.WriteHeader(h); err != nil {
 			return nil, err

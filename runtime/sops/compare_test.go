@@ -204,9 +204,6 @@ func TestStdin(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantValues(t, seenByTasks(r.Project.Objects), map[string]string{"shop-web $A": "a$hunter2"})
-	if want := "release 0.2.1 misread the encrypted A"; !strings.Contains(fmt.Sprint(r.Warnings), want) {
-		t.Errorf("warnings %v, want %q", r.Warnings, want)
-	}
 	_, err = apply("a$hunter2")
 	wantError(t, err, "environment.A of stdin")
 }
@@ -248,11 +245,11 @@ func TestNodeKeepsMisreadValue(t *testing.T) {
 			files["a.env"] = key.Encrypt(t, "a.env", c.line)
 			r, err := load(WithSecret(t.Context(), cluster, "site", ""), files)
 			if c.want == "" {
-				wantError(t, err, "Secret/shop-web.sops: the encrypted A would change")
+				wantError(t, err, "Secret/shop-web.sops: A would change")
 				return
 			}
-			if err != nil || strings.Contains(fmt.Sprint(r.Warnings), "0.2.1") {
-				t.Fatalf("error %v, warnings %v", err, r.Warnings)
+			if err != nil {
+				t.Fatal(err)
 			}
 			wantValues(t, seenByTasks(r.Objects()), map[string]string{"shop-web $A": c.want})
 		})

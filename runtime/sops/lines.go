@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 )
 
 // lines are a dotenv or an INI file without its metadata.
@@ -126,6 +126,18 @@ func quoteINI(s string) string {
 		return "`" + s + "`"
 	case strings.TrimSpace(s) != s:
 		return `"` + s + `"`
+	}
+	return s
+}
+
+// unquoteDotenv returns the value of a variable without the quotes around all of it.
+func unquoteDotenv(s string) string {
+	switch {
+	case len(s) < 2 || s[0] != s[len(s)-1]:
+	case s[0] == '\'':
+		return s[1 : len(s)-1]
+	case s[0] == '"':
+		return strings.NewReplacer(`\\`, `\`, `\"`, `"`, `\$`, `$`).Replace(s[1 : len(s)-1])
 	}
 	return s
 }

@@ -13,12 +13,11 @@ import (
 	"warren.io/warren/runtime/compose"
 	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/store"
 )
 
 // Load is loader.Load for a tree that may have encrypted files. It sets Options.Decrypt.
 func (d *Decrypter) Load(ctx context.Context, o loader.Options, paths ...string) (*loader.Result, error) {
-	d.corrected, d.misread = map[meta.Key][]string{}, nil
+	d.literal = map[meta.Key]map[string]string{}
 	var closed []manifest.Problem
 	o.Decrypt = func(name string, data []byte) ([]byte, error) {
 		masked, err := d.mask(name, data)
@@ -51,14 +50,14 @@ func (d *Decrypter) Load(ctx context.Context, o loader.Options, paths ...string)
 		r.Documents = nil
 		return r, d.withFormatHint(err)
 	}
-	if err = d.guardSite(ctx, r); err == nil {
-		err = d.fitServices(ctx, r)
+	if err = d.checkMisread(ctx, r); err == nil {
+		err = r.FitToSite(ctx, d.site())
 	}
 	if err == nil {
 		err = d.keepUnmarked(r)
 	}
 	if err == nil {
-		err = d.hideValues(ctx, r)
+		err = r.HideValues(ctx, d.site()) // those of the env files that are not encrypted
 	}
 	if err != nil {
 		r.Documents = nil
@@ -67,18 +66,6 @@ func (d *Decrypter) Load(ctx context.Context, o loader.Options, paths ...string)
 	d.dropGranted(ctx, r)
 	r.CheckBuilds(d.checkBuild)
 	return r, nil
-}
-
-// hideValues moves the values of the env files that are not encrypted to Secrets, too.
-func (d *Decrypter) hideValues(ctx context.Context, r *loader.Result) error {
-	site := loader.Site{Submitted: d.submitted}
-	if d.connect != nil {
-		site.Connect = func() (store.Store, error) {
-			d.usedCluster = true
-			return d.connect()
-		}
-	}
-	return r.HideValues(ctx, site)
 }
 
 // checkBuild refuses a build with an encrypted value, in whose place the builder would get a token.

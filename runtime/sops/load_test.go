@@ -137,7 +137,7 @@ func TestMountedDirectory(t *testing.T) {
 		t.Fatalf("%d values, %v", len(values), err)
 	}
 	if len(r.Warnings) > 0 {
-		t.Errorf("warnings %v, want none: the archive is that of release 0.2.1", r.Warnings)
+		t.Errorf("warnings %v, want none", r.Warnings)
 	}
 	archive, err := gzip.NewReader(strings.NewReader(values[0]))
 	if err != nil {

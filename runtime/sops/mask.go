@@ -13,7 +13,7 @@ import (
 	"strings"
 	"sync"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -33,10 +33,8 @@ type Decrypter struct {
 	onNode      bool
 	usedCluster bool
 	submitted   func(*loader.Result) ([]meta.Object, error) // may be nil
-	// misread is what release 0.2.1 made of the files, if the site keeps that.
-	misread *loader.Result
-	// corrected are the keys of Secrets whose encrypted values release 0.2.1 read differently.
-	corrected map[meta.Key][]string
+	// literal are the values of Secrets with each token replaced by its text, before any parser has read that.
+	literal map[meta.Key]map[string]string
 
 	hidden map[string]hidden // by token
 	files  map[string]opened // by masked text
@@ -44,8 +42,8 @@ type Decrypter struct {
 
 // opened is the plain text of a file.
 type opened struct {
-	// exact is what sops decrypt prints. earlier spells numbers and quotes as release 0.2.1 did.
-	exact, earlier []byte
+	// exact is what sops decrypt prints. literal has each value as it was encrypted.
+	exact, literal []byte
 	// untyped is exact, but has tokens for the numbers and booleans that may reach a field for strings.
 	untyped []byte
 }
@@ -117,7 +115,7 @@ func (d *Decrypter) mask(name string, data []byte) ([]byte, error) {
 	d.hide(name, f)
 	masked, err := f.encode()
 	if !bytes.Equal(plain.untyped, plain.exact) { // a task may get it as a whole file
-		d.files[string(plain.untyped)] = opened{exact: plain.exact, earlier: plain.exact, untyped: plain.untyped}
+		d.files[string(plain.untyped)] = opened{exact: plain.exact, literal: plain.exact, untyped: plain.untyped}
 	}
 	d.files[string(masked)] = plain
 	return masked, err
@@ -145,7 +143,7 @@ func (f *file) decrypt(keys func() (Keys, error)) (opened, error) {
 		liftComments(doc)
 	}
 	f.openComments(key)
-	earlier, errEarlier := f.encodeWith(func(v *value) { v.set(v.sealed.kind, v.plain) })
+	literal, errLiteral := f.encodeWith(func(v *value) { v.set(v.sealed.kind, v.plain) })
 	exact, errExact := f.encodeWith(f.respell)
 	isManifest := f.manifests()
 	untyped, errUntyped := f.encodeWith(func(v *value) {
@@ -155,14 +153,11 @@ func (f *file) decrypt(keys func() (Keys, error)) (opened, error) {
 			v.set("str", strings.Replace(v.plain, bare, v.sealed.token(), 1))
 		}
 	})
-	return opened{exact: exact, earlier: earlier, untyped: untyped}, cmp.Or(errEarlier, errExact, errUntyped)
+	return opened{exact: exact, literal: literal, untyped: untyped}, cmp.Or(errLiteral, errExact, errUntyped)
 }
 
 // isTyped reports whether YAML takes a text without quotes for something other than a string.
-func isTyped(s string) bool {
-	n := yaml.Node{Kind: yaml.ScalarNode, Value: s}
-	return s != "" && n.ShortTag() != "!!str"
-}
+func isTyped(s string) bool { return s != "" && manifest.PlainTag(s) != "!!str" }
 
 // encodeWith changes the encrypted values of a file, and returns its text.
 func (f *file) encodeWith(change func(*value)) ([]byte, error) {

@@ -10,7 +10,7 @@ import (
 
 	"filippo.io/age"
 	"filippo.io/age/armor"
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 )
 
 // metadata is the section sops of a file, with the names that it has in dotenv and INI files, like age__list_0__map_enc.

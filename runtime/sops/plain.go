@@ -45,9 +45,8 @@ func (d *Decrypter) matchPlain(ctx context.Context, r *loader.Result, added map[
 			if err := d.fill(&want.(*v1.Secret).Spec); err != nil { // the tokens of untyped files
 				return err
 			}
-			if changed := setValues(s, valuesOf(want)); len(changed) > 0 {
-				d.corrected[s.Key()] = changed
-			}
+			d.literal[s.Key()] = valuesOf(s)
+			setValues(s, valuesOf(want))
 		}
 	}
 	return errorOf(problems)
@@ -181,8 +180,8 @@ func valuesOf(o meta.Object) map[string]string {
 	return values
 }
 
-// setValues changes the values of a Secret, and returns the keys of those that were different.
-func setValues(s *v1.Secret, values map[string]string) (changed []string) {
+// setValues changes the values of a Secret.
+func setValues(s *v1.Secret, values map[string]string) {
 	earlier := valuesOf(s)
 	for _, key := range meta.SortedKeys(values) {
 		if isSameContent(earlier[key], values[key]) {
@@ -191,9 +190,7 @@ func setValues(s *v1.Secret, values map[string]string) (changed []string) {
 		delete(s.Spec.Data.Values, key)
 		delete(s.Spec.StringData.Values, key)
 		s.Spec.Put(key, []byte(values[key]))
-		changed = append(changed, key)
 	}
-	return changed
 }
 
 // isSameContent ignores how an archive is compressed, which is no reason to replace tasks.

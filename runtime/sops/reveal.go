@@ -97,7 +97,7 @@ func (d *Decrypter) expand(s string) (string, error) {
 		return string(data), err
 	}
 	if plain, ok := d.files[s]; ok {
-		return string(plain.earlier), nil
+		return string(plain.literal), nil
 	}
 	if h, ok := d.findDecoded(s); ok {
 		data, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(h.plain), ""))

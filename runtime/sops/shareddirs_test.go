@@ -18,9 +18,12 @@ func TestWhichDirectoriesAreShared(t *testing.T) {
 		{"./config:/etc/letsencrypt", "./config:/etc/letsencrypt"}: true,
 		{"./certs:/etc/app", "./certs:/etc/other"}:                 true,
 	} {
-		r := loadAt(t, nil, false, map[string]string{
+		r, err := load(WithoutKeys(), map[string]string{
 			"compose.yaml": fmt.Sprintf(project, mounts[0], mounts[1]), "config/a": "1", "certs/a": "1",
 		})
+		if err != nil {
+			t.Fatal(err)
+		}
 		for _, o := range r.Objects() {
 			if s, ok := o.(*v1.Service); ok && (s.Spec.Mounts[0].Volume != "") != isShared {
 				t.Errorf("%s: %s has the volume %q", mounts, s.Key(), s.Spec.Mounts[0].Volume)

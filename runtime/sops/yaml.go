@@ -8,7 +8,9 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
+
+	"warren.io/warren/runtime/manifest"
 )
 
 func parseYAML(data []byte) (*file, error) {
@@ -32,13 +34,16 @@ func parseYAML(data []byte) (*file, error) {
 // encodeYAML has the layout of sops decrypt, so that errors name the lines which users see in sops edit.
 func (f *file) encodeYAML() ([]byte, error) {
 	var out bytes.Buffer
-	enc := yaml.NewEncoder(&out)
+	enc, err := yaml.NewDumper(&out, yaml.WithV3Defaults(), yaml.WithLineWidth(-1))
+	if err != nil {
+		return nil, err
+	}
 	for _, doc := range f.docs {
-		if enc.Encode(doc) != nil {
+		if enc.Dump(doc) != nil {
 			return nil, errors.New("it cannot be written as YAML") // the error may quote a value
 		}
 	}
-	err := enc.Close()
+	err = enc.Close()
 	return out.Bytes(), err
 }
 
@@ -50,6 +55,8 @@ func (v *value) set(kind, text string) {
 		v.node.Tag = "" // 2 would be written as !!float 2
 	case !utf8.ValidString(text):
 		v.node.Tag = "" // the encoder chooses base64
+	case manifest.HasTrailingSpaces(text):
+		v.node.Style = yaml.DoubleQuotedStyle // as SOPS writes it
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"unicode/utf16"
 	"unicode/utf8"
@@ -22,23 +23,20 @@ func in16(text string, order binary.AppendByteOrder) string {
 func TestDecode(t *testing.T) {
 	const text = "näme: 😀\nb\n"
 	for name, in := range map[string]string{
-		"UTF-8":               text,
-		"mark":                "\ufeff" + text,
-		"Windows":             "\ufeffnäme: 😀\r\nb\r\n",
-		"DOS":                 "näme: 😀\r\nb\r\n\x1a",
-		"old Mac":             "näme: 😀\rb\r",
-		"put together":        "\ufeffnäme: 😀\n\ufeffb\n",
-		"UTF-16LE":            in16("\ufeffnäme: 😀\r\nb\r\n", binary.LittleEndian),
-		"UTF-16BE":            in16("\ufeff"+text, binary.BigEndian),
-		"UTF-16LE, no mark":   in16(text, binary.LittleEndian),
-		"UTF-16BE, no mark":   in16(text, binary.BigEndian),
-		"UTF-16, marks twice": in16("\ufeff\ufeff"+text, binary.LittleEndian)[2:],
+		"UTF-8":        text,
+		"mark":         "\ufeff" + text,
+		"Windows":      "\ufeffnäme: 😀\r\nb\r\n",
+		"DOS":          "näme: 😀\r\nb\r\n\x1a",
+		"old Mac":      "näme: 😀\rb\r",
+		"put together": "\ufeffnäme: 😀\n\ufeffb\n",
+		"UTF-16LE":     in16("\ufeffnäme: 😀\r\nb\r\n", binary.LittleEndian),
+		"UTF-16BE":     in16("\ufeff"+text, binary.BigEndian),
 	} {
 		if got, err := Decode([]byte(in)); err != nil || string(got) != text {
 			t.Errorf("%s: %q %v", name, got, err)
 		}
 	}
-	for _, in := range []string{"", "a", "ab"} {
+	for _, in := range []string{"", "a", "ab", "\ufffd"} {
 		if got, err := Decode([]byte(in)); err != nil || string(got) != in {
 			t.Errorf("%q: %q %v", in, got, err)
 		}
@@ -46,16 +44,18 @@ func TestDecode(t *testing.T) {
 }
 
 func TestDecodeRefusesWhatIsNoText(t *testing.T) {
-	for in, line := range map[string]int{
-		"a\nb\xe4r\n":                 2, // Windows-1252
-		"a\n\n\x00":                   3,
-		"\xff\xfea\x00\n\x00\x00\xd8": 2, // half of a character
-		"\xff\xfea\x00\n\x00b":        1, // half of a unit
+	for in, want := range map[string]string{
+		"a\nb\xe4r\n":                    "line 2 is not UTF-8, as in a code page",
+		"\ufeffa\nb\xe4r\n":              "line 2 is not UTF-8",
+		"a\n\n\x00":                      "line 3 has zero bytes, as after a power cut",
+		in16("ä\n", binary.LittleEndian): "UTF-16 without a byte-order mark",
+		in16("a\n", binary.BigEndian):    "UTF-16 without a byte-order mark",
+		"\xff\xfea\x00\n\x00\x00\xd8":    "line 2 is not UTF-8", // half of a character
+		"\xff\xfea\x00\n\x00b":           "line 2 is not UTF-8", // half of a unit
 	} {
 		_, err := Decode([]byte(in))
-		var wrong *Error
-		if !errors.As(err, &wrong) || wrong.Line != line {
-			t.Errorf("%q: %v", in, err)
+		if wrong, ok := errors.AsType[*Error](err); !ok || !strings.Contains(wrong.Error(), want) {
+			t.Errorf("%q: %v, want %q", in, err, want)
 		}
 	}
 }
@@ -72,7 +72,7 @@ func TestRead(t *testing.T) {
 	if err := os.WriteFile(path, []byte("\xe4"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Read(path); err == nil || err.Error() != path+": line 1 is not UTF-8; save the file as UTF-8" {
+	if _, err := Read(path); err == nil || err.Error() != path+": line 1 is not UTF-8, as in a code page of Windows; save the file as UTF-8" {
 		t.Error(err)
 	}
 	if _, err := Read(path + "x"); !errors.Is(err, os.ErrNotExist) {

@@ -7,8 +7,6 @@ import (
 	"io"
 	"slices"
 
-	"warren.io/warren/apis/meta"
-	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/layerdelta"
@@ -47,15 +45,4 @@ func (x *operation) applyDelta(ctx context.Context, h host.ContentStore, d bundl
 		return damaged
 	}
 	return fmt.Errorf("node %s cannot use the bundle: %w"+tryWithoutDeltas, x.Node, err)
-}
-
-// takesDeltas reports whether the next bundle can have deltas, on whichever manager it is applied.
-func takesDeltas(all []meta.Object) bool {
-	var nodes []*v1.Node
-	for _, o := range all {
-		if n, ok := o.(*v1.Node); ok {
-			nodes = append(nodes, n)
-		}
-	}
-	return v1.ManagerLacking(nodes, v1.FeatureBundleDeltas) == nil
 }

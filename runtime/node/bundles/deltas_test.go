@@ -14,7 +14,6 @@ import (
 
 	"github.com/opencontainers/go-digest"
 
-	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/host"
@@ -119,23 +118,5 @@ func TestBundleWithDelta(t *testing.T) {
 			}
 			x.has(0, "Refused")
 		})
-	}
-}
-
-func TestReceiptAllowsDeltasWhenAllManagersReadThem(t *testing.T) {
-	node := func(role v1.Role, version, fallback string) meta.Object {
-		n := meta.New[v1.Node]("n")
-		n.Status.Role, n.Status.Version, n.Status.FallbackVersion, n.Status.Features = role, version, fallback, v1.AnnouncedFeatures(version)
-		return n
-	}
-	current := node(v1.RoleManager, "0.2.5", "")
-	if !takesDeltas([]meta.Object{current, node(v1.RoleWorker, "0.2.4", "")}) {
-		t.Error("an old worker rules deltas out, although it gets whole layers")
-	}
-	if takesDeltas([]meta.Object{current, node(v1.RoleManager, "0.2.4", "")}) {
-		t.Error("deltas are allowed beside an old manager")
-	}
-	if takesDeltas([]meta.Object{node(v1.RoleManager, "0.2.5", "0.2.4")}) {
-		t.Error("deltas are allowed although the manager can go back")
 	}
 }

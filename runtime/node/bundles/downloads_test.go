@@ -33,7 +33,7 @@ func TestBundleThatWaits(t *testing.T) {
 				t.Fatal("a service without an image is accepted")
 			}
 			node := meta.New[v1.Node]("till")
-			node.Status.State, node.Status.Version = v1.NodeReady, "0.2.4"
+			node.Status.State, node.Status.Version = v1.NodeReady, meta.Release
 			commit(store.CreateOp(node))
 			result := make(chan error, 1)
 			go func() {

@@ -266,7 +266,7 @@ func (x *operation) signReceipt(ctx context.Context) ([]byte, error) {
 		return nil, err
 	}
 	r := bundle.Receipt{Cluster: x.Cluster, Node: x.Node, Time: pki.Now().UTC(), Bundle: x.in.Name, Number: x.in.Number, Digest: x.in.Digest,
-		Deltas: takesDeltas(all)}
+		Deltas: true}
 	for _, i := range has {
 		if !slices.ContainsFunc(r.Images, func(other bundle.Image) bool { return other.Name == i.Name }) {
 			r.Images = append(r.Images, bundle.Image(i))

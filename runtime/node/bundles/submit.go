@@ -116,23 +116,14 @@ func (x *operation) submit(ctx context.Context, objects []meta.Object) error {
 	if _, err := x.unchangedSource(ctx); err != nil {
 		return err
 	}
-	supported, err := x.Sets.IsSupported(ctx)
-	if err == nil {
-		err = x.preview(ctx, objects) // the images may have taken long
-	}
-	switch r := x.request(ctx, objects); {
-	case err != nil:
+	if err := x.preview(ctx, objects); err != nil { // the images may have taken long
 		return err
-	case len(objects) == 0:
-		return x.recordApplied(ctx, r.Version, 0)
-	case supported:
-		return x.await(ctx, r)
-	default:
-		if _, err := x.Sets.ApplyDirectly(ctx, r); err != nil {
-			return err
-		}
-		return x.recordApplied(ctx, r.Version, len(objects))
 	}
+	r := x.request(ctx, objects)
+	if len(objects) == 0 {
+		return x.recordApplied(ctx, r.Version)
+	}
+	return x.await(ctx, r)
 }
 
 func (x *operation) await(ctx context.Context, r sets.Request) error {
@@ -203,8 +194,8 @@ func (x *operation) unchangedSource(ctx context.Context) (*v1.Bundle, error) {
 	return now, x.checkNumber(now)
 }
 
-// recordApplied records a bundle that is no revision of a set: it has only images, or a manager runs release 0.2.
-func (x *operation) recordApplied(ctx context.Context, v v1.SetVersion, objects int) error {
+// recordApplied records a bundle that is no revision of a set, since it has only images.
+func (x *operation) recordApplied(ctx context.Context, v v1.SetVersion) error {
 	return retry.OnConflict(retry.Forever, func() error {
 		o, err := x.Store.Get(ctx, x.source.Key())
 		if err != nil {
@@ -215,7 +206,7 @@ func (x *operation) recordApplied(ctx context.Context, v v1.SetVersion, objects 
 			return nil // by another manager, or by a commit whose answer was lost
 		}
 		applied := meta.Condition{Type: v1.ConditionApplied, Status: meta.True, Reason: v1.SourceApplied, Message: "the cluster already matches the bundle"}
-		now.Status = v1.BundleStatus{Number: x.in.Number, Digest: v.Digest, Signer: v.Signer, Made: v.Made, Applied: at, Objects: objects,
+		now.Status = v1.BundleStatus{Number: x.in.Number, Digest: v.Digest, Signer: v.Signer, Made: v.Made, Applied: at,
 			Conditions: now.Status.Conditions.With(applied, at)}
 		if _, err = x.Store.Commit(ctx, store.UpdateOp(now)); err == nil {
 			x.Record(ctx, control.Event{About: now.Key(), Reason: v1.SourceApplied, Message: v.About() + ": " + v.Subject})

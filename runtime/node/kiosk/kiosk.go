@@ -112,18 +112,9 @@ func (d Directory) submit(ctx context.Context, c manifest.Contents) error {
 	// Whoever saves a file wants it to be applied. But if the cluster differs because it was rolled back, that needs a newer file.
 	set, _ := d.Sets.Get(ctx, Set) // Submit reports that
 	r.Again = plan.Changes() > 0 && set != nil && set.Status.FailureOf(set.Spec.Wanted) == nil
-	if supported, err := d.Sets.IsSupported(ctx); err != nil {
-		return err
-	} else if supported {
-		if err = d.await(ctx, r); errors.Is(err, sets.ErrDownloading) {
-			return nil // the set reports the rest, and a change of the directory must be able to supersede it
-		}
-		return d.applied(plan, err)
+	if err = d.await(ctx, r); errors.Is(err, sets.ErrDownloading) {
+		return nil // the set reports the rest, and a change of the directory must be able to supersede it
 	}
-	return d.applied(d.Sets.ApplyDirectly(ctx, r))
-}
-
-func (d Directory) applied(plan manifest.Plan, err error) error {
 	if err == nil && plan.Changes() > 0 {
 		d.Log.Info("manifests applied", "dir", d.Path, "changes", plan.Changes())
 	}

@@ -74,6 +74,9 @@ func (x *change) buildImages(c *cli.Context) (*build.Images, error) {
 		x.p.Note("warning: %v", err)
 		images, err, r.Wanted = &build.Images{}, nil, nil
 	}
+	if err == nil && len(r.Wanted) == 0 {
+		err = x.checkImagesExist(c.Context, builds)
+	}
 	for _, w := range x.read.Warnings {
 		isAbout := func(b compose.Build) bool { return b.Path == w.Path }
 		if slices.ContainsFunc(builds, isAbout) && !slices.ContainsFunc(r.Wanted, isAbout) {
@@ -81,6 +84,35 @@ func (x *change) buildImages(c *cli.Context) (*build.Images, error) {
 		}
 	}
 	return images, err
+}
+
+// checkImagesExist is for when nothing is built. It refuses to give a deployed service another image that neither the
+// cluster nor any registry has.
+func (x *change) checkImagesExist(ctx context.Context, builds []compose.Build) error {
+	for _, b := range builds {
+		if !b.IsUnnamed {
+			continue
+		}
+		stored, err := x.s.Get(ctx, meta.Key{Kind: v1.ServiceKind.Name, Name: b.Service})
+		if errors.Is(err, store.ErrNotFound) {
+			continue
+		} else if err != nil {
+			return err
+		}
+		runs, _, _ := strings.Cut(stored.(*v1.Service).Spec.Image, "@")
+		if v1.ImageName(runs) == v1.ImageName(b.Image) {
+			continue
+		}
+		state, _, err := x.s.Only(v1.NodeKind.Name, v1.ImageCopyKind.Name).List(ctx)
+		if err != nil {
+			return err
+		}
+		if !hasImage(state, b.Image) {
+			return ctl.WithHint(fmt.Errorf("service/%s would get the image %s, which the cluster lacks", b.Service, b.Image),
+				fmt.Sprintf("--build; or, to keep what it runs: warrenctl image tag %s %s", runs, b.Image))
+		}
+	}
+	return nil
 }
 
 // pullTimeout is how long compose up waits for a registry before it builds instead.

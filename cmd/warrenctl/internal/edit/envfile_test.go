@@ -29,7 +29,7 @@ func TestReadEnv(t *testing.T) {
 		"A=\"1\n2\"\n=hunter2":                "line 3 has no name before the '='; use NAME=value",
 		"\nA=\"hunter2\nB=1":                  "line 2 has an unclosed quote",
 		"A='hunter2' hunter2":                 `line 1 continues after the closing quote; write \" for a quote in the value`,
-		"A=1\nB=caf\xe9":                      "line 2 is not UTF-8; save the file as UTF-8",
+		"A=1\nB=caf\xe9":                      "line 2 is not UTF-8, as in a code page of Windows; save the file as UTF-8",
 		"":                                    "",
 	} {
 		all, err := parseEnvFile([]byte(text))

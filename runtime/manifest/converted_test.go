@@ -5,6 +5,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/store/memstore"
 )
 
 func TestSharedAnonymousVolumeStaysShared(t *testing.T) {
@@ -41,5 +42,40 @@ func TestOnlyAChangedHealthcheckRestarts(t *testing.T) {
 			t.Errorf("from %q to %q: restarts = %t, want %t", last, step.value, got, step.restarts)
 		}
 		last = step.value
+	}
+}
+
+func TestServiceWithDataKeepsItsHostname(t *testing.T) {
+	const ofNode = "{{.Node.Hostname}}"
+	for name, c := range map[string]struct {
+		annotation, stored, written, want string
+		hasNoData                         bool
+	}{
+		"Compose":           {annotation: v1.AnnotationCompose, written: ofNode},
+		"Kubernetes":        {annotation: v1.AnnotationKubernetes, written: ofNode},
+		"Warren's manifest": {written: ofNode, want: ofNode},
+		"without data":      {annotation: v1.AnnotationCompose, written: ofNode, want: ofNode, hasNoData: true},
+		"a name of its own": {annotation: v1.AnnotationCompose, written: "mq", want: "mq"},
+		"named after node":  {annotation: v1.AnnotationCompose, stored: ofNode, written: ofNode, want: ofNode},
+	} {
+		broker := func(image, hostname string) *v1.Service {
+			s := meta.New[v1.Service]("mq")
+			s.Spec.Image, s.Spec.HostNetwork, s.Spec.Hostname = image, true, hostname
+			if !c.hasNoData {
+				s.Spec.Mounts = []v1.Mount{{Volume: "data", Path: "/data"}}
+			}
+			return s
+		}
+		next := broker("mq:2", c.written)
+		if c.annotation != "" {
+			next.Metadata.Annotate(c.annotation, "some")
+		}
+		plan, err := Compare(t.Context(), memstore.New(broker("mq:1", c.stored)), []meta.Object{next}, Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := plan.Steps[0].To.(*v1.Service).Spec.Hostname; got != c.want {
+			t.Errorf("%s: hostname %q, want %q", name, got, c.want)
+		}
 	}
 }

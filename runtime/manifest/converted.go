@@ -9,8 +9,10 @@ import (
 	v1 "warren.io/warren/apis/v1"
 )
 
-// keepSharedVolumes returns the objects with access ManyWriters in the anonymous volumes that replicas share already, as release 0.2
-// made them do. A Compose file has no way to say that, and a volume with data cannot get a single writer again.
+// What is converted from Compose or Kubernetes depends in a few fields on what the cluster has.
+
+// keepSharedVolumes returns the objects with access ManyWriters in the anonymous volumes that replicas share already.
+// A Compose file has no way to say that, and a volume with data cannot get a single writer again.
 func keepSharedVolumes(objects []meta.Object, there map[meta.Key]meta.Object) []meta.Object {
 	shared := map[meta.Key]bool{}
 	for _, o := range objects {
@@ -30,29 +32,19 @@ func keepSharedVolumes(objects []meta.Object, there map[meta.Key]meta.Object) []
 	return objects
 }
 
-// oldAddresses finds the services of a project from release 0.2 that get addresses of their own. Until then their
-// names resolved to tasks, and a proxy that has resolved one fails as soon as that task is replaced.
-func (c *checker) oldAddresses() {
-	var names []string
-	for _, step := range c.steps {
-		from, was := step.From.(*v1.Service)
-		to, is := step.To.(*v1.Service)
-		if !was || !is {
-			continue
-		}
-		if !v1.HasAllPorts(from) && v1.HasAllPorts(to) {
-			names = append(names, step.Key.Name)
-		}
-	}
-	if len(names) > 1 {
-		c.add(AddressesChanged, meta.Key{}, "the names of %s now keep their addresses, but a running proxy like nginx "+
-			"remembers those of tasks, and fails when they are replaced; restart it once: warrenctl restart service/NAME",
-			strings.Join(names, ", "))
+// keepHostname leaves a service in the host's network the host names of its tasks, if it has data. A converter names it
+// after its node, but a program may keep its data under its host name, as RabbitMQ does.
+func keepHostname(s, stored *v1.Service) {
+	isConverted := isCompose(s) || s.Metadata.Annotations[v1.AnnotationKubernetes] != ""
+	hasOwnNames := stored.Spec.HostNetwork && stored.Spec.Hostname == ""
+	hasData := stored.Spec.WritesStorage() || stored.Spec.HasWritableSources() || len(stored.Status.ImageVolumes) > 0
+	if isConverted && hasOwnNames && hasData && s.Spec.HostNetwork && s.Spec.Hostname == "{{.Node.Hostname}}" {
+		s.Spec.Hostname = ""
 	}
 }
 
 // restartForHealthcheck restarts a service if only its use of the image's HEALTHCHECK changes, which is not in the
-// template. Releases before 0.2.5 wrote nothing about that, so a first value is no change of the file.
+// template. A first value only records what the service does already.
 func restartForHealthcheck(s, stored *v1.Service) {
 	was, is := stored.Metadata.Annotations[v1.AnnotationHealthcheck], s.Metadata.Annotations[v1.AnnotationHealthcheck]
 	if was != "" && is != "" && was != is && !ReplacesTasks(stored, s) {

@@ -2,8 +2,6 @@ package sops
 
 import (
 	"context"
-	"fmt"
-	"strings"
 	"testing"
 	"time"
 
@@ -15,7 +13,7 @@ import (
 	"warren.io/warren/runtime/store/memstore"
 )
 
-// inShop is a cluster whose Secrets belong to the namespace shop, and lack it in their names, as in release 0.2.
+// inShop is a cluster whose Secrets belong to the namespace shop, and lack it in their names.
 type inShop struct{ secrets }
 
 func (s inShop) Get(ctx context.Context, key meta.Key) (meta.Object, error) {
@@ -39,7 +37,7 @@ func TestNodeKeepsMisreadValueUnderEarlierName(t *testing.T) {
 		"a.env":              key.Encrypt(t, "a.env", "A=hunter2 # May"),
 		"a.yaml":             "apiVersion: v1\nkind: Secret\nmetadata: {name: db, namespace: shop}\nstringData: {A: '${A}'}",
 	})
-	wantError(t, err, "Secret/db: the encrypted A would change")
+	wantError(t, err, "Secret/db: A would change")
 }
 
 // clearText seals nothing.
@@ -49,7 +47,7 @@ func (clearText) Seal(plain, _ []byte) (string, error) { return "x" + string(pla
 
 func (clearText) Open(sealed string, _ []byte) ([]byte, error) { return []byte(sealed[1:]), nil }
 
-func TestCorrectionIsAnnouncedFirst(t *testing.T) {
+func TestMisreadValueIsNotCorrectedUnasked(t *testing.T) {
 	type files = map[string]string
 	key := sopstest.NewKey(t)
 	env := func(lines string) files {
@@ -57,78 +55,59 @@ func TestCorrectionIsAnnouncedFirst(t *testing.T) {
 		all["a.env"] = key.Encrypt(t, "a.env", lines)
 		return all
 	}
-	web := func(namespace string) string {
-		return "---\napiVersion: apps/v1\nkind: Deployment\nmetadata: {name: web" + namespace + "}\n" +
-			"spec: {selector: {matchLabels: {a: b}}, template: {metadata: {labels: {a: b}}, spec: " +
-			"{containers: [{name: c, image: web}], initContainers: [{name: i, image: i}]}}}\n"
-	}
 	overlay := func(text string) files {
 		return files{"kustomization.yaml": "resources: [base]\n" + text,
-			"base/a.yaml": web("") + web(", namespace: prod"),
+			"base/a.yaml": "{apiVersion: v1, kind: ConfigMap, metadata: {name: a}}",
 			"base/kustomization.yaml": "resources: [a.yaml]\nsecretGenerator: " +
 				"[{name: db, namespace: prod, literals: [H=live]}, {name: db, namespace: test, literals: [H=copy]}]"}
 	}
 	merge := func(namespace string) string {
 		return "secretGenerator: [{name: db, namespace: " + namespace + ", behavior: merge, literals: [H=hunter2]}]\n"
 	}
-	patch := func(target, text string) files {
-		return overlay("patches: [{target: {kind: Deployment" + target + "}, patch: '" + text + "'}]")
-	}
-	const (
-		accept = "metadata: {annotations: {warren.io/rules: kustomize}}"
-		image  = "images: [{name: web, newTag: '2'}]"
-		scale  = "- {op: add, path: /spec/replicas, value: 3}"
-		last   = "- {op: add, path: /spec/template/spec/initContainers/-, value: {name: j, image: j}}"
-		first  = "{kind: Deployment, metadata: {name: web}, " +
-			"spec: {template: {spec: {initContainers: [{name: j, image: j}]}}}}"
-		refused = -1
-	)
+	const accept = "metadata: {annotations: {warren.io/rules: kustomize}}"
 	for _, c := range []struct {
 		what       string
 		site, next files  // site spells out what 0.2.1 has made of next
-		field      string // that a node refuses to change
-		changes    int    // by a client
+		refusal    string // by a node and by a client
+		changes    int
 	}{
-		{"password", env("A='hunter2 # May'"), env("A=hunter2 # May"), "encrypted A", 0},
-		{"another misread line", env("A='hunter2 # May'"), env("A=hunter2 # May\nB=b # c"), "encrypted A", refused},
+		{"password", env("A='hunter2 # May'"), env("A=hunter2 # May"), "A would change", 0},
+		{"beside another line", env("A='hunter2 # May'"), env("A=hunter2 # May\nB=b # c"), ": A would change", 0},
+		{"password is kept", env("A='hunter2$$a'"), env("A='hunter2$$a' # May"), "", 0},
 		{"corrected password", env("A=hunter2"), env("A=hunter2 # May"), "", 0},
-		{"generator", overlay(merge("prod")), overlay(merge("test")), "kustomized H", 0},
-		{"generator and release", overlay(merge("prod")), overlay(merge("test") + image), "kustomized H", 2},
+		{"new password", env("A=hunter2"), env("A=hunter3 # May"), "", 1},
+		{"generator", overlay(merge("prod")), overlay(merge("test")), "Secret/prod-db: H would change", 0},
 		{"accepted generator", overlay(merge("prod")), overlay(merge("test") + accept), "", 2},
 		{"new generator", overlay(""), overlay(merge("test")), "", 1},
-		{"target", patch("", scale), patch(", namespace: prod", scale), "kustomized spec.replicas", 0},
-		{"order", patch("", last), patch("", first), "kustomized spec.initContainers", 0},
-		{"new init container", overlay(""), patch("", first), "", 2},
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			site := store.Encrypt(memstore.New(), clearText{})
 			api := store.Redact(store.Admit(site, v1.Kinds, time.Now), v1.Kinds)
-			apply := func(all files) (changes int, messages string) {
+			apply := func(all files) (manifest.Plan, error) {
 				d := NewDecrypter(keysOf(key))
 				d.CompareWith(func() (store.Store, error) { return api, nil })
 				r, err := load(d, all)
 				if err != nil {
-					return refused, err.Error()
+					return manifest.Plan{}, err
 				}
-				plan, err := manifest.Apply(t.Context(), api, r.Objects(), manifest.Options{})
-				if err != nil {
-					t.Fatal(err)
-				}
-				return plan.Changes(), fmt.Sprint(r.Warnings)
+				return manifest.Apply(t.Context(), api, r.Objects(), manifest.Options{})
 			}
-			if changes, messages := apply(c.site); changes == refused {
-				t.Fatal(messages)
+			if _, err := apply(c.site); err != nil {
+				t.Fatal(err)
 			}
 			node := WithSecret(t.Context(), site, "", "")
 			node.keys = keysOf(key)
-			if _, err := load(node, c.next); c.field != "" {
-				wantError(t, err, c.field+" would change")
-			} else if err != nil {
-				t.Error(err)
+			_, ofNode := load(node, c.next)
+			plan, ofClient := apply(c.next)
+			for _, err := range []error{ofNode, ofClient} {
+				if c.refusal != "" {
+					wantError(t, err, c.refusal)
+				} else if err != nil {
+					t.Error(err)
+				}
 			}
-			changes, messages := apply(c.next)
-			if changes != c.changes || !strings.Contains(messages, c.field) || strings.Contains(messages, "hunter2") {
-				t.Errorf("%d changes and %s, want %d and %q", changes, messages, c.changes, c.field)
+			if plan.Changes() != c.changes {
+				t.Errorf("%d changes, want %d", plan.Changes(), c.changes)
 			}
 		})
 	}

@@ -25,6 +25,6 @@ func (d Directory) submitted(ctx context.Context, names []string) ([]meta.Object
 			return objects, err
 		}
 	}
-	// Release 0.2 kept no revisions, and a damaged one must not keep the files from replacing it.
+	// Without a revision, the services tell what runs. A damaged one must not keep the files from replacing it.
 	return manifest.ListKinds(ctx, d.Sets.Store, v1.ServiceKind.Name)
 }

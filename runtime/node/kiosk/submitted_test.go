@@ -29,11 +29,11 @@ func TestUpgradeChangesNoRevision(t *testing.T) {
 		OpenSecrets: func(context.Context, meta.Object) error { return nil },
 	}}
 	file := filepath.Join(d.Path, "compose.yaml")
-	must(os.WriteFile(file, []byte("name: my_shop\nservices: {web: {image: a, cpuset: '0', container_name: www, expose: [80]}}"), 0o600))
-	read := func() (manifest.Contents, *v1.Resources) {
+	must(os.WriteFile(file, []byte("name: my_shop\nservices: {web: {image: a, container_name: www, expose: [80]}}"), 0o600))
+	read := func() manifest.Contents {
 		c, err := d.read(t.Context())
 		must(err)
-		return c, &v1.TemplateOf(c.Documents[0].Object).Resources
+		return c
 	}
 	submit := func(c manifest.Contents) int64 {
 		number, err := d.Sets.Submit(t.Context(), d.request(c))
@@ -41,19 +41,18 @@ func TestUpgradeChangesNoRevision(t *testing.T) {
 		return number
 	}
 
-	earlier, resources := read()
-	resources.CPUSet = "" // as release 0.2.3 read it
+	earlier := read()
 	for _, name := range []string{v1.AnnotationHealthcheck, composename.AnnotationContainerName, composename.AnnotationExpose,
 		composename.ProjectLabel} {
 		earlier.Documents[0].Object.Meta().Annotate(name, "")
 	}
 	before := submit(earlier)
-	if again, _ := read(); submit(again) != before {
+	if submit(read()) != before {
 		t.Error("files that nobody has touched became a new revision")
 	}
 
 	must(os.Chtimes(file, time.Time{}, time.Now().Add(time.Hour)))
-	if _, resources := read(); resources.CPUSet == "" {
+	if read().Documents[0].Object.Meta().Annotations[composename.AnnotationExpose] == "" {
 		t.Error("a saved file is read as before")
 	}
 }
