@@ -134,8 +134,7 @@ func Until(ctx context.Context, s store.Store, key meta.Key, holds func(meta.Obj
 	return ctx.Err()
 }
 
-// IsSupported reports whether all managers know sets. The leader may be any of them.
-func (s Store) IsSupported(ctx context.Context) (bool, error) {
-	nodes, _, err := list[v1.Node](ctx, s.Store)
-	return v1.ManagerLacking(nodes, v1.FeatureSets, s.Node) == nil, err
+// WantedObjects returns the objects that were last submitted to a set.
+func (s Store) WantedObjects(ctx context.Context, set *v1.Set) ([]meta.Object, error) {
+	return s.objects(ctx, set.Spec.Wanted)
 }
