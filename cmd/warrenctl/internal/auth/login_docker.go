@@ -5,11 +5,11 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -124,35 +124,28 @@ func tryRegistry(ctx context.Context, l dockerconfig.Login) error {
 	roots.AppendCertsFromPEM([]byte(l.CA))
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	// This is the only request by HTTP, and net/http would make the program 0.7 MiB larger.
-	d := tls.Dialer{Config: &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: roots, Time: pki.Now}}
-	conn, err := d.DialContext(ctx, "tcp", l.Server)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+l.Server+"/v2/", nil)
+	if err != nil {
+		return err
+	}
+	request.SetBasicAuth(l.User, l.Password)
+	config := &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: roots, Time: pki.Now}
+	answer, err := (&http.Transport{TLSClientConfig: config, DisableKeepAlives: true}).RoundTrip(request)
 	if wrong := (x509.HostnameError{}); errors.As(err, &wrong) {
 		return ctl.WithHint(err, "another address of that manager; or start it with --advertise %s", l.Server)
 	}
 	if err != nil {
 		return err
 	}
-	defer conn.Close()
-	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	login := base64.StdEncoding.EncodeToString([]byte(l.User + ":" + l.Password))
-	if _, err := fmt.Fprintf(conn, "GET /v2/ HTTP/1.0\r\nHost: %s\r\nAuthorization: Basic %s\r\n\r\n", l.Server, login); err != nil {
-		return err
-	}
-	answer, err := io.ReadAll(io.LimitReader(conn, 64<<10))
-	if err != nil {
-		return err
-	}
-	head, body, _ := strings.Cut(string(answer), "\r\n\r\n")
-	status, _, _ := strings.Cut(head, "\r\n")
-	if _, status, _ = strings.Cut(status, " "); strings.HasPrefix(status, "200") {
+	defer answer.Body.Close()
+	if answer.StatusCode == http.StatusOK {
 		return nil
 	}
 	var text struct {
 		Errors []struct{ Message string }
 	}
-	if json.Unmarshal([]byte(body), &text) == nil && len(text.Errors) > 0 {
+	if json.NewDecoder(io.LimitReader(answer.Body, 64<<10)).Decode(&text) == nil && len(text.Errors) > 0 {
 		return errors.New(strings.TrimSpace(text.Errors[0].Message))
 	}
-	return fmt.Errorf("the server answered %q; is it an older release?", status)
+	return fmt.Errorf("the server answered %q", answer.Status)
 }
