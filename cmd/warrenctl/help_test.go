@@ -213,6 +213,11 @@ func settle(ctx context.Context, mem *memstore.Store, c store.Change) {
 	switch {
 	case c.Key.Kind == "Service" && c.Object == nil:
 		removeTasks(ctx, mem, func(t *v1.Task) bool { return t.Spec.Service == c.Key.Name })
+	case c.Key.Kind == v1.VolumeOperationKind.Name && c.Object != nil:
+		if op := meta.CloneOf(c.Object.(*v1.VolumeOperation)); op.Status.Phase == "" {
+			op.Status.Phase = v1.OperationSucceeded
+			_, _ = mem.Commit(ctx, store.UpdateOp(op)) // a conflict brings another change
+		}
 	case drained(c.Object):
 		removeTasks(ctx, mem, func(t *v1.Task) bool { return t.Spec.Node == c.Key.Name })
 	case ok && (s.Status.ObservedGeneration != s.Metadata.Generation || s.Status.Image.Template != hash):

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/fake"
@@ -39,17 +38,14 @@ func (s someNodes) OfNode(ctx context.Context, name string) (host.API, error) {
 // Old it knows no PullImage.
 type nodeStock struct {
 	someImages
-	Has       []host.Image
-	Gone      []string
-	Pulls     []host.Pull
-	Full, Old bool
+	Has   []host.Image
+	Gone  []string
+	Pulls []host.Pull
+	Full  bool
 }
 
 func (s *nodeStock) PullImage(_ context.Context, r host.PullRequest, progress func(host.Pull) error) (host.Image, error) {
-	switch {
-	case s.Old:
-		return host.Image{}, rpc.ErrNotServed
-	case s.Full:
+	if s.Full {
 		return host.Image{}, errors.New("the disk is full")
 	}
 	return host.Image{Name: r.Image, Digest: r.Digest}, progress(host.Pull{Name: r.Image, Phase: host.PullFetching, Done: 1 << 20, Total: 2 << 20})

@@ -60,7 +60,8 @@ func (n *live) up() {
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	n.server = server.New(server.Config{Store: store.Admit(n.mem, v1.Kinds, time.Now), Kinds: v1.Kinds, Log: logr.Discard(), Hosts: fake.API{Logs: n.logs}, Why: reasonsIn(n.mem)})
+	n.server = server.New(server.Config{Store: store.Admit(n.mem, v1.Kinds, time.Now), Kinds: v1.Kinds, Log: logr.Discard(),
+		Hosts: fake.API{Logs: n.logs}, Logs: noKeptLogs{n.logs}, Why: reasonsIn(n.mem)})
 	go func(s *server.Server) { _ = s.Serve(l) }(n.server)
 }
 

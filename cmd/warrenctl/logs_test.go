@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/ctltest"
@@ -194,4 +195,19 @@ func TestFollowEnds(t *testing.T) {
 	if got := n.out.String(); got != "web-1-1 | hello\nweb-1-1 | bye\n" {
 		t.Errorf("printed %q", got)
 	}
+}
+
+// noKeptLogs are nodes that have only the logs of tasks that exist.
+type noKeptLogs struct{ host.Logs }
+
+func (noKeptLogs) List(context.Context, *rpc.LogQuery) (*rpc.ListLogsResponse, error) {
+	return &rpc.ListLogsResponse{}, nil
+}
+
+func (n noKeptLogs) ListLocal(ctx context.Context, q *rpc.LogQuery) (*rpc.ListLogsResponse, error) {
+	return n.List(ctx, q)
+}
+
+func (noKeptLogs) LastLines(context.Context, *rpc.LogQuery) (*rpc.LastLinesResponse, error) {
+	return &rpc.LastLinesResponse{}, nil
 }

@@ -128,7 +128,8 @@ func setup(env *testscript.Env) error {
 		},
 		Info:       func(context.Context) (server.Info, error) { return server.Info{Version: "0.1.0", Node: "n1"}, nil },
 		Membership: n.members, Debug: someReports, Why: reasonsIn(n.mem), Backup: backupOf(n.mem), Audit: someAudit,
-		NodeOperations: &someMachine{},
+		NodeOperations: &someMachine{}, Logs: noKeptLogs{someLogs{}},
+		Restores: func(context.Context, string) (server.Restores, error) { return roomyNode{}, nil },
 	})
 	n.server = s
 	go func() { _ = s.Serve(l) }()

@@ -5,13 +5,15 @@ import (
 	"io"
 	"os"
 
+	"warren.io/warren/apis/rpc"
 	"warren.io/warren/cmd/warrenctl/internal/ctltest"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/volumebackup"
 )
 
-// someBackups are of a volume that has nothing in it. What is restored becomes a snapshot.
+// someBackups are of a volume that has nothing in it.
 type someBackups struct{ *someSnapshots }
 
 func (s someBackups) SaveVolume(ctx context.Context, w host.SaveVolumeRequest, emit func(host.BackupChunk) error) error {
@@ -43,13 +45,19 @@ func (s someBackups) SaveVolume(ctx context.Context, w host.SaveVolumeRequest, e
 	return emit(host.BackupChunk{Snapshot: "s1", Data: data})
 }
 
-func (s someBackups) PutBackup(_ context.Context, p host.PutBackupRequest, from func(uint32) (io.ReadCloser, error)) (string, error) {
+func (someBackups) PutBackup(_ context.Context, p host.PutBackupRequest, from func(uint32) (io.ReadCloser, error)) (string, error) {
 	r, err := from(1)
 	if err == nil {
 		_, err = io.Copy(io.Discard, r)
 	}
-	s.all = append(s.all, host.Snapshot{Name: p.File, Made: ctltest.Noon})
 	return p.File, err
 }
 
 func (someBackups) ReadBackup(context.Context, string, int64, io.Writer) error { return host.ErrNoFile }
+
+// roomyNode has room for every restore.
+type roomyNode struct{ server.Restores }
+
+func (roomyNode) RestoreRoom(context.Context, *rpc.RestoreRoomRequest) (*rpc.RestoreRoomResponse, error) {
+	return &rpc.RestoreRoomResponse{}, nil
+}

@@ -21,10 +21,10 @@ func TestWhatIsKept(t *testing.T) {
 		node       *v1.Node
 		conditions meta.Conditions
 	}{
-		"the data is kept on node n1 in /d/volumes/kept/db-7; to use it again: warrenctl create volume db --node n1 --adopt db-7": {node: node(v1.NodeReady)},
-		"the data will be kept on node n1, which is Down, in /d/volumes/kept/db-7 once it is back; ":                              {node: node(v1.NodeDown)},
-		"node n1 no longer belongs to the cluster; any data on its machine stays there in /d/volumes/db-7":                        {},
-		"the data cannot be kept on node n1 now: its data is lost: /d/volumes/db-7 is missing":                                    {node: node(v1.NodeReady), conditions: lost},
+		"the data is kept on node n1 in /d/volumes/kept/db-7; a new volume db gets it back":                {node: node(v1.NodeReady)},
+		"the data will be kept on node n1, which is Down, in /d/volumes/kept/db-7 once it is back; ":       {node: node(v1.NodeDown)},
+		"node n1 no longer belongs to the cluster; any data on its machine stays there in /d/volumes/db-7": {},
+		"the data cannot be kept on node n1 now: its data is lost: /d/volumes/db-7 is missing":             {node: node(v1.NodeReady), conditions: lost},
 	} {
 		v := meta.New[v1.Volume]("db")
 		v.SetDefaults()

@@ -6,7 +6,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/policy/health"
 )
 
 func TestDamageIsPostedBesideALastingProblem(t *testing.T) {
@@ -18,9 +17,6 @@ func TestDamageIsPostedBesideALastingProblem(t *testing.T) {
 		v.Status.Node, v.Status.Made, v.Status.Standby.Obstacle = "x", true, "no other node"
 		s.put(nodeIn(v1.NodeReady, "x"), v.Clone())
 		s.hears("Failure Volume Volume/db NoStandby")
-		v.Status.Conditions = meta.Conditions{{Type: health.DataDamaged, Status: meta.True, Reason: health.DataDamaged}}
-		s.put(v.Clone())
-		s.hears("Failure Volume Volume/db DataDamaged")
 		v.Status.Conditions = meta.Conditions{{Type: v1.ConditionDiskFault, Status: meta.True, Reason: v1.ReasonDamaged, Message: "rust"}}
 		s.put(v)
 		s.hears("Failure Volume Volume/db DiskFault")

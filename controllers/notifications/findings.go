@@ -157,9 +157,7 @@ func (r *run) recovery(s subject, reason string) health.Assessment {
 			a.Message = "it can write to its disk again"
 		}
 	case *v1.Volume:
-		if reason == health.DataDamaged {
-			a.Message = "the notice of its damage has ended, which does not mean that the file was repaired"
-		} else if s.topic == v1.TopicVolume && o.Status.Standby.OnTime() {
+		if s.topic == v1.TopicVolume && o.Status.Standby.OnTime() {
 			a.Message = "it can be used, and its standby is up to date"
 		}
 	case *v1.Upgrade:

@@ -60,24 +60,15 @@ func (c *checker) unboundTasks(cluster *v1.Cluster) {
 	if len(cluster.Spec.ClosedRanges) == 0 {
 		return
 	}
-	nodes, tasks := map[string]*v1.Node{}, map[string][]string{}
-	for _, o := range c.before(v1.NodeKind) {
-		nodes[o.Meta().Name] = o.(*v1.Node)
-	}
+	tasks := map[string][]string{} // by the field that leads around the ranges
 	for _, o := range c.before(v1.TaskKind) {
-		t, cause := o.(*v1.Task), ""
-		// No node can have confirmed what is not committed yet, so the reports of nodes are left out.
-		switch gap := fence.GapOf(&cluster.Spec, t, nodes[t.Spec.Node], false); {
-		case gap.Kind == fence.NoGap || len(fence.Of(&cluster.Spec, t).Closed) == 0:
-			continue
-		case gap.Kind == fence.OldNode:
-			cause = "node " + t.Spec.Node + " runs an earlier release"
-		default:
-			cause = "of " + gap.Field
+		t := o.(*v1.Task)
+		field, mayRun := fence.WayAround(&t.Spec.TaskTemplate), t.Spec.Node != "" && !t.Status.Phase.Terminal()
+		if field != "" && mayRun && len(fence.Of(&cluster.Spec, t).Closed) > 0 {
+			tasks[field] = append(tasks[field], refName(t.Key()))
 		}
-		tasks[cause] = append(tasks[cause], refName(t.Key()))
 	}
-	for _, cause := range meta.SortedKeys(tasks) {
-		c.add(FenceUnbound, cluster.Key(), "the closed ranges cannot bind %s, because %s", Enumerate(tasks[cause]), cause)
+	for _, field := range meta.SortedKeys(tasks) {
+		c.add(FenceUnbound, cluster.Key(), "the closed ranges cannot bind %s, because of %s", Enumerate(tasks[field]), field)
 	}
 }

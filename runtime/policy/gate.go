@@ -230,9 +230,6 @@ func (g Gate) awaitLocks(t *v1.Task) (v Verdict) {
 // LockDeadline returns when the lock of a task ceases to count. Without a stored request, the wait begins now.
 func (g Gate) LockDeadline(t *v1.Task) time.Time {
 	timeout, request := g.LockTimeout(t), t.Status.StopRequest
-	if request.Remaining > 0 { // a leader of release 0.2.4 has waited in an earlier window
-		timeout = min(timeout, time.Duration(request.Remaining))
-	}
 	latest := g.Now.Add(timeout).UTC()
 	if request.Deadline.IsZero() || request.Deadline.After(latest) { // the clock may have been set back
 		return latest

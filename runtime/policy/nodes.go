@@ -2,9 +2,7 @@ package policy
 
 import (
 	"slices"
-	"strings"
 
-	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 )
 
@@ -30,11 +28,4 @@ func MissingManager(nodes []*v1.Node, next *v1.Node) *v1.Node {
 		return nil
 	}
 	return missing[0]
-}
-
-// Silence returns the part of a node's condition Ready that says since when the node is silent. The rest is about its
-// tasks, and is not true of those that wait for the node. The cases of controllers/nodes keep the form as it is.
-func Silence(ready meta.Condition) string {
-	silence, _, _ := strings.Cut(ready.Message, "; ")
-	return silence
 }

@@ -2,8 +2,6 @@ package server
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"net/http"
 	"time"
 
@@ -30,20 +28,17 @@ func (x *writeRequest) restart(ctx context.Context) error {
 	}
 	key := serviceInPath(x.r)
 	w, out := x.newWaiter(ctx, x.to.Store, x.wait, key), rolloutJSON{}
-	err = x.restartAll(ctx, []meta.Key{key}, w, &out, func(svc *v1.Service) (err error) {
+	err = x.restartAll(ctx, []meta.Key{key}, w, &out, func(svc *v1.Service) {
 		if retry {
 			rollouts.RestartSpec(svc, time.Now())
-			return nil
+			return
 		}
-		note, err := rollouts.Restart(ctx, x.to, svc, time.Now())
+		note := rollouts.Restart(svc, time.Now())
 		if out.Notes = nil; note != "" {
 			out.Notes = []string{note + "; to try the rejected one again, add retry=true"}
 		}
-		return err
 	})
-	if _, ok := errors.AsType[*rollouts.OldReleaseError](err); ok {
-		return fmt.Errorf("%w: %w; undo the update first", store.ErrConflict, err)
-	} else if err != nil {
+	if err != nil {
 		return err
 	}
 	return x.answerRollout(ctx, w, out)
@@ -80,14 +75,13 @@ func (x *writeRequest) followTags(ctx context.Context, tags *rollouts.Tags, plan
 		}
 	}
 	out.Resolved = tags.Resolved
-	return x.restartAll(ctx, outdated, w, out, func(svc *v1.Service) error {
+	return x.restartAll(ctx, outdated, w, out, func(svc *v1.Service) {
 		rollouts.RestartSpec(svc, time.Now())
-		return nil
 	})
 }
 
 // restartAll changes services in one commit, and tells the waiter and the answer.
-func (x *writeRequest) restartAll(ctx context.Context, keys []meta.Key, w *waiter, out *rolloutJSON, restart func(*v1.Service) error) error {
+func (x *writeRequest) restartAll(ctx context.Context, keys []meta.Key, w *waiter, out *rolloutJSON, restart func(*v1.Service)) error {
 	if len(keys) == 0 {
 		return nil
 	}
@@ -100,9 +94,7 @@ func (x *writeRequest) restartAll(ctx context.Context, keys []meta.Key, w *waite
 			}
 			before[i] = stored.(*v1.Service)
 			svc := meta.CloneOf(before[i])
-			if err := restart(svc); err != nil {
-				return err
-			}
+			restart(svc)
 			ops[i], anyRevision[i] = store.UpdateOp(svc), store.Op{Key: key, Guard: store.Any}
 		}
 		_, err := x.to.Commit(ctx, ops...)

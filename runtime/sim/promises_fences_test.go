@@ -99,7 +99,7 @@ func (f *fenceWatch) claim(t *v1.Task) fence.Fence {
 	if said.IsZero() && t.Status.Fence == "" {
 		return said
 	}
-	switch gap := fence.GapOf(&c.times, t, c.nodes[t.Spec.Node], true); {
+	switch gap := fence.GapOf(&c.times, t, c.nodes[t.Spec.Node]); {
 	case gap.Kind == fence.Pending:
 		f.lagging[t.Metadata.UID] = t.Status.Fence
 		return fence.Fence{}

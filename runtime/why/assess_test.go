@@ -39,9 +39,6 @@ func TestFailures(t *testing.T) {
 			worker + `Task/web-1-1 "spec": {"service": "web", "node": "n1", "restart": {"window": "24h"}}, "status": ` +
 				crashed + `"startedAt": OLD}`, "",
 		},
-		"a start on a node of 0.2.1": {
-			worker + task + `{"phase": "Preparing", "message": "its image is there; it starts when there is room"}`, "",
-		},
 		"another attempt to pull": {worker + task + `{"phase": "Preparing", "message": "connection refused"}`, down},
 		"short rounds at an interval": {
 			worker + `Task/web-1-1 "spec": {"service": "web", "node": "n1", "restart": {"delay": "1m"}}, "status": ` +

@@ -15,7 +15,7 @@ func TestBackupFiles(t *testing.T) {
 			`[{"type": "BackedUp", "status": "True", "reason": "` + reason + `", "transitionTime": OLD}]}}` + "\n"
 	}
 	holder := func(state, files string) string {
-		return `Node/n2 "status": {"state": "` + state + `", "version": "0.2.2", "features": ["BackupTargets"], "backupFiles": [` + files + "]}\n"
+		return `Node/n2 "status": {"state": "` + state + `", "version": "0.2.6", "backupFiles": [` + files + "]}\n"
 	}
 	const (
 		newer   = `{"data": "db-1", "path": "/volumes/backups/new", "time": NOW}`
@@ -36,7 +36,6 @@ func TestBackupFiles(t *testing.T) {
 		good          bool
 	}{
 		"elsewhere":         {safe + holder("Ready", newer), "has its data on node n1\n", true},
-		"an older release":  {safe + `Node/n2 "status": {"state": "Ready", "version": "0.2.1"}`, "on node n1\n", true},
 		"own node":          {volume("n1", `"node": "n1"`, "BackedUp"), "on its own node n1", false},
 		"same disk":         {volume("n1", `"directory": "/volumes/backups"`, "SameDisk"), "on the same disk", false},
 		"removed node":      {safe, "n2, which was removed", false},

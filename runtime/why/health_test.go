@@ -18,7 +18,6 @@ const (
 	notEnforced        = "NotEnforced"
 	unmounted          = "Unmounted"
 	serverSilent       = "ServerSilent"
-	serverBack         = "ServerBack"
 	outputDropped      = "OutputDropped"
 	reasonNoController = "NoController"
 
@@ -116,24 +115,15 @@ func TestFindingsThatLast(t *testing.T) {
 		cron        = `CronJob/c "status": {"conditions": [{"type": "Ready", "status": "True"}]`
 	)
 	silent := event(v1.EventWarning, serverSilent, "OLD")
-	const (
-		newNode    = `Node/n2 "status": {"state": "Ready", "version": "0.2.2"}` + "\n"
-		oldManager = `Node/m1 "status": {"state": "Ready", "role": "manager", "version": "0.2.1"}` + "\n"
-		warning    = `"warning": {"reason": "ServerSilent", "message": "nas is away"}, "ready"`
-	)
-	onNewNode := newNode + strings.Replace(web, `"n1"`, `"n2"`, 1)
+	const warning = `"warning": {"reason": "ServerSilent", "message": "nas is away"}, "ready"`
 	checkFindings(t, map[string]findingsCase{
-		"a warning in the status":      {strings.Replace(onNewNode, `"ready"`, warning, 1), "Service/web Degraded", "nas is away"},
-		"an end that no event tells":   {objects: onNewNode + silent},
-		"an old manager needs events":  {onNewNode + oldManager + silent, "Service/web Degraded", serverSilent},
-		"left from before a downgrade": {objects: strings.Replace(web, `"ready"`, warning, 1)},
+		"a warning in the status":      {strings.Replace(web, `"ready"`, warning, 1), "Service/web Degraded", "nas is away"},
+		"an end that no event tells":   {objects: web + silent},
 		"an image with a volume":       {objects: web + event(v1.EventWarning, unmounted, "NOW")},
 		"dropped output":               {objects: web + event(v1.EventWarning, outputDropped, "NOW")},
 		"a kernel without limits":      {objects: web + event(v1.EventWarning, notEnforced, "NOW")},
 		"a process was just killed":    {web + event(v1.EventWarning, health.ReasonOOMKilled, "NOW"), "Service/web Degraded", health.ReasonOOMKilled},
 		"a process was killed before":  {objects: web + event(v1.EventWarning, health.ReasonOOMKilled, "OLD")},
-		"a file server is silent":      {web + silent, "Service/web Degraded", serverSilent},
-		"a file server is back":        {objects: web + silent + event(v1.EventNormal, serverBack, "NOW")},
 		"a deletion that is stuck":     {`Service/web-deleted "spec": {}`, "Service/web-deleted Degraded", "pending deletion"},
 		"a volume that does not go":    {`Volume/db-deleted "status": {"node": "n1"}`, "Volume/db-deleted Degraded", "pending deletion"},
 		"a move that fails":            {volume + `"move": {"to": "n2", "message": "no room"}}`, "Volume/db Degraded", "no room"},

@@ -26,7 +26,7 @@ func (s *explainer) ingress(x *v1.Ingress) {
 			s.addCommand("warrenctl why service/%s", service)
 		}
 	}
-	if ready.Reason == v1.IngressNoNodes || ready.Reason == v1.IngressNodesDown || ready.Reason == v1.IngressOldNode {
+	if ready.Reason == v1.IngressNoNodes || ready.Reason == v1.IngressNodesDown {
 		s.addCommand("warrenctl get nodes")
 	}
 	s.addCommand("warrenctl describe ingress/%s", x.Metadata.Name)

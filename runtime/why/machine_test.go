@@ -72,11 +72,7 @@ func TestLesserFaultsOfAMachine(t *testing.T) {
 	if key, found := health.ObstacleToRestart(*v); found {
 		t.Errorf("%s holds up an upgrade", key)
 	}
-	r.nodeReports("n1", func(s *v1.NodeStatus) { s.Problems = append(s.Problems, "warren would not start again: a typo") })
-	if key, _ := health.ObstacleToRestart(*r.present()); key.Name != "n1" {
-		t.Errorf("obstacle = %q, want the node with a spoiled configuration", key)
-	}
-	r.nodeReports("n1", func(s *v1.NodeStatus) { s.Problems, s.CannotRestart = []string{"in other words"}, true })
+	r.nodeReports("n1", func(s *v1.NodeStatus) { s.Problems, s.CannotRestart = []string{"a typo"}, true })
 	if key, _ := health.ObstacleToRestart(*r.present()); key.Name != "n1" {
 		t.Errorf("obstacle = %q, want the node that cannot restart", key)
 	}

@@ -132,11 +132,9 @@ func (s *explainer) silentNode(n *v1.Node, tasks []*v1.Task) {
 	s.addCommand("systemctl status warren   # on the node")
 }
 
-// addNodeCommand recommends a verb of warrenctl node, with %s for the name, if the node serves those.
+// addNodeCommand recommends a verb of warrenctl node, with %s for the name.
 func (s *explainer) addNodeCommand(n *v1.Node, verb string) {
-	if v1.Supports(n, v1.FeatureNodeOperations) {
-		s.addCommand("warrenctl node "+verb, n.Metadata.Name)
-	}
+	s.addCommand("warrenctl node "+verb, n.Metadata.Name)
 }
 
 // drainingNode explains why tasks are left on a node that is being drained.

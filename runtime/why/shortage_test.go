@@ -56,14 +56,13 @@ func TestFindingsOfShortages(t *testing.T) {
 		"a volume exceeds a size that is not enforced": {`Volume/cam "spec": {"size": "50Mi"}, "status": {"node": "n1", "made": true, ` +
 			`"used": "608Mi", "conditions": [{"type": "Fits", "status": "False", "message": "it has more than 50Mi"}]}`,
 			"Volume/cam Degraded", "it holds 608Mi, and its disk does not enforce the size"},
-		"left from before a downgrade": {objects: strings.Replace(shortNode(leak), `"state"`, `"version": "0.2.2", "state"`, 1)},
 	})
 }
 
 func TestAnswersInShortages(t *testing.T) {
 	const (
-		oldKill = `"failures": 1, "exitCode": 137, "reason": "OOMKilled", "exitReason": "OOMKilled", "finishedAt": NOW, ` +
-			`"message": "killed for using more memory than its limit; started again at 12:00:01Z"`
+		killed = `"failures": 1, "exitCode": 137, "reason": "OOMKilled", "exitReason": "OOMKilled", "finishedAt": NOW, ` +
+			`"message": "killed because the machine ran out of memory; started again at 12:00:01Z"`
 		machineRanOut = `Event/e "spec": {"about": {"kind": "Task", "name": "db-1-1"}, "reason": "OOMKilled"}, ` +
 			`"status": {"last": NOW, "message": "one of its processes was killed because the machine ran out of memory"}`
 	)
@@ -78,14 +77,12 @@ func TestAnswersInShortages(t *testing.T) {
 		"how to opt out":               {serviceWithTask("ads", evicted), "Service/ads", `warrenctl patch service/ads -p '{"spec": {"eviction": "Never"}}'`},
 		"a writer is told in time": {shortNode(lowDisk) + serviceWithTask("ads", runs), "Service/ads",
 			"is healthy: its task is running\n  node n1 is running out of disk space"},
-		"0.2.2 without a limit": {serviceWithTask("db", oldKill), "Task/db-1-1", "it was killed because the machine ran out of memory; its restart"},
-		"0.2.2 with its event":  {limited(oldKill) + machineRanOut, "Task/db-1-1", "it was killed because the machine ran out of memory; its restart"},
-		"0.2.2 with no event":   {limited(oldKill), "Task/db-1-1", "it was killed for lack of memory, of which it may use 256Mi"},
-		"after the restart":     {limited(ranAgain) + machineRanOut, "Task/db-1-1", "1 restart: one of its processes was killed because"},
+		"before the restart": {serviceWithTask("db", killed), "Task/db-1-1", "it was killed because the machine ran out of memory; its restart"},
+		"after the restart":  {limited(ranAgain) + machineRanOut, "Task/db-1-1", "1 restart: one of its processes was killed because"},
 	} {
 		kind, object, _ := strings.Cut(c.about, "/")
 		a, _ := Explain(site(t, c.objects), meta.Key{Kind: kind, Name: object})
-		if got := strings.Join(a.Lines(), "\n"); !strings.Contains(got, c.want) || strings.Contains(got, "than its limit") {
+		if got := strings.Join(a.Lines(), "\n"); !strings.Contains(got, c.want) {
 			t.Errorf("%s: got\n%s\nwant in it\n%s", name, got, c.want)
 		}
 	}

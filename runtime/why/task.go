@@ -67,7 +67,7 @@ func (s *explainer) describeTask(t *v1.Task) string {
 	case st.Phase == v1.TaskComplete:
 		return fmt.Sprintf("has finished successfully, %s, %s", s.ExitWords(t), s.ago(st.FinishedAt))
 	case st.Phase == v1.TaskFailed:
-		return fmt.Sprintf("failed %s and will not be restarted: %s%s", s.ago(st.FinishedAt), s.messageOf(t), policyWords(t))
+		return fmt.Sprintf("failed %s and will not be restarted: %s%s", s.ago(st.FinishedAt), st.Message, policyWords(t))
 	case st.Phase == v1.TaskRejected:
 		return fmt.Sprintf("can never run on node %s: %s", t.Spec.Node, st.Message)
 	case t.Spec.Node == "":
@@ -164,7 +164,7 @@ func (s *explainer) describeNotRunning(t *v1.Task) string {
 	case st.Phase == "" || st.Phase == v1.TaskPending:
 		return fmt.Sprintf("is assigned to node %s, whose agent has not picked it up yet", t.Spec.Node)
 	case st.Failures > 0:
-		text := "is not running: " + health.AsClause(s.messageOf(t)) + inARow(st.Failures)
+		text := "is not running: " + health.AsClause(st.Message) + inARow(st.Failures)
 		if full := s.FullDisk(t); full != "" {
 			text += "; " + full
 		}
@@ -173,7 +173,7 @@ func (s *explainer) describeNotRunning(t *v1.Task) string {
 		return fmt.Sprintf("is not running yet: its image %s is being fetched again%s; the last attempt failed: %s", t.Spec.Image, s.describeImageSource(t),
 			pullError(t))
 	case st.Message != "":
-		return "is not running: " + health.AsClause(s.messageOf(t))
+		return "is not running: " + health.AsClause(st.Message)
 	case st.Phase == v1.TaskPreparing:
 		return fmt.Sprintf("is not running yet: its image %s is being fetched%s", t.Spec.Image, s.describeImageSource(t))
 	}

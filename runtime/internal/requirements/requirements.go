@@ -283,7 +283,7 @@ func (c *checker) onAnyNode(template *v1.TaskTemplate, nodes []*v1.Node) {
 
 func (c *checker) missingOn(n *v1.Node, t *v1.Task, rivals []*v1.Task) (missing []Requirement) {
 	node := n.Metadata.Name
-	if path := t.Spec.RefusedHostPath(n); path != "" && c.nodesReport(v1.FeatureHostPaths) {
+	if path := t.Spec.RefusedHostPath(n); path != "" {
 		missing = append(missing, Requirement{HostPath, path, node})
 	}
 	hasReported := n.Status.OS != ""
@@ -295,9 +295,6 @@ func (c *checker) missingOn(n *v1.Node, t *v1.Task, rivals []*v1.Task) (missing 
 	}
 	return missing
 }
-
-// nodesReport is false while an old manager drops a field from the status of nodes.
-func (c *checker) nodesReport(f v1.Feature) bool { return v1.ManagerLacking(c.in.Nodes(), f) == nil }
 
 // placement checks that some node still meets the constraints of a service that runs. Usually that of its first task
 // does, which spares a look at all nodes.

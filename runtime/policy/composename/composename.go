@@ -44,8 +44,7 @@ func Shorten(name string, most int) string {
 	return fmt.Sprintf("%s-%x", strings.Trim(name[:most-hashRoom], "-"), sha256.Sum256([]byte(name)))[:most]
 }
 
-// What a service keeps of its Compose file for the Docker socket alone. These are not fields, with which most files could no
-// longer be applied to a manager of 0.2.5.
+// What a service keeps of its Compose file for the Docker socket alone.
 const (
 	// AnnotationContainerName is container_name.
 	AnnotationContainerName = "compose.warren.io/container-name"

@@ -8,7 +8,7 @@ import (
 )
 
 // What services and volumes record of their Compose file, beside ProjectLabel. The names are outside warren.io, where a
-// manager of 0.2.6 refuses a limited user all annotations that it does not know.
+// manager of the last release refuses a limited user all annotations that it does not know.
 const (
 	// AnnotationSource on a volume is Origin.Source.
 	AnnotationSource = "io.warren.compose-source"

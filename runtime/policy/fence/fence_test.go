@@ -89,10 +89,9 @@ func TestExceptions(t *testing.T) {
 func TestPendingTaskOnASilentNodeHasAGap(t *testing.T) {
 	task, node := meta.New[v1.Task]("a"), meta.New[v1.Node]("n")
 	task.Spec.Internal, task.Status.Phase = true, v1.TaskPending
-	node.Status.Version, node.Status.Features = "0.2.6", []v1.Feature{v1.FeatureFences}
 	for state, want := range map[v1.NodeState]GapKind{v1.NodeReady: NoGap, v1.NodeSuspect: Pending, v1.NodeDown: Pending} {
 		node.Status.State = state
-		if got := GapOf(&v1.ClusterSpec{}, task, node, true).Kind; got != want {
+		if got := GapOf(&v1.ClusterSpec{}, task, node).Kind; got != want {
 			t.Errorf("on a node that is %s the gap is %q, want %q", state, got, want)
 		}
 	}

@@ -9,7 +9,6 @@ type GapKind string
 const (
 	NoGap   GapKind = ""
 	Pending GapKind = "Pending" // its node has not reported the present fence
-	OldNode GapKind = "OldNode" // its node runs a release that cannot enforce it
 	Unbound GapKind = "Unbound" // a field of the task leads around it
 )
 
@@ -19,21 +18,17 @@ type Gap struct {
 	Field string // for Unbound, like hostNetwork
 }
 
-// GapOf returns the gap of a task on its node, which may be nil. managersKnow is false while a manager lacks
-// v1.FeatureFences, since then no node reports status.fence.
-func GapOf(cluster *v1.ClusterSpec, t *v1.Task, node *v1.Node, managersKnow bool) Gap {
+// GapOf returns the gap of a task on its node, which may be nil.
+func GapOf(cluster *v1.ClusterSpec, t *v1.Task, node *v1.Node) Gap {
 	if node == nil || t.Status.Phase.Terminal() {
 		return Gap{}
 	}
-	f, isOld := Of(cluster, t), v1.Lacks(node, v1.FeatureFences)
+	f := Of(cluster, t)
 	// A node reports the fence together with the first phase of a task, unless it is cut off just then.
 	isSilent := node.Status.State == v1.NodeSuspect || node.Status.State == v1.NodeDown
 	mayRun := isSilent || t.Status.Phase != "" && t.Status.Phase != v1.TaskPending
-	reports := managersKnow && !isOld && !t.Spec.HostNetwork
 	switch {
-	case isOld && f.HasRules(): // earlier releases enforce internal, from the start of a task
-		return Gap{Kind: OldNode}
-	case reports && mayRun && t.Status.Fence != f.Digest():
+	case !t.Spec.HostNetwork && mayRun && t.Status.Fence != f.Digest():
 		return Gap{Kind: Pending}
 	case !f.IsZero() && WayAround(&t.Spec.TaskTemplate) != "":
 		return Gap{Kind: Unbound, Field: WayAround(&t.Spec.TaskTemplate)}

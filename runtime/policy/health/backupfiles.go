@@ -75,7 +75,7 @@ func (v *Input) BackupFiles(x *v1.Volume) (all []BackupFile) {
 	data := v1.DataID(x.Metadata.Name, x.Metadata.UID)
 	for _, n := range ObjectsOf[v1.Node](v) {
 		for _, f := range n.Status.BackupFiles {
-			if f.Data == data && v1.Supports(n, v1.FeatureBackupTargets) {
+			if f.Data == data {
 				add(BackupFile{Node: n.Metadata.Name, path: f.Path, Made: f.Time})
 			}
 		}
@@ -124,8 +124,8 @@ func (v *Input) listsBackups(n *v1.Node) bool {
 	if self := Get[v1.Node](v, v.Node); self != nil && self != n && self.Status.Role == v1.RoleWorker {
 		return false // a worker sees little of other nodes
 	}
-	managersKnow := v1.ManagerLacking(ObjectsOf[v1.Node](v), v1.FeatureBackupTargets) == nil
-	return managersKnow && v1.Supports(n, v1.FeatureBackupTargets) && len(n.Status.BackupFiles) < v1.MaxBackupFiles
+	hasReported := n.Status.Version != ""
+	return hasReported && len(n.Status.BackupFiles) < v1.MaxBackupFiles
 }
 
 // NewestBackup returns the newest good file: one that can be restored now, and is not known to share the data's disk.

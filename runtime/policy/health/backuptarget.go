@@ -310,8 +310,6 @@ func (v *Input) assessWriter(s *v1.BackupSeries) Assessment {
 			return assessed(Degraded, "NodeRemoved", "node %s, which made the backups, was removed", name)
 		case node.Status.State == v1.NodeDown:
 			return assessed(Degraded, ReasonNodeDown, "node %s, which makes the backups, is down", name).because(node.Key())
-		case v1.Lacks(node, v1.FeatureBackupTargets):
-			return assessed(Degraded, "OldRelease", "node %s runs a release without backup targets; upgrade it", name)
 		}
 	}
 	if volume != nil && v1.DataMissing(volume) {

@@ -11,7 +11,7 @@ import (
 // Reasons of the condition Ready. Transient ones may end without a user's help, permanent ones do not.
 var (
 	transientForIngress = []string{v1.IngressPending, v1.IngressIssuing, v1.IngressNoReadyTasks, v1.IngressNodesDown, v1.IngressNotListening}
-	permanentForAddress = []string{"InUse", "NoNode", "OldManager"}
+	permanentForAddress = []string{"InUse", "NoNode"}
 	permanentForCronJob = []string{"Blocked", "NodeMissing", "EarlierRelease"}
 )
 
@@ -71,7 +71,7 @@ func Census(v Input, svc *v1.Service) v1.Census {
 }
 
 // StateOfSource returns the state of a GitSource, a Bundle or a Set, and false for other objects. The source is not
-// Healthy unless its assessment agrees: its conditions may lag, and a leader before 0.2.2 judges a revision only once.
+// Healthy unless its assessment agrees: its conditions may lag.
 func StateOfSource(v Input, o meta.Object) (state v1.SourceState, ok bool) {
 	set := o.Key().Name
 	switch o := o.(type) {

@@ -13,20 +13,19 @@ import (
 // Reasons of the assessment of a fence.
 const (
 	ReasonFencePending = "FencePending" // its node is about to enforce it
-	ReasonFenceGap     = "FenceGap"     // its node is down, runs an earlier release, or has failed to enforce it
+	ReasonFenceGap     = "FenceGap"     // its node is down, or has failed to enforce it
 	ReasonFenceLifted  = "FenceLifted"  // the end of a trial has taken it along
 )
 
 // AssessFences says whether the nodes enforce the present fence of a Service, Job or CronJob or, for the Cluster, of
 // all tasks. It is no part of AssessRollout, by which revisions fail: a rollback would not bring a node back.
 func AssessFences(v Input, o meta.Object) (worst Assessment) {
-	managersKnow := func() bool { return v1.ManagerLacking(ObjectsOf[v1.Node](&v), v1.FeatureFences) == nil }
 	workload := o
 	if o.Key().Kind == v1.ClusterKind.Name {
 		workload = nil
 	}
 	v.eachTaskOf(o, func(t *v1.Task) {
-		if a := v.assessFence(workload, t, managersKnow); a.Health > worst.Health {
+		if a := v.assessFence(workload, t); a.Health > worst.Health {
 			worst = a.Prefixed(t.Metadata.Name + " ")
 		}
 	})
@@ -58,7 +57,7 @@ func (v *Input) eachTaskOf(o meta.Object, visit func(*v1.Task)) {
 
 // assessFence compares a task with its workload, which may be nil, and with the report of its node. The message continues
 // the task's name. A task that can get around its fence is Healthy, and only gets a warning from package why.
-func (v *Input) assessFence(workload meta.Object, t *v1.Task, managersKnow func() bool) Assessment {
+func (v *Input) assessFence(workload meta.Object, t *v1.Task) Assessment {
 	n, cluster := v.NodeOf(t), Get[v1.Cluster](v, v1.ClusterName)
 	if n == nil || t.Status.Phase.Terminal() {
 		return Assessment{}
@@ -66,16 +65,11 @@ func (v *Input) assessFence(workload meta.Object, t *v1.Task, managersKnow func(
 	gap := fence.NoGap
 	if workload != nil && !fence.Own(t).Equal(fence.Due(workload, t)) {
 		gap = fence.Pending
-		if v1.Lacks(n, v1.FeatureFences) {
-			gap = fence.OldNode
-		}
 	} else if cluster != nil && (t.Status.Fence != "" || !fence.Of(&cluster.Spec, t).IsZero()) {
-		gap = fence.GapOf(&cluster.Spec, t, n, managersKnow()).Kind
+		gap = fence.GapOf(&cluster.Spec, t, n).Kind
 	}
 	node := n.Metadata.Name
 	switch {
-	case gap == fence.OldNode:
-		return assessed(Degraded, ReasonFenceGap, "lacks its fence: node %s %s", node, v1.ExplainUnsupported(n, "fences")).because(n.Key())
 	case gap != fence.Pending:
 		return Assessment{}
 	case n.Status.State == v1.NodeDown:

@@ -66,9 +66,6 @@ func (v *Input) logTargetAspects(t *v1.LogTarget) []Assessment {
 
 // assessLogTarget is never worse than Degraded, since no customer notices.
 func (v *Input) assessLogTarget(t *v1.LogTarget) (worst Assessment) {
-	if old := v1.ManagerLacking(ObjectsOf[v1.Node](v), v1.FeatureLogShipping); old != nil {
-		return assessed(Degraded, "OldRelease", "manager %s %s", old.Metadata.Name, explainNoShipping(old))
-	}
 	if t.Status.ObservedGeneration != t.Metadata.Generation {
 		return assessed(Progressing, ReasonPending, "the leader has not processed it yet")
 	}
@@ -88,8 +85,6 @@ func (v *Input) assessLogTarget(t *v1.LogTarget) (worst Assessment) {
 	}
 	return worst
 }
-
-func explainNoShipping(n *v1.Node) string { return v1.ExplainUnsupported(n, "log shipping") }
 
 // logShipperAspects has no topic, since the target reports for all of its shippers at once.
 func (v *Input) logShipperAspects(s *v1.LogShipper) []Assessment {
@@ -111,8 +106,6 @@ func (v *Input) assessSending(node *v1.Node, s *v1.LogShipper) Assessment {
 	switch {
 	case node == nil:
 		return assessed(Progressing, "NodeRemoved", "the node was removed")
-	case v1.Lacks(node, v1.FeatureLogShipping):
-		return assessed(Degraded, "OldRelease", "sends no logs: it %s", explainNoShipping(node)).because(node.Key())
 	case node.Status.State == v1.NodeDown || v1.IsOverdue(node):
 		return assessed(Degraded, ReasonNodeDown, "it is unknown whether logs are sent, since the node does not report").
 			because(node.Key())

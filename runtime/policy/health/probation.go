@@ -1,21 +1,18 @@
 package health
 
 import (
-	"cmp"
 	"time"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 )
 
-const probationUntil = "on probation until at least "
-
 // DescribeProbation words a probation, which ends at the earliest at until. That may be zero.
 func DescribeProbation(until time.Time) string {
 	if until.IsZero() {
 		return "on probation"
 	}
-	return probationUntil + until.UTC().Format(time.RFC3339)
+	return "on probation until at least " + until.UTC().Format(time.RFC3339)
 }
 
 // ProbationOf reports whether the applied revision of a set has run and can still fail, and until when at least.
@@ -25,6 +22,5 @@ func ProbationOf(set *v1.Set) (until time.Time, runs bool) {
 		return time.Time{}, false
 	}
 	c := set.Status.Conditions.Find("RolledOut")
-	until = cmp.Or(set.Status.ProbationEnd, probationEndIn(c))
-	return until, c.Status == meta.True || c.Reason == "Crashing"
+	return set.Status.ProbationEnd, c.Status == meta.True || c.Reason == "Crashing"
 }

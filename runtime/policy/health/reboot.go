@@ -19,8 +19,6 @@ const minRebootInterval = 12 * time.Hour
 func ObstacleToReboot(v Input, n *v1.Node) string {
 	report, nodes := n.Status.Reboot, ObjectsOf[v1.Node](&v)
 	switch {
-	case !v1.Supports(n, v1.FeatureReboots), v1.ManagerLacking(nodes, v1.FeatureReboots) != nil:
-		return "it or a manager counts as an earlier release"
 	case !clock.IsSet(v.Now):
 		return "the clock has not been set"
 	case n.Status.State != v1.NodeReady:

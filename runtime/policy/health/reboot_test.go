@@ -25,8 +25,6 @@ func TestObstacleToReboot(t *testing.T) {
 		"one of three is down": {3, down, "cost the majority"},
 		"one of five is down":  {5, down, ""},
 		"a standby is down":    {2, func(n *v1.Node) { n.Status.State, n.Spec.ManagerMode = v1.NodeDown, v1.ManagerStandby }, ""},
-		"an earlier release":   {3, func(n *v1.Node) { n.Status.Version = "0.2.4" }, "earlier release"},
-		"an unconfirmed one":   {3, func(n *v1.Node) { n.Status.FallbackVersion = "0.2.4" }, "earlier release"},
 		"node reboot":          {5, func(n *v1.Node) { n.Status.Reboot.State = v1.RebootRequested }, "node e reboots first"},
 		"an upgrade":           {5, func(n *v1.Node) { n.Status.UpgradeOrder.Step = v1.UpgradeTry }, "turn in an upgrade"},
 	} {

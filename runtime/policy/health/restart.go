@@ -34,7 +34,7 @@ func isBetweenCrashes(o meta.Object, a Assessment) bool {
 
 func (v *Input) wouldNotStart(o meta.Object) bool {
 	n, isNode := o.(*v1.Node)
-	return isNode && !v.isAway(n.Key()) && (n.Status.CannotRestart || saysCannotRestart(n))
+	return isNode && !v.isAway(n.Key()) && n.Status.CannotRestart
 }
 
 func holdsRestart(kind *meta.Kind, a Assessment) bool {

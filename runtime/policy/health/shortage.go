@@ -187,8 +187,8 @@ func (v *Input) LastEvent(t *v1.Task, reason string) string {
 	return ""
 }
 
-// KillWords is what follows from the spec. With a limit, the machine may have run out first.
-func KillWords(t *v1.Task) string {
+// killWords is what follows from the spec. With a limit, the machine may have run out first.
+func killWords(t *v1.Task) string {
 	if limit := t.Spec.Resources.Limits.Memory; limit > 0 {
 		return "killed for lack of memory, of which it may use " + v1.Size(limit)
 	}

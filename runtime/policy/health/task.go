@@ -161,7 +161,7 @@ func (v *Input) StillMatters(w Warning) bool {
 func (v *Input) assessUnreadyTask(svc *v1.Service, t *v1.Task) Assessment {
 	st := &t.Status
 	a := Assessment{Health: Failing, Reason: cmp.Or(st.Reason, v1.ReasonStarting), Message: DescribeProblem(t)}
-	retriesPull := st.Phase == v1.TaskPreparing && st.Reason == "" && st.Message != "" && !saysPrepared(t)
+	retriesPull := st.Phase == v1.TaskPreparing && st.Reason == "" && st.Message != ""
 	switch {
 	case st.Phase.Terminal():
 	case st.Reason == v1.ReasonPullWindow:
@@ -198,7 +198,7 @@ func DescribeDiskFault(n *v1.Node) string {
 // DescribeProblem says why a task does not serve, without the parts that change with each attempt.
 func DescribeProblem(t *v1.Task) string {
 	st := &t.Status
-	problem := withoutRestartTime(WithTrueKill(v1.TaskProblem(t), func() string { return KillWords(t) }))
+	problem := withoutRestartTime(v1.TaskProblem(t))
 	if st.Failures > 1 && st.PID != 0 && st.ExitCode != nil {
 		problem = fmt.Sprintf("exited with code %d", *st.ExitCode)
 	}
@@ -298,7 +298,6 @@ const (
 	notEnforced   = "NotEnforced"
 	unmounted     = "Unmounted"
 	serverSilent  = "ServerSilent"
-	serverBack    = "ServerBack"
 	filesReplaced = "FilesReplaced"
 	outputDropped = "OutputDropped"
 )
@@ -314,15 +313,14 @@ type Warning struct {
 
 // WarningsOf returns the present warning of a task, and then those of its node's events since it started, newest first.
 func (v *Input) WarningsOf(t *v1.Task) (out []Warning) {
-	if t.Status.Warning.Reason != "" && !keepsCrashing(t) && v.hasWarningInStatus(t) { // that is told with its restarts
+	if t.Status.Warning.Reason != "" && !keepsCrashing(t) { // that is told with its restarts
 		out = append(out, Warning{TaskWarning: t.Status.Warning})
 	}
-	events := v.EventsAbout(taskKey(t.Metadata.Name))
-	for i, e := range slices.Backward(events) {
+	for _, e := range slices.Backward(v.EventsAbout(taskKey(t.Metadata.Name))) {
 		if e.Spec.Type != v1.EventWarning || e.Spec.Source != machine || e.Status.Last.Before(t.Status.StartedAt) {
 			continue
 		}
-		if e.Spec.Reason == ReasonShimLost || isLasting(e.Spec.Reason) && (v.hasWarningInStatus(t) || isWithdrawn(e, events[i+1:])) {
+		if e.Spec.Reason == ReasonShimLost || isLasting(e.Spec.Reason) { // the status has those that last
 			continue
 		}
 		out = append(out, Warning{v1.TaskWarning{Reason: e.Spec.Reason, Message: e.Status.Message}, e.Status.Last})
@@ -348,7 +346,7 @@ func (v *Input) FullDisk(t *v1.Task) string {
 		return ""
 	}
 	for _, name := range meta.SortedKeys(t.Spec.Volumes()) {
-		if slices.Contains(n.Status.FullVolumes, name) || saysVolumeIsFull(n, name) {
+		if slices.Contains(n.Status.FullVolumes, name) {
 			return "the disk of its volume " + name + " is full"
 		}
 	}
@@ -360,7 +358,7 @@ func (v *Input) ExitWords(t *v1.Task) string {
 	st := &t.Status
 	switch {
 	case st.ExitReason == ReasonOOMKilled:
-		return cmp.Or(v.LastEvent(t, ReasonOOMKilled), "it was "+KillWords(t))
+		return cmp.Or(v.LastEvent(t, ReasonOOMKilled), "it was "+killWords(t))
 	case st.ExitReason == v1.ReasonEvicted, st.ExitReason == v1.ReasonPreempted:
 		return v.describeEviction(t)
 	case st.ExitReason == diskLimit:

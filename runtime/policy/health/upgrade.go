@@ -40,10 +40,6 @@ func (v *Input) upgradeAspects(u *v1.Upgrade) []Assessment {
 
 func (v *Input) assessUpgrade(u *v1.Upgrade) Assessment {
 	st := &u.Status
-	if n := v1.ManagerLacking(ObjectsOf[v1.Node](v), v1.FeatureSelfUpgrade); n != nil {
-		return assessed(Degraded, string(v1.UpgradeWaitRefused),
-			"manager %s cannot upgrade itself; install the package there", n.Metadata.Name)
-	}
 	switch {
 	case !IsUpgradeObserved(u):
 		return assessed(Progressing, ReasonPending, "the leader has not processed it yet")

@@ -9,7 +9,7 @@ import (
 )
 
 func (v *Input) volumeAspects(x *v1.Volume) []Assessment {
-	losses := worse(v.assessDamage(x), worse(v.assessFailover(x), v.assessLeftBehind(x)))
+	losses := worse(v.assessFailover(x), v.assessLeftBehind(x))
 	data := worse(v.assessData(x), worse(losses, v.AssessStandby(x)))
 	return []Assessment{
 		data.in(v1.TopicVolume), AssessSize(x).in(v1.TopicDisk), v.AssessBackup(x).in(v1.TopicBackup), v.assessTargetsOf(x),
@@ -47,30 +47,13 @@ func (v *Input) assessData(x *v1.Volume) Assessment {
 	return Assessment{}
 }
 
-// DataDamaged is the condition, and the reason, of a volume in whose data a node of release 0.2.3 has recently found damage.
-const DataDamaged = "DataDamaged"
-
-// assessDamage ignores the condition on a node of an earlier release, which would never clear it.
-func (v *Input) assessDamage(x *v1.Volume) Assessment {
-	c := x.Status.Conditions.Find(DataDamaged)
-	if c.Status != meta.True {
-		return Assessment{}
-	}
-	if n := Get[v1.Node](v, x.Status.Node); n == nil || v1.Lacks(n, v1.FeatureAutomaticPool) {
-		return Assessment{}
-	}
-	c.Message += "; check that file while the backups from before still exist"
-	return ofCondition(Degraded, c)
-}
-
-// VolumeFault returns why the disk of a volume cannot be written, or "". A node of an earlier release would never
-// clear the condition.
+// VolumeFault returns why the disk of a volume cannot be written, or "". It ends with the node that has reported it.
 func (v *Input) VolumeFault(x *v1.Volume) string {
 	c := x.Status.Conditions.Find(v1.ConditionDiskFault)
 	if c.Status != meta.True || c.Reason == v1.ReasonDamaged {
 		return ""
 	}
-	if n := Get[v1.Node](v, x.Status.Node); n == nil || v1.Lacks(n, v1.FeatureDiskHealth) {
+	if Get[v1.Node](v, x.Status.Node) == nil {
 		return ""
 	}
 	return c.Message

@@ -90,7 +90,7 @@ func (c *Change) WayBack() *v1.Revision {
 		return earlier
 	case rollout.Retry != nil && rollout.Template == c.Hash: // the rollback is given up
 		return earlier
-	case c.Running.RestartedAt != earlier.Spec.RestartedAt: // only an undo restores that, also by an older client
+	case c.Running.RestartedAt != earlier.Spec.RestartedAt: // only an undo restores that
 		return earlier
 	case c.runningFails() || c.cancelsUpdate():
 		return c.lastGood()
@@ -109,7 +109,6 @@ func (c *Change) changesOnlySources() bool {
 }
 
 // mayKeep reports whether a template that has served before leaves a tag alone, and nothing asks for other content.
-// Clients before 0.2.5 mark an undo only if the content differs, so this may be one.
 func (c *Change) mayKeep(image v1.Tag) bool {
 	earlier := c.earlier()
 	if earlier == nil || earlier.Status.Image.Template == "" || c.Running == nil {

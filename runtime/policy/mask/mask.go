@@ -177,9 +177,7 @@ func Change(text string) string {
 }
 
 // quotedMistake matches what the schema of a declared kind says about a value, if that quotes the value.
-// The last form is that of 0.2.4, whose messages may still be stored.
-var quotedMistake = meta.Pattern(`(\bspec[.\[][^:\n]*: )` +
-	`(?:'|is [-+.e\d]+; it must be |(?:exclusiveM|multipleOf)\w*: got ).*`)
+var quotedMistake = meta.Pattern(`(\bspec[.\[][^:\n]*: )(?:'|is [-+.e\d]+; it must be |` + storedMistake + `).*`)
 
 // Rejected hides the values that a schema has refused.
 func Rejected(text string) string {

@@ -23,8 +23,7 @@ func Complete(stored, manifest meta.Object) {
 	}
 }
 
-// complete replaces the defaults of a workload that reach beyond its project. The result is in the spec, so it also
-// holds on nodes of earlier releases.
+// complete replaces the defaults of a workload that reach beyond its project.
 func complete(o meta.Object, project string) {
 	t := v1.TemplateOf(o)
 	if t == nil {

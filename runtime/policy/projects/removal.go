@@ -88,5 +88,5 @@ func (r Removal) IsDirectory(volume string, recorded composename.Origin) bool {
 	case written != nil:
 		return composename.OriginOf(written).IsDirectory()
 	}
-	return recorded.Source == "" && mayBeDirectory(volume, r.Stack)
+	return recorded.Source == "" && composename.MayBeDirectory(volume, r.Stack)
 }

@@ -20,7 +20,7 @@ func IsInAny(o meta.Object, projects []string) bool {
 	return slices.ContainsFunc(projects, func(p string) bool { return isIn(o, p) })
 }
 
-// isIn goes by what release 0.2.5 went by, too, unless a limited user could have written that.
+// isIn goes by the manifest set and the Compose project, too, unless a limited user could have written that.
 func isIn(o meta.Object, project string) bool {
 	if Recorded(o) == project || o.Meta().Labels[v1.SetLabel] == project {
 		return true

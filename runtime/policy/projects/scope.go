@@ -49,13 +49,6 @@ func (s Scope) isGone(k meta.Key) bool {
 // OwnsKey is Owns for an object of IndexedKinds.
 func (s Scope) OwnsKey(k meta.Key) bool { return s.Owns(s.objects[k]) }
 
-// OlderManager returns a manager that would not keep the boundary as the leader, or nil.
-func (x *Index) OlderManager() *v1.Node {
-	nodes := all[*v1.Node](x)
-	slices.SortFunc(nodes, func(a, b *v1.Node) int { return strings.Compare(a.Metadata.Name, b.Metadata.Name) })
-	return v1.ManagerLacking(nodes, v1.FeatureProjects)
-}
-
 // Settings returns the ceiling and the grants of a project.
 func (x *Index) Settings(project string) *v1.ProjectSpec {
 	if p, ok := x.objects[key(v1.ProjectKind, project)].(*v1.Project); ok {

@@ -54,7 +54,7 @@ func Set(v *v1.Volume, annotation, text string) {
 	v.Metadata.Annotate(annotation, text)
 }
 
-// Decode is the inverse of Encode. Data from an earlier release has no records.
+// Decode is the inverse of Encode. Data need not have records.
 func Decode(text string) (r Records) {
 	if json.Unmarshal([]byte(text), &r) != nil {
 		return Records{}

@@ -3,13 +3,11 @@ package rollouts
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 )
@@ -62,9 +60,6 @@ func (r Gateways) Pull(ctx context.Context, image string, pullOn func(node strin
 		digest, err := pullOn(node)
 		if err == nil || ctx.Err() != nil {
 			return digest, err
-		}
-		if errors.Is(err, rpc.ErrNotServed) {
-			err = errors.New("it runs a release before 0.2.1")
 		}
 		cause, _, _ := strings.Cut(err.Error(), "\n")
 		causes = append(causes, fmt.Sprintf("node %s: %s", node, cause))

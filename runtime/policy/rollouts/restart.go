@@ -1,7 +1,6 @@
 package rollouts
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strconv"
@@ -20,34 +19,15 @@ func RestartSpec(svc *v1.Service, now time.Time) {
 	svc.Metadata.Annotate(v1.AnnotationRestartedAt, now.UTC().Format(time.RFC3339Nano))
 }
 
-// OldReleaseError refuses to restart the revision that runs after a rollback.
-type OldReleaseError struct {
-	Service meta.Key
-	Node    string
-}
-
-func (e *OldReleaseError) Error() string {
-	return fmt.Sprintf("%s was rolled back, and manager %s runs a release that would start the rejected revision",
-		refName(e.Service), e.Node)
-}
-
 // Restart changes a service so that what it runs is restarted. The note says so if that is not what its spec says.
-// It reads only nodes from s.
-func Restart(ctx context.Context, s store.Store, svc *v1.Service, now time.Time) (note string, err error) {
+func Restart(svc *v1.Service, now time.Time) (note string) {
 	r := manifest.RollbackOf(svc)
 	if r == nil {
 		RestartSpec(svc, now)
-		return "", nil
-	}
-	nodes, err := manifest.ListKinds(ctx, s, v1.NodeKind.Name)
-	if err != nil {
-		return "", err
-	}
-	if old := v1.ManagerLacking(only[*v1.Node](nodes), v1.FeatureRollbackPolicy); old != nil {
-		return "", &OldReleaseError{Service: svc.Key(), Node: old.Metadata.Name}
+		return ""
 	}
 	svc.Metadata.Annotate(v1.AnnotationRestartedTasks, fmt.Sprintf("%s %d", r.Name(), svc.Status.Count))
-	return fmt.Sprintf("%s was rolled back, and stays on revision %d with the same image", refName(svc.Key()), r.To), nil
+	return fmt.Sprintf("%s was rolled back, and stays on revision %d with the same image", refName(svc.Key()), r.To)
 }
 
 // only returns the objects of one kind.

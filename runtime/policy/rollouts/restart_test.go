@@ -37,9 +37,7 @@ func TestRestartAfterTheRollbackOfARestart(t *testing.T) {
 	web.Status.Rollout = &v1.Rollout{Phase: v1.RolledBack, Template: v1.TemplateHash(web), Revision: 2, To: 1}
 	web.Status.Count = 2
 	restarted := meta.CloneOf(web)
-	if _, err := Restart(t.Context(), memstore.New(), restarted, noon); err != nil {
-		t.Fatal(err)
-	}
+	Restart(restarted, noon)
 	j := NewJudge([]meta.Key{web.Key()}, func() time.Time { return noon.Add(time.Hour) }, nil)
 	j.ExpectRestart(web, restarted)
 	task.Metadata.Name, task.Spec.TemplateHash = "web-1-3", web.Status.Image.Template

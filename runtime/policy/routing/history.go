@@ -174,7 +174,7 @@ func rulesTo(service string, ingresses []*v1.Ingress) (rules []v1.IngressRule) {
 	byRoute := map[string]v1.IngressRule{}
 	for _, ing := range ingresses {
 		for _, r := range ing.Spec.Rules {
-			if r.BareService() == service {
+			if r.Service == service {
 				byRoute[r.Route()] = v1.IngressRule{Host: r.Host, Path: r.Path, PathType: r.PathType,
 					Allow: r.Allow, BasicAuth: r.BasicAuth, ForwardAuth: r.ForwardAuth}
 			}

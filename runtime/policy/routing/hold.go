@@ -25,7 +25,6 @@ func Hold(all []*v1.Ingress, service func(name string) *v1.Service) (served []*v
 	byService := map[string][]*v1.Ingress{}
 	for _, ing := range all {
 		for _, name := range ing.Spec.Services() {
-			name = v1.IngressRule{Service: name}.BareService()
 			byService[name] = append(byService[name], ing)
 		}
 	}
@@ -50,11 +49,11 @@ func hold(served []*v1.Ingress, service string, earlier []v1.IngressRule) (held 
 		objects[ing.Key()] = ing
 	}
 	for _, route := range tableOf(earlier).Compare(Of(objects)) {
-		if route.After.BareService() != service || !route.isWeakened() {
+		if route.After.Service != service || !route.isWeakened() {
 			continue
 		}
 		// A rule for a part of its paths leaves the others as they are. One for another host would take all of that.
-		rule := route.After.Unmarked()
+		rule := route.After.IngressRule
 		rule.Path, rule.PathType = cmp.Or(route.requests.Path, "/"), route.requests.PathType
 		at := slices.IndexFunc(served, func(ing *v1.Ingress) bool { return ing.Key() == route.After.Ingress })
 		ing := *served[at]

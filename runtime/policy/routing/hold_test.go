@@ -71,19 +71,13 @@ func TestHold(t *testing.T) {
 	} {
 		web := meta.New[v1.Service]("web")
 		web.Metadata.Annotate(Annotation, History{{Rules: rulesTo("web", ingress(c.earlier))}}.String())
-		for _, isMarked := range []bool{false, true} { // as workers get it
-			now := ingress(c.now)
-			if isMarked {
-				now[0].Spec, _ = v1.IngressForNodes(now[0])
-			}
-			served, _ := Hold(now, func(name string) *v1.Service { return map[string]*v1.Service{"web": web}[name] })
-			var got []string
-			for _, r := range served[0].Spec.Rules {
-				got = append(got, textOf(r))
-			}
-			if strings.Join(got, ", ") != c.want {
-				t.Errorf("%s: serves %q, want %q", name, got, c.want)
-			}
+		served, _ := Hold(ingress(c.now), func(name string) *v1.Service { return map[string]*v1.Service{"web": web}[name] })
+		var got []string
+		for _, r := range served[0].Spec.Rules {
+			got = append(got, textOf(r))
+		}
+		if strings.Join(got, ", ") != c.want {
+			t.Errorf("%s: serves %q, want %q", name, got, c.want)
 		}
 	}
 }

@@ -6,7 +6,6 @@ package usage
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -61,9 +60,6 @@ func Ask(ctx context.Context, from Source, nodes []string, r *rpc.HistoryRequest
 
 // Failure returns Err with the name of the node.
 func (a Answer) Failure() error {
-	if errors.Is(a.Err, rpc.ErrNotServed) {
-		return fmt.Errorf("node %s, or the manager on the way, runs an earlier release; its history is %w", a.Node, rpc.ErrNotServed)
-	}
 	return fmt.Errorf("the history of node %s is missing: %w", a.Node, a.Err)
 }
 

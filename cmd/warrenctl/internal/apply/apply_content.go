@@ -23,17 +23,11 @@ type contentChange struct {
 	image  v1.Tag
 	before string
 	choice imagechoice.Choice // without a digest if the registry decides, and has not answered
-	// oldManager is a manager that would ask the registry as the leader, although this release does not.
-	oldManager string
 }
 
 func (c contentChange) String() string {
-	mayChange := fmt.Sprintf("%s may change from %.19s because ", imagechoice.TagOf(c.image), c.before)
-	switch {
-	case c.oldManager != "":
-		return mayChange + "manager " + c.oldManager + " counts as an earlier release, which resolves the tag at each edit"
-	case c.choice.Digest == "":
-		return mayChange + "the tag is resolved again"
+	if c.choice.Digest == "" {
+		return fmt.Sprintf("%s may change from %.19s because the tag is resolved again", imagechoice.TagOf(c.image), c.before)
 	}
 	return c.choice.Describe(c.image, c.before)
 }
@@ -75,20 +69,15 @@ func (a *appliedImages) newContent(ctx context.Context, plan manifest.Plan, rest
 
 func (a *appliedImages) contentOf(ctx context.Context, was, svc *v1.Service, resolve func(v1.Tag) string) (changes []contentChange) {
 	change := a.changeOf(ctx, was, svc)
-	old := v1.ManagerLacking(resource.All[*v1.Node](a.state), v1.FeatureImageChanges)
 	for _, image := range imagechoice.ImagesOf(&svc.Spec.TaskTemplate) {
 		c := contentChange{image: image, before: change.Before(image), choice: change.Choose(image)}
 		if c.before == "" {
 			continue
 		}
 		prefersCache := v1.PullPolicyOf(&svc.Metadata, image.Container).PrefersCache()
-		hasComposeDefault := prefersCache && svc.Metadata.Annotations[v1.PullPolicyKey(image.Container)] == ""
-		staysByPolicy := c.choice.Digest == c.before && change.Inherited(image).Digest == "" && change.Imported(image) == ""
 		switch {
 		case image.Container == "" && slices.Contains(a.pinned, svc.Key()):
 			c.choice.Cause = "that is its newest build or import"
-		case old != nil && hasComposeDefault && staysByPolicy:
-			c.oldManager, c.choice = old.Metadata.Name, imagechoice.Choice{Digest: resolve(image)}
 		case c.choice.Digest == "" && !prefersCache:
 			c.choice.Digest = resolve(image)
 		}
@@ -123,7 +112,7 @@ func (a *appliedImages) changeOf(ctx context.Context, was, svc *v1.Service) *ima
 // readState reads what the choice of content depends on. Without it the choice knows less, and no apply fails for that.
 func (a *appliedImages) readState(ctx context.Context) {
 	if a.state == nil {
-		a.state, _, _ = a.s.Only(v1.RevisionKind.Name, v1.TaskKind.Name, v1.NodeKind.Name).List(ctx)
+		a.state, _, _ = a.s.Only(v1.RevisionKind.Name, v1.TaskKind.Name).List(ctx)
 	}
 }
 
@@ -149,7 +138,7 @@ func (all contentChanges) noteResults(p *ctl.Program, ctx context.Context, s *cl
 		svc := o.(*v1.Service)
 		for _, tag := range svc.Spec.Tags() {
 			before, now := svc.Status.Image.Before.Digest(tag.Image), svc.Status.Image.DigestOfTag(tag)
-			isKnown := slices.ContainsFunc(announced, func(c contentChange) bool { return c.choice.Digest == now && c.oldManager == "" })
+			isKnown := slices.ContainsFunc(announced, func(c contentChange) bool { return c.choice.Digest == now })
 			if before != "" && now != "" && now != before && !isKnown && manifest.RollbackOf(svc) == nil {
 				p.Note("%s: %s has changed from %.19s to %.19s", ctl.RefName(step.Key.Kind, step.Key.Name), imagechoice.TagOf(tag), before, now)
 			}

@@ -43,7 +43,7 @@ type appliedImages struct {
 	registry *image.RegistryClient // once it was needed
 }
 
-// readTags finds no records on a worker, and on a manager of release 0.1.
+// readTags finds no records on a worker.
 func readTags(ctx context.Context, s *client.Store) *rollouts.Tags {
 	tags, _ := rollouts.ReadTags(ctx, s.Only(v1.ImageCopyKind.Name))
 	return tags

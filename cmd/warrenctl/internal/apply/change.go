@@ -68,7 +68,7 @@ func makeChange(p *ctl.Program, c *cli.Context, m mode) (x *change, err error) {
 		x.maskAsStored()
 	}
 	if x.mayWrite() {
-		if err := x.refuse(write.CheckRelease(c.Context, x.s, x.objects)); err != nil {
+		if err := x.refuse(write.CheckRelease(c.Context, x.s, x.objects...)); err != nil {
 			return nil, err
 		}
 	}

@@ -224,7 +224,7 @@ func strategyLines(svc *v1.Service, tasks []*v1.Task, there []meta.Object) [][2]
 		const how = "Canary: a new revision goes in steps, and waits to be promoted at a step without a pause; " +
 			"one that has run before skips them"
 		return [][2]string{{"replaces at most", names + ctl.When(hasGap, ", "+stopsFirstOrder)}, {"strategy", how}}
-	case strategy == v1.Rolling && hasGap: // a leader of 0.2 leaves no gap, and keeps to BlueGreen
+	case strategy == v1.Rolling && hasGap:
 		return replacementLines(tasks, func(t *v1.Task) string { return orderOf(svc, t, true, there) })
 	}
 	return [][2]string{{"replaces at most", names}, {"strategy", "BlueGreen: connections switch to all new tasks at once"}}
@@ -265,21 +265,13 @@ func stopsFirst(s *v1.Service, t *v1.Task, updated bool, there []meta.Object) bo
 	if updated && s.Spec.EffectiveUpdate().Order == v1.StopFirst {
 		return true
 	}
-	cause := v1.WhyStopsFirst(s, t, &s.Spec.TaskTemplate)
-	apart := cause != "" && (cause != v1.StopUnlessListening || !updated) // in a move, its node is not asked
-	for _, o := range there {
-		switch x := o.(type) {
-		case *v1.Volume:
-			if writes, _ := t.Spec.MountsVolume(x.Metadata.Name); writes && x.Spec.Access == v1.SingleWriter {
-				return true
-			}
-		case *v1.Node: // as the leader, a manager of an earlier release lets writers overlap
-			if x.Status.Role == v1.RoleManager && v1.Lacks(x, v1.FeatureWriterGuard) {
-				apart = false
-			}
+	for _, v := range resource.All[*v1.Volume](there) {
+		if writes, _ := t.Spec.MountsVolume(v.Metadata.Name); writes && v.Spec.Access == v1.SingleWriter {
+			return true
 		}
 	}
-	return apart
+	cause := v1.WhyStopsFirst(s, t, &s.Spec.TaskTemplate)
+	return cause != "" && (cause != v1.StopUnlessListening || !updated) // in a move, its node is not asked
 }
 
 // tasksUsing returns the tasks that were created with the current content of a Secret or Config, if that changes.

@@ -58,9 +58,6 @@ func createCredential(p *ctl.Program, c *cli.Context) error {
 		return err
 	}
 	issued, err := s.Membership.CreateToken(c.Context, params)
-	if ctl.PredatesCredentials(err) {
-		return ctl.WithHint(errors.New("this manager is too old for credentials"), "warrenctl help upgrade")
-	}
 	if err != nil {
 		return err
 	}

@@ -32,15 +32,7 @@ func platformsFor(b compose.Build, services []*v1.Service, nodes []*v1.Node) (pl
 			"warrenctl get nodes -o wide")
 	}
 	slices.Sort(platforms)
-	platforms = slices.Compact(platforms)
-	for _, n := range nodes { // projects came with the same release
-		isForeign := func(platform string) bool { return !slices.Contains(n.Status.RunnablePlatforms(), platform) }
-		if i := slices.IndexFunc(platforms, isForeign); i >= 0 && v1.ManagerLacking([]*v1.Node{n}, v1.FeatureProjects) != nil {
-			return nil, fmt.Errorf("cannot build %s for %s: manager %s runs a release before 0.2.6, which imports only its own platform",
-				b.Image, platforms[i], n.Metadata.Name)
-		}
-	}
-	return platforms, nil
+	return slices.Compact(platforms), nil
 }
 
 // Uses reports whether a service runs the image of a build.

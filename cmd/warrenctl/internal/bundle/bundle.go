@@ -197,7 +197,7 @@ func bundleContents(ctx context.Context, b *bundle.Reader) (rows [][]string, err
 		rows = append(rows, []string{"omitted", ctl.Plural(len(b.There), "layer") + " that the site has"})
 	}
 	if len(b.Deltas) > 0 {
-		rows = append(rows, []string{"deltas", "for " + ctl.Plural(len(b.Deltas), "layer") + "; the site needs release 0.2.5 or later"})
+		rows = append(rows, []string{"deltas", "for " + ctl.Plural(len(b.Deltas), "layer")})
 	}
 	return rows, nil
 }

@@ -47,7 +47,7 @@ func (x *bundleBuilder) addFiles(c *cli.Context) error {
 	return nil
 }
 
-// addManifests adds Warren's manifests as release 0.2 takes them, with their paths relative to the arguments.
+// addManifests adds Warren's manifests as they are, with their paths relative to the arguments.
 func (x *bundleBuilder) addManifests(sources []string, read *loader.Result) error {
 	added := map[string]string{}
 	for _, file := range slices.Concat(read.Manifests, read.Others) { // the others are blank, which the site may object to

@@ -19,6 +19,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"github.com/urfave/cli/v2"
 
+	"warren.io/warren/apis/meta"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/runtime/bundle"
@@ -61,7 +62,7 @@ func ReleaseCommand(p *ctl.Program) *cli.Command {
 }
 
 func createRelease(p *ctl.Program, c *cli.Context) error {
-	const example = "warrenctl release create bin/warren --version 0.2.3 --built 2026-11-01T12:00:00Z"
+	const example = "warrenctl release create bin/warren --version " + meta.Release + " --built 2026-11-01T12:00:00Z"
 	if !c.Args().Present() {
 		return ctl.WithHint(ctl.Usagef("missing program"), example)
 	}

@@ -119,8 +119,6 @@ func setNodeRoles(p *ctl.Program, c *cli.Context) error {
 		case role == v1.RoleManager && n.Status.Address == "":
 			return "", ctl.WithHint(fmt.Errorf("node %q: %w: it has no address for the other managers", n.Metadata.Name, store.ErrForbidden),
 				"warren run --listen HOST:PORT on that node, once")
-		case mode != "" && v1.Lacks(n, v1.FeatureWitness):
-			return "", ctl.WithHint(fmt.Errorf("node %q runs an earlier release", n.Metadata.Name), "warrenctl help upgrade")
 		case role == v1.RoleManager && mode != n.Spec.ManagerMode:
 			n.Spec.ManagerMode = cmp.Or(mode, v1.ManagerFull)
 		}

@@ -91,13 +91,8 @@ func replaceUnlockKey(p *ctl.Program, c *cli.Context, s *client.Store) error {
 
 // replaceStoredUnlockKey replaces the key of managers that start unattended. Nobody needs to see it.
 func replaceStoredUnlockKey(p *ctl.Program, c *cli.Context, s *client.Store) error {
-	key := encryption.NewUnlockKey()
-	now, err := s.Membership.Lock(c.Context, &client.LockParams{Key: key})
-	if err != nil {
+	if _, err := s.Membership.Lock(c.Context, &client.LockParams{Key: encryption.NewUnlockKey()}); err != nil {
 		return err
-	}
-	if now.Key != key { // releases up to 0.2.3 ignore the request
-		return ctl.WithHint(errors.New("this manager is too old to replace the key without autolock"), "warrenctl help upgrade")
 	}
 	if !c.Bool("quiet") {
 		p.Note("replaced the unlock key on the disks of the managers, and the data key")

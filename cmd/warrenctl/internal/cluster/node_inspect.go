@@ -57,18 +57,6 @@ func nodeNamed(p *ctl.Program, c *cli.Context) (remoteNode, error) {
 	return remoteNode{s.NodeOperations(), keys[0].Name}, nil
 }
 
-// explain tells a manager that does not know a call from one that says so of the node.
-func (n remoteNode) explain(ctx context.Context, err error) error {
-	if !errors.Is(err, rpc.ErrNotServed) {
-		return err
-	}
-	if _, own := n.Process(ctx, &rpc.NodeProcessRequest{}); !errors.Is(own, rpc.ErrNotServed) {
-		return err
-	}
-	return ctl.WithHint(errors.New("the node that you are connected to is too old for this command"),
-		"another manager with --server, or warrenctl help upgrade")
-}
-
 // isAway reports whether an error may pass when a node or the manager in between has started again.
 func isAway(err error) bool {
 	return errors.Is(err, client.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded) ||
@@ -86,7 +74,7 @@ func checkNode(p *ctl.Program, c *cli.Context) error {
 	}
 	report, err := n.Check(c.Context, &rpc.NodeCheckRequest{Node: n.name})
 	if err != nil {
-		return n.explain(c.Context, err)
+		return err
 	}
 	if format == "json" {
 		p.Printf("%s", report.GetJson())
@@ -132,7 +120,7 @@ func printNodeLog(p *ctl.Program, c *cli.Context) error {
 			return printLogLines(p, m)
 		})
 		if !q.Follow || !isAway(err) || c.Context.Err() != nil {
-			return n.explain(c.Context, err)
+			return err
 		}
 		if cursor != "" {
 			p.Note("lost the connection to node/%s; waiting for it", n.name)

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -64,7 +63,7 @@ func (d departure) run(p *ctl.Program, c *cli.Context) error {
 	}
 	before, err := n.Process(c.Context, &rpc.NodeProcessRequest{Node: n.name})
 	if err != nil {
-		return n.explain(c.Context, err)
+		return err
 	}
 	w := &returnWatcher{departure: d, p: p, node: n, before: before, state: "it has not stopped yet",
 		order: &rpc.NodeRestartRequest{Node: n.name, Id: d.id(before), Force: c.Bool("force"), DryRun: c.Bool("dry-run")}}
@@ -122,8 +121,7 @@ func (w *returnWatcher) wait(ctx context.Context) error {
 		if err := ctl.Sleep(ctx, reconnectInterval); err != nil {
 			return err
 		}
-		// While a manager is away, the client may fail over to an older one.
-		if err := w.look(ctx); err != nil && !isAway(err) && !errors.Is(err, rpc.ErrNotServed) {
+		if err := w.look(ctx); err != nil && !isAway(err) {
 			return err
 		}
 		switch {

@@ -9,7 +9,6 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/relaylogin"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/pki"
-	"warren.io/warren/runtime/store"
 )
 
 // CredentialVariable holds the credential of a program. There is no flag, which other users of a machine could read.
@@ -91,8 +90,6 @@ func (p *Program) credentialHint(err error) string {
 	case !p.usesCredential:
 	case errors.Is(err, client.ErrCertificate):
 		return "a manager of the credential's cluster; after warrenctl cluster rotate-ca, a new credential"
-	case errors.Is(err, store.ErrForbidden) && PredatesCredentials(err):
-		return "another manager: this one is too old for credentials; see warrenctl help upgrade"
 	case client.IsRevoked(err):
 		return "a new credential from an administrator: this one was revoked at the relay, or the site was removed"
 	}

@@ -63,7 +63,7 @@ func Load(p *Program, c *cli.Context) (*loader.Result, error) {
 	return load(p, c, nil)
 }
 
-// LoadToApply is Load, but keeps what the cluster has as release 0.2.1 misread it.
+// LoadToApply is Load, but compares the files with what the cluster has.
 func LoadToApply(p *Program, c *cli.Context) (*loader.Result, error) {
 	return load(p, c, func() (store.Store, error) { return p.Client(c) })
 }

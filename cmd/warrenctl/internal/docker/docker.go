@@ -21,7 +21,6 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"warren.io/warren/apis/rpc"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/runtime/client"
 )
@@ -112,9 +111,6 @@ func dial(ctx context.Context, s *client.Store) (net.Conn, error) {
 	conn, err := s.DialDocker(ctx)
 	if errors.Is(err, client.ErrUnavailable) { // the manager may have just gone, and the client now prefers another
 		conn, err = s.DialDocker(ctx)
-	}
-	if errors.Is(err, rpc.ErrNotServed) {
-		err = ctl.WithHint(errors.New("this manager runs a release before 0.2.6, which has no Docker socket"), "warrenctl help upgrade")
 	}
 	return conn, err
 }

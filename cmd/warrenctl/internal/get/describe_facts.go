@@ -85,7 +85,7 @@ func (d describer) event(e *v1.Event) [][2]string {
 }
 
 func (d describer) volume(v *v1.Volume) [][2]string {
-	own, in := volume.Facts(v, d.related), d.input(v)
+	own, in := volume.Facts(v), d.input(v)
 	lines := slices.Concat(own[:1], volume.UseFacts(v, d.related), own[1:], volume.StandbyFacts(v, d.p.Now()),
 		[][2]string{{"moves", volume.MoveStatus(v)}})
 	for _, s := range health.BackupSeriesOf(in, v) {

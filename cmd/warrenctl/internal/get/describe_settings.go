@@ -19,16 +19,12 @@ func printSettings(p *ctl.Program, n *v1.Node, related []meta.Object) {
 	if cluster := resource.Find[*v1.Cluster](related, v1.ClusterName); cluster != nil {
 		declared = nodesettings.Shown(nodesettings.Declared(cluster.Spec.NodeSettings, n))
 	}
-	nodes := resource.All[*v1.Node](resource.OfKind(v1.NodeKind, related))
-	managersKnow := v1.ManagerLacking(nodes, v1.FeatureNodeSettings) == nil
-
+	hasReported := n.Status.Version != ""
 	status, t := n.Status.Settings, printer.Table{{"SETTING", "VALUE", "FROM"}}
 	for _, byDefault := range nodesettings.Defaults() {
 		name := byDefault.Name
 		inForce := settingsNamed(name, status.Values)
-		// Otherwise a value that is missing need not be the default.
-		reports := managersKnow && v1.Supports(n, nodesettings.FeatureOf(name))
-		if len(inForce) == 0 && reports {
+		if len(inForce) == 0 && hasReported {
 			inForce = append(inForce, byDefault)
 		}
 		for _, v := range inForce {

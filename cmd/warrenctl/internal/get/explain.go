@@ -75,7 +75,8 @@ func unknownFieldError(name string, f *meta.Field, part string) error {
 
 func printField(p *ctl.Program, name string, f *meta.Field, recursive bool) {
 	p.Printf("%s\n", name)
-	printer.Facts(p, "  ", [][2]string{{"type", f.Type}, {"default", f.EffectiveDefault()}, {"needed", requiredText(f)}, {"since", f.Since}}...)
+	printer.Facts(p, "  ", [][2]string{{"type", f.Type}, {"default", f.EffectiveDefault()}, {"needed", requiredText(f)},
+		{"since", ctl.When(f.Since == meta.Release, f.Since)}}...)
 	if f.Doc != "" {
 		p.Printf("\n%s", wrapText(f.Doc, "  "))
 	}

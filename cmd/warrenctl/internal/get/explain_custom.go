@@ -17,7 +17,7 @@ func declaredOutline(d *v1.CustomResourceDefinition) *meta.Field {
 	spec := root.Field("spec")
 	*spec = *schemaField("spec", d.Spec.Schema.Map())
 	spec.Required = slices.ContainsFunc(spec.Fields, func(f *meta.Field) bool { return f.Required })
-	root.Doc, root.Since = spec.Doc, ""
+	root.Doc = spec.Doc
 	root.Field("apiVersion").Doc = "apiVersion is " + meta.CustomAPIVersion + "."
 	root.Field("apiVersion").Default = meta.CustomAPIVersion
 	root.Field("kind").Default = d.Spec.KindName

@@ -86,9 +86,6 @@ func runWhy(p *ctl.Program, c *cli.Context, keys []meta.Key) error {
 			continue
 		case err != nil:
 			return fmt.Errorf("why %s: %w", ctl.RefName(key.Kind, key.Name), err)
-		case len(lines) > 0 && lines[0] == "":
-			return ctl.WithHint(fmt.Errorf("the leader runs an older release, which cannot explain a %s", strings.ToLower(key.Kind)),
-				"warrenctl describe %s", ctl.RefName(key.Kind, key.Name))
 		case i > 0:
 			p.Printf("\n")
 		}

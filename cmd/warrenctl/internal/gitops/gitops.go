@@ -69,13 +69,7 @@ func gitopsSync(p *ctl.Program, c *cli.Context) error {
 	if c.Bool("force") {
 		at += v1.SyncForce
 	}
-	retryAt := ""
-	if c.Bool("retry") {
-		retryAt = at
-		if err := checkCanRetry(p, c); err != nil {
-			return err
-		}
-	}
+	retryAt := ctl.When(c.Bool("retry"), at)
 	before := map[string]string{} // the previous requests
 	err := changeSources(p, c, func(s *v1.GitSource) (string, error) {
 		if v1.IsSuspended(s) {
@@ -101,19 +95,6 @@ func gitopsSync(p *ctl.Program, c *cli.Context) error {
 		return &resource.Deployment{Source: key, Requested: requested, Proven: c.Bool("proven")}
 	})
 	return resource.AwaitDeployments(p, c.Context, s, ctl.TimeoutOf(c), all...)
-}
-
-// checkCanRetry fails if a manager would ignore --retry.
-func checkCanRetry(p *ctl.Program, c *cli.Context) error {
-	s, err := p.Client(c)
-	if err != nil {
-		return err
-	}
-	nodes, _, err := s.Only(v1.NodeKind.Name).List(c.Context)
-	if n := v1.ManagerLacking(resource.All[*v1.Node](nodes), v1.FeatureUndoSteps); n != nil {
-		return fmt.Errorf("--retry: manager %s runs a release without it; run gitops sync twice instead", n.Metadata.Name)
-	}
-	return err
 }
 
 // parseSources returns the repositories in the arguments.

@@ -2,7 +2,6 @@ package image
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,7 +9,6 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
@@ -62,20 +60,17 @@ func newImageCopies(p *ctl.Program, ctx context.Context, s *client.Store, o host
 const copiesPerNode = 2
 
 // begin copies the images of an archive, while the next one may be imported.
-func (c *imageCopies) begin(archive string, images []host.Image) error {
+func (c *imageCopies) begin(images []host.Image) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.lines.Clear()
-	if err := printImported(c.p, images, c.options); err != nil {
-		return err
-	}
+	printImported(c.p, images, c.options)
 	if len(c.others) > 0 {
-		c.work.Go(func() { c.copyToAll(archive, images) })
+		c.work.Go(func() { c.copyToAll(images) })
 	}
-	return nil
 }
 
-func (c *imageCopies) copyToAll(archive string, images []host.Image) {
+func (c *imageCopies) copyToAll(images []host.Image) {
 	c.awaitReport(images)
 	ended := make(chan bool)
 	have, running := 1, 0
@@ -83,7 +78,7 @@ func (c *imageCopies) copyToAll(archive string, images []host.Image) {
 		for ; next < len(c.others) && running < min(copiesPerNode*have, nodesAtOnce); next++ {
 			n := c.others[next]
 			running++
-			go func() { ended <- c.copy(n, archive, images) }()
+			go func() { ended <- c.copy(n, images) }()
 		}
 		if <-ended {
 			have++
@@ -106,20 +101,15 @@ func (c *imageCopies) awaitReport(images []host.Image) {
 }
 
 // copy brings images to a node, and reports whether it has them all.
-func (c *imageCopies) copy(n host.NodeImages, archive string, images []host.Image) bool {
-	ctx, imported := client.WithNode(c.ctx, n.Node), false
+func (c *imageCopies) copy(n host.NodeImages, images []host.Image) bool {
+	ctx := client.WithNode(c.ctx, n.Node)
 	for _, i := range images {
 		err := n.Err
-		if err == nil && !imported {
+		if err == nil {
 			_, err = c.s.Host.PullImage(ctx, host.PullRequest{Image: i.Name, Digest: i.Digest}, func(u host.Pull) error {
 				c.show(n.Node, i.Name+" "+PullStatus(u))
 				return nil
 			})
-		}
-		if errors.Is(err, rpc.ErrNotServed) && archive != ctl.Stdio { // it is of an earlier release
-			c.show(n.Node, "importing "+archive)
-			_, err = importArchive(&ctl.Program{Now: c.p.Now}, ctx, c.s, archive, host.ImportOptions{Name: c.options.Name})
-			imported = err == nil
 		}
 		if err == nil && c.options.Pin {
 			err = c.s.Host.PinImage(ctx, i.Name, true)

@@ -56,13 +56,10 @@ func Find(p *ctl.Program, ctx context.Context, s *client.Store, words []string) 
 // imageNodes returns the nodes to ask for images, and the services and tasks that may need some. If nobody can say which nodes there are, it returns the
 // connected one.
 func imageNodes(ctx context.Context, s *client.Store) (nodes []host.NodeImages, objects []meta.Object, err error) {
-	all, _, err := s.Only(v1.NodeKind.Name, v1.ServiceKind.Name, v1.TaskKind.Name).List(ctx)
+	all, _, err := s.Only(v1.NodeKind.Name, v1.ServiceKind.Name, v1.TaskKind.Name, v1.JobKind.Name, v1.CronJobKind.Name).
+		List(ctx)
 	if err != nil && !errors.Is(err, store.ErrUnavailable) {
 		return nil, nil, err
-	}
-	if err == nil {
-		jobs, _, _ := s.Only(v1.JobKind.Name, v1.CronJobKind.Name).List(ctx) // a manager of 0.2 does not know the kinds
-		all = append(all, jobs...)
 	}
 	nodes = host.ImageNodes(all)
 	if len(nodes) == 0 {

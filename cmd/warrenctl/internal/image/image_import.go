@@ -34,7 +34,7 @@ func importImages(p *ctl.Program, c *cli.Context, s *client.Store) error {
 	}
 	o := host.ImportOptions{Pin: c.Bool("pin"), Name: c.String("name")}
 	if !c.Bool("all") {
-		return importArchives(p, c, s, o, func(_ string, images []host.Image) error { return printImported(p, images, o) })
+		return importArchives(p, c, s, o, func(images []host.Image) { printImported(p, images, o) })
 	}
 	others, err := newImageCopies(p, c.Context, s, o)
 	if err != nil {
@@ -46,7 +46,7 @@ func importImages(p *ctl.Program, c *cli.Context, s *client.Store) error {
 
 // importArchives imports all archives in the arguments on one node, and calls done after each.
 func importArchives(p *ctl.Program, c *cli.Context, s *client.Store, o host.ImportOptions,
-	done func(archive string, images []host.Image) error) error {
+	done func([]host.Image)) error {
 	earlier, err := OpenEarlier(p, c)
 	if err != nil {
 		return err
@@ -57,9 +57,7 @@ func importArchives(p *ctl.Program, c *cli.Context, s *client.Store, o host.Impo
 		if err != nil {
 			return err
 		}
-		if err := done(name, images); err != nil {
-			return err
-		}
+		done(images)
 	}
 	return nil
 }
@@ -76,14 +74,17 @@ func Import(p *ctl.Program, c *cli.Context, s *client.Store, archive, name strin
 	if err != nil {
 		return err
 	}
-	return printImported(p, images, o)
+	printImported(p, images, o)
+	return nil
 }
 
-func printImported(p *ctl.Program, images []host.Image, o host.ImportOptions) error {
+func printImported(p *ctl.Program, images []host.Image, o host.ImportOptions) {
 	for _, i := range images {
 		p.Printf("image %s imported%s\n", i.Name, ctl.When(o.Pin, " and pinned"))
+		if strings.HasPrefix(i.Name, "sha256:") {
+			p.Note("the archive does not name this image; to name it: warrenctl image tag %s NAME:TAG", i.Name)
+		}
 	}
-	return checkImageNames(p, images, o.Name)
 }
 
 func importArchive(p *ctl.Program, ctx context.Context, s *client.Store, name string, o host.ImportOptions) ([]host.Image, error) {
@@ -140,22 +141,6 @@ func checkImageDir(name string) error {
 		name = filepath.Clean(name)
 		return ctl.WithHint(fmt.Errorf("%s is in the dir format of skopeo, not an OCI layout", name), "skopeo copy dir:%s oci:%s-oci:NAME:TAG",
 			name, name)
-	}
-	return nil
-}
-
-// checkImageNames says how to name unnamed images, and reports a node that is too old for --name.
-func checkImageNames(p *ctl.Program, images []host.Image, asked string) error {
-	repository, _, _ := strings.Cut(asked[strings.LastIndex(asked, "/")+1:], ":")
-	for _, i := range images {
-		nameless := strings.HasPrefix(i.Name, "sha256:")
-		if nameless {
-			p.Note("the archive does not name this image; to name it: warrenctl image tag %s NAME:TAG", i.Name)
-		}
-		if !nameless && !strings.Contains(i.Name, repository) {
-			return ctl.WithHint(fmt.Errorf("the node is older than warrenctl and does not support --name"),
-				"warrenctl image tag, after upgrading warren on the node")
-		}
 	}
 	return nil
 }

@@ -43,7 +43,7 @@ func pullImages(p *ctl.Program, c *cli.Context, s *client.Store) error {
 	return nil
 }
 
-// Records returns the ImageCopies by canonical name. A worker and a manager of release 0.1 have none to show.
+// Records returns the ImageCopies by canonical name. A worker has none to show.
 func Records(ctx context.Context, s *client.Store) map[string]v1.ImageCopySpec {
 	all, _, _ := s.Only(v1.ImageCopyKind.Name).List(ctx)
 	records := map[string]v1.ImageCopySpec{}
@@ -115,7 +115,7 @@ func (r *RegistryClient) pullOn(ctx context.Context, node, image, have string) (
 	if err == nil {
 		r.p.Printf("image %s pulled on node %s: %s\n", image, node, digest)
 	}
-	if err == nil && last.Downloaded+last.Saved > 0 { // nodes before 0.2.5 do not count
+	if err == nil && last.Downloaded+last.Saved > 0 {
 		r.p.Note("%s", last.Cost())
 	}
 	return digest, err

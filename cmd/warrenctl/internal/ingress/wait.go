@@ -44,7 +44,7 @@ func concerned(ctx context.Context, s *client.Store, plan manifest.Plan) (keys [
 	if len(secrets) == 0 {
 		return keys
 	}
-	all, _, _ := s.Only(v1.IngressKind.Name).List(ctx) // a manager of 0.2 does not know the kind
+	all, _, _ := s.Only(v1.IngressKind.Name).List(ctx) // the user may not see them
 	for _, o := range all {
 		if ing, ok := o.(*v1.Ingress); ok && !applied[o.Key()] && usesAny(ing, secrets) {
 			keys = append(keys, o.Key())

@@ -97,18 +97,18 @@ func besideTask(ctx context.Context, s *client.Store, name string) (spec v1.JobS
 	if !spec.Privileged {
 		spec.Capabilities.Add = []string{"SYS_PTRACE"} // opens /proc/PID/root of other users
 	}
-	return spec, checkNode(ctx, s, spec.Debug)
+	return spec, checkNode(ctx, s, spec.Debug.Node)
 }
 
 func onNode(ctx context.Context, s *client.Store, name string) (spec v1.JobSpec, _ error) {
 	spec.Debug = &v1.DebugTarget{Node: name}
 	spec.Privileged, spec.HostPID, spec.HostIPC = true, true, true
-	return spec, checkNode(ctx, s, spec.Debug)
+	return spec, checkNode(ctx, s, spec.Debug.Node)
 }
 
 // checkNode spares the user the wait for a node that will not take the task.
-func checkNode(ctx context.Context, s *client.Store, target *v1.DebugTarget) error {
-	key := meta.Key{Kind: v1.NodeKind.Name, Name: target.Node}
+func checkNode(ctx context.Context, s *client.Store, name string) error {
+	key := meta.Key{Kind: v1.NodeKind.Name, Name: name}
 	o, err := s.Get(ctx, key)
 	if err != nil {
 		return ctl.ObjectError(key, err)
@@ -120,5 +120,5 @@ func checkNode(ctx context.Context, s *client.Store, target *v1.DebugTarget) err
 	case v1.IsWitness(node):
 		return fmt.Errorf("node %s is a witness, which runs no tasks", key.Name)
 	}
-	return checkKnowsDebug(node, target)
+	return nil
 }

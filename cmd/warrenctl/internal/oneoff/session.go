@@ -22,11 +22,8 @@ import (
 // annotationSession tells the job of this command from another one of the same name.
 const annotationSession = "run.warren.io/session"
 
-// The exit codes of docker run for a program that has not run.
-const (
-	codeNotStarted    = 125
-	codeNotExecutable = 126
-)
+// codeNotStarted is the exit code of docker run for a container that has not started.
+const codeNotStarted = 125
 
 // cleanupTimeout limits the deletion of the job.
 const cleanupTimeout = 15 * time.Second
@@ -141,13 +138,8 @@ func (x *session) verdict(job *v1.Job, t *v1.Task) error {
 		return nil
 	}
 	why, code := ctl.Sanitize(cmp.Or(v1.TaskProblem(t), string(t.Status.Phase))), codeNotStarted
-	switch {
-	case cannotAttach(t):
-		why = fmt.Sprintf("node %s runs a release that cannot attach; upgrade it, or add --detach", t.Spec.Node)
-	case t.Status.Phase == v1.TaskRejected && t.Status.ExitCode != nil:
+	if t.Status.Phase == v1.TaskRejected && t.Status.ExitCode != nil {
 		code = *t.Status.ExitCode
-	default:
-		code = cmp.Or(codeInMessage(t), code)
 	}
 	return &ctl.ExitError{Err: fmt.Errorf("%s: %s", x.ref(), why), Code: code}
 }

@@ -1,7 +1,7 @@
 // Package relaylogin stores a user's login at a relay, and the certificates of the sites behind it.
 //
-// They are in a directory beside the file of contexts, which older releases parse strictly. Each site has a file of
-// its own, so that a command reads no more with a thousand sites than with one.
+// They are in a directory beside the file of contexts. Each site has a file of its own, so that a command reads no
+// more with a thousand sites than with one.
 package relaylogin
 
 import (

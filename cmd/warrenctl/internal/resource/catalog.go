@@ -57,7 +57,7 @@ func NewCatalog(ctx context.Context, connect func() (*client.Store, error)) Cata
 
 // listReadable lists those objects of a kind that the user may read. Only a login that is refused altogether is denied.
 func listReadable(ctx context.Context, s *client.Store, k *meta.Kind) ([]meta.Object, error) {
-	// Without the Cluster, a manager of 0.2.3 would log a denial for a request that has only kinds unknown to it.
+	// A request is denied if all of its kinds are hidden from the user, and the Cluster never is.
 	all, _, err := s.Only(k.Name, v1.ClusterKind.Name).List(ctx)
 	return OfKind(k, all), err
 }

@@ -13,11 +13,10 @@ func Profiles(s *v1.Service) []string {
 }
 
 // MayBeTool reports whether a service may be one that runs only on request, such as the reset of a database: it has a
-// profile, and does not run. Release 0.2.6 recorded no profiles, so each of its services counts that has completed.
+// profile, and does not run. If its profiles are unknown, it is enough that it has completed.
 func MayBeTool(s *v1.Service) bool {
 	if s.Status.Ready+s.Status.Unready > 0 {
 		return false
 	}
-	isUnrecorded := s.Metadata.Annotations[v1.AnnotationCompose] != "" && composename.OriginOf(s).Project == ""
-	return len(Profiles(s)) > 0 || isUnrecorded && s.Status.Completed > 0
+	return len(Profiles(s)) > 0 || composename.LacksOrigin(s) && s.Status.Completed > 0
 }

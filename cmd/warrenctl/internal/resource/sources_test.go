@@ -49,7 +49,7 @@ func inputWith(objects ...meta.Object) health.Input {
 	return health.Input{Snapshot: control.NewSnapshot(v1.Kinds, objects, 1), Now: ctltest.Noon}
 }
 
-// A leader of 0.2.1 leaves the condition Healthy true when a service goes down later.
+// The condition Healthy lags when a service goes down later.
 func TestDeploymentWaitsForItsServices(t *testing.T) {
 	source := meta.New[v1.GitSource]("site")
 	source.Status.Conditions = meta.Conditions{

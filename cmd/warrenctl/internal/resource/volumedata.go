@@ -132,13 +132,7 @@ func KeptDataText(v *v1.Volume, n *v1.Node) string {
 		return ""
 	}
 	id := v1.DataID(name, v.Metadata.UID)
-	again := fmt.Sprintf("; to use it again: warrenctl create volume %s --node %s --adopt %s", name, node, id)
-	if of := v.Spec.SlotOf; of != "" {
-		again += " --slot-of " + of
-	}
-	if n != nil && v1.Supports(n, v1.FeatureVolumeSteps) {
-		again = fmt.Sprintf("; a new volume %s gets it back, and warrenctl volume rm --kept %s deletes it", name, id)
-	}
+	again := fmt.Sprintf("; a new volume %s gets it back, and warrenctl volume rm --kept %s deletes it", name, id)
 	switch ready := v.Status.Conditions.Find(v1.ConditionReady); {
 	case n == nil:
 		return fmt.Sprintf("node %s no longer belongs to the cluster; any data on its machine stays there in %s", node, path.Dir(v.Status.Path))

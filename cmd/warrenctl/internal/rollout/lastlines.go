@@ -2,7 +2,6 @@ package rollout
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"warren.io/warren/apis/meta"
@@ -23,9 +22,6 @@ func printLastLines(ctx context.Context, p *ctl.Program, s *client.Store, svc *v
 			continue
 		}
 		last, err := s.Host.LastLines(ctx, &rpc.LogQuery{Of: rpc.ToKey(svc.Key()), Revision: r.Spec.Hash})
-		if errors.Is(err, rpc.ErrNotServed) { // a release that keeps no logs
-			return
-		}
 		if err != nil {
 			p.Note("cannot read the last lines of revision %d: %v", r.Spec.Number, err)
 			return

@@ -2,7 +2,6 @@ package rollout
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -80,12 +79,12 @@ func restartSelection(c *cli.Context) (*resource.Selection, error) {
 func runRestart(p *ctl.Program, c *cli.Context, s *client.Store, keys []meta.Key, retry bool) error {
 	w := newRolloutWaiter(p, keys, nil)
 	notes, images := map[meta.Key]string{}, map[meta.Key]string{}
-	err := resource.Modify(p, c.Context, s, keys, func(o meta.Object) (_ string, err error) {
+	err := resource.Modify(p, c.Context, s, keys, func(o meta.Object) (string, error) {
 		svc, was := o.(*v1.Service), o.Clone().(*v1.Service)
 		if retry {
 			RestartSpec(p, svc)
-		} else if notes[o.Key()], err = Restart(p, c.Context, s, svc); err != nil {
-			return "", err
+		} else {
+			notes[o.Key()] = Restart(p, svc)
 		}
 		w.ExpectRestart(was, svc)
 		images[o.Key()] = svc.Spec.Image
@@ -121,19 +120,13 @@ func warnOfOtherImport(p *ctl.Program, ctx context.Context, s *client.Store, key
 }
 
 // Restart changes a service so that what it runs is restarted. The note says so if that is not what its spec says.
-func Restart(p *ctl.Program, ctx context.Context, s *client.Store, svc *v1.Service) (note string, err error) {
-	note, err = rollouts.Restart(ctx, s.Only(v1.NodeKind.Name), svc, p.Now())
-	r, name := manifest.RollbackOf(svc), ctl.RefName(svc.Kind, svc.Metadata.Name)
-	if r == nil {
-		return note, err
+func Restart(p *ctl.Program, svc *v1.Service) (note string) {
+	note = rollouts.Restart(svc, p.Now())
+	if r := manifest.RollbackOf(svc); r != nil {
+		note += fmt.Sprintf("; to try revision %d again: warrenctl rollout restart %s",
+			r.Revision, ctl.RefName(svc.Kind, svc.Metadata.Name))
 	}
-	retry := fmt.Sprintf("to try revision %d again: warrenctl rollout restart %s", r.Revision, name)
-	if _, ok := errors.AsType[*rollouts.OldReleaseError](err); ok {
-		return "", ctl.WithHint(err, "warrenctl rollout undo %s, and then restart it; or, %s", name, retry)
-	} else if err != nil {
-		return "", err
-	}
-	return note + "; " + retry, nil
+	return note
 }
 
 // RestartSpec gives a service a new template hash, which starts what its spec says, also after a rollback.

@@ -44,8 +44,8 @@ func TestWaitIsAboutItsOwnChange(t *testing.T) {
 			seen(6)(s)
 			s.Status.Rollout = &v1.Rollout{Phase: v1.RolloutPaused, Failed: true, Message: "it crashes"}
 		}, "service/web failed: it crashes"},
-		"not seen by 0.2": {func(s *v1.Service) { s.Status.Image.Template = v1.TemplateHash(s, v1.DigestOf(old)) }, "<nil>"},
-		"seen by 0.2":     {func(s *v1.Service) { s.Status.Image.Template = v1.TemplateHash(s, v1.DigestOf(changed)) }, resource.ErrDone.Error()},
+		"not seen, without inputs": {func(s *v1.Service) { s.Status.Image.Template = v1.TemplateHash(s, v1.DigestOf(old)) }, "<nil>"},
+		"seen, without inputs":     {func(s *v1.Service) { s.Status.Image.Template = v1.TemplateHash(s, v1.DigestOf(changed)) }, resource.ErrDone.Error()},
 	} {
 		w := newRolloutWaiter(&ctl.Program{Err: io.Discard, Now: time.Now}, nil, nil)
 		plan := manifest.Plan{Steps: []manifest.Step{{Key: old.Key(), From: old, To: changed}, {Key: web.Key(), From: web, To: web}}}

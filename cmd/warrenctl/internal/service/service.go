@@ -130,11 +130,11 @@ func runUpdate(p *ctl.Program, c *cli.Context) error {
 		sameTemplate := fence.SameTemplate(was, svc)
 		switch force := c.Bool("force"); {
 		case force && sameTemplate && !c.IsSet("image"):
-			note, err = rollout.Restart(p, c.Context, s, svc)
+			note = rollout.Restart(p, svc)
 		case force, sameTemplate && c.IsSet("image") && apply.ImageHasMoved(p, c.Context, s, was, w.DryRun):
 			rollout.RestartSpec(p, svc)
 		}
-		return err
+		return nil
 	})
 	if err != nil {
 		return err

@@ -11,12 +11,9 @@ import (
 	"warren.io/warren/runtime/client"
 )
 
-// keepsNoRecord reports whether a relay is too old to record access, or the caller administers only sites.
-// Grants and revocations work at the sites all the same.
-func keepsNoRecord(err error) bool {
-	reason := client.RelayReasonOf(err)
-	return reason == client.RelayUnsupported || reason == client.RelayForbidden
-}
+// keepsNoRecord reports whether the relay has not recorded access because the caller administers only sites. Grants and
+// revocations work at the sites all the same.
+func keepsNoRecord(err error) bool { return client.RelayReasonOf(err) == client.RelayForbidden }
 
 // grantError returns what a user has to know of a grant that the relay has not recorded.
 func grantError(u client.RelayUser, err error) error {

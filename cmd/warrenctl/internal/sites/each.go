@@ -87,7 +87,7 @@ func atSite(flags ctl.ClientFlags, verb []string) []string {
 }
 
 // needsOwnFiles reports whether outputs are named after their sites. Labels may select another site each time, which
-// must not overwrite the file of the last one. A single site that is selected by name keeps the path, as in 0.2.2.
+// must not overwrite the file of the last one. A single site that is selected by name keeps the path.
 func needsOwnFiles(selection string, sites int) bool {
 	return sites > 1 || strings.Contains(selection, "=")
 }

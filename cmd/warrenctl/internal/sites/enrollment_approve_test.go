@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/client"
 )
 
@@ -81,17 +82,14 @@ func TestLinesAreUsedUp(t *testing.T) {
 	wantAll(t, matchText(t, w, list+"C3,closed,\nC3,new,\n"), `\Adue: \[C3=new D4=open\]\n`+
 		`shops.csv:2: not approved, since the line is used up: .* site approve CODE robbed.*\n`+
 		`shops.csv:3: not approved, .*\nerror: <nil>\z`)
-
-	w.usedUp, w.forgets = nil, true
-	wantAll(t, matchText(t, w, list), `^due: \[A1=robbed `, `^warning: this relay does not remember`)
 }
 
-func TestOlderBox(t *testing.T) {
-	var b client.RelayBox
-	b.Release = "0.2.5+1a2b3c4d"
-	for version, want := range map[string]bool{"0.2.4": false, "0.2.5+ffffffff": false, "0.2.10+1a2b3c4d": true, "0.3": true} {
-		if got := b.IsOlderThan(version); got != want {
-			t.Errorf("older than %s = %t, want %t", version, got, want)
+func TestSuccessorNeedsTheLastRelease(t *testing.T) {
+	for release, isRefused := range map[string]bool{"0.2.5+1a2b3c4d": true, meta.LastRelease + "+1a2b3c4d": false, "0.10": false} {
+		var b client.RelayBox
+		b.Release = release
+		if err := checkSuccessorRelease(b); (err != nil) != isRefused {
+			t.Errorf("a box of %s: %v", release, err)
 		}
 	}
 }

@@ -83,8 +83,6 @@ type waitingRoom struct {
 	exists map[string]bool
 	// usedUp says why a line has been used, or returns "".
 	usedUp func(box, site string) string
-	// forgets is set for a relay before 0.2.6, which does not remember the boxes that were installed.
-	forgets bool
 }
 
 func (o *office) readWaitingRoom(c *cli.Context) (w waitingRoom, err error) {
@@ -101,7 +99,7 @@ func (o *office) readWaitingRoom(c *cli.Context) (w waitingRoom, err error) {
 	}
 	history, err := o.relay.Installations(c.Context)
 	history.AddLost(o.fetchRemovals(c.Context), w.exists)
-	w.usedUp, w.forgets = history.UsedUp, history.Unsupported
+	w.usedUp = history.UsedUp
 	return w, err
 }
 
@@ -167,10 +165,6 @@ func (w waitingRoom) match(file string, rows []row) (a approvals, _ error) {
 	}
 	if len(strays) > 0 {
 		note("waiting, but in no line: %s", ctl.CommaList(strays, describeBox))
-	}
-	if w.forgets && len(a.sites) > 0 {
-		note("warning: this relay does not remember which lines are used up; upgrade it, and until then delete the " +
-			"serial numbers of installed boxes from the list")
 	}
 	return a, nil
 }

@@ -136,7 +136,7 @@ func (o *office) tokens(c *cli.Context) error {
 	rows := printer.Table{{"NAME", "CREATED", "BY", "ADDRESS", "BOXES"}}
 	for _, t := range tokens {
 		isOfOther := func(i client.RelayInstallation) bool { return i.Token != t.Name || i.TokenRevoked }
-		boxes := ctl.When(!history.Unsupported, strconv.Itoa(len(slices.DeleteFunc(slices.Clone(installed), isOfOther))))
+		boxes := strconv.Itoa(len(slices.DeleteFunc(slices.Clone(installed), isOfOther)))
 		rows = append(rows, []string{t.Name, ctl.Ago(t.Created, o.Now()), t.CreatedBy, t.Address, boxes})
 	}
 	rows.Print(o.Out)

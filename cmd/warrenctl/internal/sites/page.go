@@ -18,7 +18,7 @@ func (o *office) inviteToPage(c *cli.Context, name string) error {
 	if c.Bool("admin") {
 		return ctl.Usagef("a browser cannot administer the relay; use either --admin or --page")
 	}
-	if _, err := o.vouch(c.Context); err != nil { // this also refuses a relay that is too old for the page
+	if _, err := o.vouch(c.Context); err != nil {
 		return err
 	}
 	token, err := o.relay.InviteLimited(c.Context, name)

@@ -62,12 +62,15 @@ func (o *office) replace(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := checkSuccessorRelease(box); err != nil {
+		return err
+	}
 	if c.Bool("dry-run") {
 		return o.dryRunReplacement(c, site, box, a)
 	}
 	isNeeded, err := o.needsApproval(box, a)
 	if isNeeded && err == nil {
-		if err = o.completeSuccessor(c, site, box, &a); err == nil {
+		if err = o.completeSuccessor(c, site, &a); err == nil {
 			o.warnOfOldBox(box, site)
 			err = o.send(c, box, a, nil)
 		}
@@ -82,6 +85,16 @@ func (o *office) replace(c *cli.Context) error {
 	return errors.Join(o.warnOfMissingUsers(c, s, site), s.Close())
 }
 
+// checkSuccessorRelease refuses a box that might not stop before it gives up data, and whose site this program could not
+// work with.
+func checkSuccessorRelease(box client.RelayBox) error {
+	if !meta.IsOlder(box.Release, meta.LastRelease) {
+		return nil
+	}
+	return ctl.WithHint(fmt.Errorf("box %s has release %s, and this warrenctl needs %s or later", box.Code, box.Release,
+		meta.LastRelease), "a box with a newer image, or the warrenctl of that release")
+}
+
 // checkDead refuses to replace a site that is connected, unless the user insists.
 func checkDead(c *cli.Context, site client.RelaySite) error {
 	state := client.StatusOfSite(site).State
@@ -92,14 +105,14 @@ func checkDead(c *cli.Context, site client.RelaySite) error {
 	return nil
 }
 
-func (o *office) completeSuccessor(c *cli.Context, site client.RelaySite, box client.RelayBox, a *client.BoxApproval) error {
+func (o *office) completeSuccessor(c *cli.Context, site client.RelaySite, a *client.BoxApproval) error {
 	if err := checkDead(c, site); err != nil {
 		return err
 	}
 	if err := o.readRestoreFlags(c, a); err != nil {
 		return err
 	}
-	if err := o.checkPlan(c.Context, box, a); err != nil {
+	if err := o.checkPlan(c.Context, *a); err != nil {
 		return err
 	}
 	members, err := o.members(c.Context)
@@ -116,7 +129,7 @@ func (o *office) completeSuccessor(c *cli.Context, site client.RelaySite, box cl
 // warnOfOldBox only warns, since the backup may have nothing that the box's release lacks.
 func (o *office) warnOfOldBox(box client.RelayBox, site client.RelaySite) {
 	for _, release := range client.StatusOfSite(site).Releases {
-		if box.IsOlderThan(release) {
+		if meta.IsOlder(box.Release, release) {
 			o.Note("warning: the box has release %s, and the site had %s; if it cannot read the backup, "+
 				"send a box with a newer image", box.Release, release)
 			return

@@ -29,27 +29,19 @@ func isLeftToBox(err error) bool {
 }
 
 // checkPlan shows the plan, and stops before the approval if there is none, or it would give up data. Backups that this
-// machine cannot read are left to the box. For a box that cannot check its plan, this is the only check.
-func (o *office) checkPlan(ctx context.Context, box client.RelayBox, a *client.BoxApproval) error {
-	plan, err := o.planHere(ctx, *a)
+// machine cannot read are left to the box.
+func (o *office) checkPlan(ctx context.Context, a client.BoxApproval) error {
+	plan, err := o.planHere(ctx, a)
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case err != nil && !isLeftToBox(err):
 		return err
-	case err != nil && box.ChecksPlans():
-		o.Note("the box will make the plan, since this machine cannot: %v", err)
-		return nil
 	case err != nil:
-		o.Note("warning: this machine cannot make the plan: %v", err)
-		o.Note("warning: a box of release %s does not stop for newer data; read its warnings, and name the nodes that "+
-			"are switched off with --keep-node", box.Release)
+		o.Note("the box will make the plan, since this machine cannot: %v", err)
 		return nil
 	}
 	plan.Print(o.Err, o.Err, o.Now())
-	if !box.ChecksPlans() {
-		a.Restore.KeepNodes = append(a.Restore.KeepNodes, plan.Awaited()...)
-	}
 	return plan.Check()
 }
 
@@ -70,8 +62,6 @@ func (o *office) dryRunReplacement(c *cli.Context, site client.RelaySite, box cl
 		plan.Print(o.Out, o.Err, o.Now())
 		err = plan.Check()
 	case c.Err() != nil, !isLeftToBox(err):
-	case !box.ChecksPlans():
-		err = fmt.Errorf("neither this machine nor a box of release %s can make the plan: %w", box.Release, err)
 	case box.State == client.BoxFailed:
 		err = ctl.WithHint(err, "warrenctl site cancel %s, after which the box can make the plan", box.Code)
 	default:

@@ -48,9 +48,6 @@ func (o *office) noteApproval(a client.BoxApproval, labels map[string]string) {
 // refusedSites returns those that site list shows, and warns of what else a restore of the relay has done.
 func (o *office) refusedSites(ctx context.Context, sites []client.RelaySite) ([]client.SiteClaimant, error) {
 	all, lost, err := o.claimants(ctx, sites)
-	if client.RelayReasonOf(err) == client.RelayUnsupported {
-		return nil, nil
-	}
 	o.warnOfRevived(ctx, lost, sites)
 	return slices.DeleteFunc(all, client.SiteClaimant.StaysOut), err
 }

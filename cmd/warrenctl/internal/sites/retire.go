@@ -162,10 +162,6 @@ func (r *retirement) plan(ctx context.Context, objects []meta.Object) error {
 		return relaylogin.RetiringBox{Node: n.Metadata.Name, UID: n.Metadata.UID}
 	})
 	answers, err := r.call(ctx, rpc.RetireStep_RETIRE_STEP_PLAN, boxes)
-	if errors.Is(err, rpc.ErrNotServed) {
-		return ctl.WithHint(fmt.Errorf("a manager of site %s runs a release before 0.2.6, which cannot wipe a box", r.site),
-			"warrenctl help self-upgrade")
-	}
 	if err != nil {
 		return err
 	}

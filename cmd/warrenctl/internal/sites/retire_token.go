@@ -11,7 +11,7 @@ import (
 // tokenFlag gives the wiped boxes another enrollment token.
 const tokenFlag = "enrollment-token-file"
 
-// strands returns why a blank box could not be approved again, or "". A relay of 0.2.5 does not tell the box.
+// strands returns why a blank box could not be approved again, or "".
 func (r *retirement) strands(a *rpc.RetiringBox, hasValidToken bool) (why string) {
 	switch {
 	case a.GetStranded() != "":

@@ -171,7 +171,7 @@ func (o *office) grant(c *cli.Context) error {
 
 // grantNewSites sets the user's role in later site tokens.
 func (o *office) grantNewSites(ctx context.Context, u client.RelayUser, role v1.Role) error {
-	// A site token has no projects. For a technician, a machine with 0.2.2 would refuse it, and never connect.
+	// A site token has no projects, to which these roles may be limited.
 	if role == v1.RoleTechnician || role.IsLimited() {
 		o.Note("%s gets no role at sites that are added later; repeat this command for them", u.Name)
 		return o.relay.SetGrant(ctx, u.Name, "")

@@ -65,8 +65,7 @@ func parseRange(s string) (first, count int, err error) {
 
 func sameProtocol(a, b v1.Protocol) bool { return cmp.Or(a, v1.TCP) == cmp.Or(b, v1.TCP) }
 
-// addPort publishes a port, in place of what has its number on the nodes. What spec.ports can express is written there, since every
-// release knows that.
+// addPort publishes a port, in place of what has its number on the nodes. What spec.ports can express is written there.
 func addPort(t target, s string) error {
 	n, err := parsePort(s)
 	if err != nil {

@@ -54,8 +54,6 @@ func (l *logs) lookUp(ctx context.Context, key meta.Key) (bool, error) {
 func (l *logs) addHistory(ctx context.Context, key meta.Key) error {
 	found, err := l.lookUp(ctx, key)
 	switch {
-	case errors.Is(err, rpc.ErrNotServed):
-		return fmt.Errorf("warren at %s cannot find the logs of removed tasks; that needs 0.2.2", l.s.Target())
 	case errors.Is(err, rpc.ErrInvalid):
 		return ctl.Usagef("%v", err)
 	case err != nil || found:
@@ -75,9 +73,7 @@ func (l *logs) addRemoved(ctx context.Context, key meta.Key, notFound error) err
 	switch {
 	case found:
 		return nil
-	case err == nil, errors.Is(err, rpc.ErrNotServed):
-		return notFound
-	case errors.Is(err, rpc.ErrInvalid) && l.revision == "":
+	case err == nil, errors.Is(err, rpc.ErrInvalid) && l.revision == "":
 		return notFound
 	}
 	return err

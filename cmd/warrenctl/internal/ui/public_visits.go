@@ -86,8 +86,6 @@ func (all *visits) begin(name string) *visit {
 		case err == nil:
 			stop()
 			return way, own.Err()
-		case errors.Is(err, client.ErrNotServed): // a site of 0.2.5 proves no rights, so the session watches it alone
-			return way, nil
 		case v.site.Load().State().Snapshot != nil: // the person may not be allowed to see it any more
 			v.end(err)
 		}
@@ -104,7 +102,7 @@ func (all *visits) share(v *visit, name string, way ctl.Endpoint) error {
 	switch {
 	case err == nil:
 		v.site.Store(all.shares.join(v.ctx, name, who.rights, way, all.changed))
-	case client.RelayReasonOf(err) == "" && !errors.Is(err, client.ErrNotServed): // the site may have a new authority
+	case client.RelayReasonOf(err) == "": // the site may have a new authority
 		return errors.Join(err, all.login.Forget(name))
 	}
 	return err

@@ -49,7 +49,7 @@ func readWanted(c *cli.Context) (wanted, error) {
 	}
 	r, err := bundle.ReadRelease(word)
 	if err != nil {
-		return wanted{}, ctl.WithHint(err, "a file like warren-release_0.2.3.tar, or a version like 0.2.3")
+		return wanted{}, ctl.WithHint(err, "a file like warren-release_%s.tar, or a version like %[1]s", meta.Release)
 	}
 	if !r.Signed() {
 		return wanted{}, ctl.WithHint(fmt.Errorf("%s is not signed, so no node would run it", word), "warrenctl help releases")
@@ -134,14 +134,6 @@ func warnOfReplacement(ctx context.Context, p *ctl.Program, s store.Store, u *v1
 
 // changed returns the Upgrade as the command line wants it.
 func changed(c *cli.Context, s store.Store, w wanted) (*v1.Upgrade, error) {
-	nodes, err := manifest.ListKinds(c.Context, s, v1.NodeKind.Name)
-	if err != nil {
-		return nil, err
-	}
-	if n := v1.ManagerLacking(resource.All[*v1.Node](nodes), v1.FeatureSelfUpgrade); n != nil {
-		err := fmt.Errorf("manager %s runs %s, which cannot upgrade itself", n.Metadata.Name, n.Status.Version)
-		return nil, ctl.WithHint(err, "install the package on each node once: warrenctl help upgrade")
-	}
 	was, err := current(c.Context, s)
 	switch {
 	case err != nil:

@@ -46,9 +46,6 @@ func failureOf(u *v1.Upgrade) string {
 
 // reportOf returns a node's answer to its present order.
 func reportOf(n *v1.Node) string {
-	if v1.Lacks(n, v1.FeatureSelfUpgrade) {
-		return "needs a package"
-	}
 	state, message := v1.UpgradeStateOf(n), n.Status.Upgrade.Message
 	return string(state) + ctl.When(state != "" && message != "", ": "+message)
 }

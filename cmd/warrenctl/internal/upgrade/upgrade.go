@@ -108,7 +108,7 @@ func request(p *ctl.Program, c *cli.Context, s *client.Store, annotate func(*v1.
 func requestRollback(u *v1.Upgrade) error {
 	if u.Status.Phase == v1.UpgradeConfirmed {
 		return ctl.WithHint(fmt.Errorf("the upgrade to %s is confirmed, so the nodes cannot go back", u.Spec.Version),
-			"a newer release, or warrenctl help downgrade")
+			"a newer release, or warrenctl help upgrade")
 	}
 	u.Metadata.Annotate(v1.AnnotationUpgradeRollback, u.Status.Attempt)
 	return nil

@@ -104,17 +104,13 @@ func restoreSnapshot(p *ctl.Program, c *cli.Context) error {
 	for _, other := range volumeNames(aside.With) {
 		p.Printf("volume/%s restored to the same moment\n", other)
 	}
-	notePreviousData(p, volume, aside)
+	if aside.Name != "" { // otherwise it was lost
+		p.Note("the previous data is in the snapshot %s@%s", volume, aside.Name)
+	}
 	if i := slices.IndexFunc(snapshots, func(x host.Snapshot) bool { return x.Name == name }); i >= 0 {
 		noteLaterJobs(p, c.Context, s, volume, snapshots[i].Made)
 	}
 	return nil
-}
-
-func notePreviousData(p *ctl.Program, volume string, aside host.Snapshot) {
-	if aside.Name != "" { // otherwise it was lost
-		p.Note("the previous data is in the snapshot %s@%s", volume, aside.Name)
-	}
 }
 
 // snapshotsLine describes scheduled snapshots.

@@ -17,7 +17,7 @@ import (
 )
 
 // Facts returns the most important facts about a volume.
-func Facts(v *v1.Volume, related []meta.Object) [][2]string {
+func Facts(v *v1.Volume) [][2]string {
 	size, used, st := "", "nothing yet", v.Status
 	if v.Spec.Size > 0 {
 		size = "at most " + v1.Size(v.Spec.Size) + ctl.When(st.Enforced, ", enforced by the disk")
@@ -33,7 +33,7 @@ func Facts(v *v1.Volume, related []meta.Object) [][2]string {
 	if v.Spec.Remote() {
 		retain = "the data stays on the server"
 	}
-	storage := storageLine(v, resource.Sorted[*v1.Node](v1.NodeKind, related))
+	storage := storageLine(v)
 	return [][2]string{{"used", used}, {"server", formatVolumeServer(&v.Spec)}, {"path", st.Path}, {"storage", storage}, {"size", size}, {"access", access}, {"when deleted", retain}, {"snapshots", snapshotsLine(v)}, {"backup", backupLine(v)}}
 }
 

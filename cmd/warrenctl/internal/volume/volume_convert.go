@@ -42,7 +42,7 @@ func convertVolume(p *ctl.Program, c *cli.Context) error {
 		return fmt.Errorf("volume %s has perSlot and no data of its own; name the volume of a slot, such as %[1]s-1", name)
 	case !v.Status.Made:
 		return fmt.Errorf("volume %s has no data yet; with a standby it starts in the pool", name)
-	case slices.Contains([]v1.VolumeStorage{v1.StoragePool, v1.StorageReflink}, storageOf(v, x.nodes)):
+	case slices.Contains([]v1.VolumeStorage{v1.StoragePool, v1.StorageReflink}, v.Status.Storage()):
 		p.Printf("volume/%s unchanged: its copies already read only what has changed\n", name)
 		return nil
 	}
@@ -55,18 +55,9 @@ func convertVolume(p *ctl.Program, c *cli.Context) error {
 	return nil
 }
 
-// storageOf ignores the condition on a node of an earlier release, which leaves that of the node before it.
-func storageOf(v *v1.Volume, nodes []*v1.Node) v1.VolumeStorage {
-	n := resource.Named(nodes, v.Status.Node)
-	if n != nil && v1.Lacks(n, v1.FeatureAutomaticPool) && !v1.AwaitsConfirmation(n) {
-		return ""
-	}
-	return v.Status.Storage()
-}
-
 // storageLine says what copies of a volume cost, where that matters.
-func storageLine(v *v1.Volume, nodes []*v1.Node) string {
-	switch storage := storageOf(v, nodes); {
+func storageLine(v *v1.Volume) string {
+	switch storage := v.Status.Storage(); {
 	case v.Status.Conversion.Operation != 0:
 		return "being converted"
 	case storage == v1.StoragePool:

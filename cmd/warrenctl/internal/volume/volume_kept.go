@@ -99,11 +99,6 @@ func listKept(p *ctl.Program, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, n := range x.nodes {
-		if !v1.Supports(n, v1.FeatureVolumeSteps) {
-			p.Note("warning: node %s runs an earlier release, which does not report kept data", n.Metadata.Name)
-		}
-	}
 	all, rows := x.kept(), printer.Table{{"DATA", "VOLUME", "NODE", "AGE", "WHAT"}}
 	for _, k := range all {
 		rows = append(rows, []string{k.ID, k.Volume, k.Node, v1.Age(k.Since, time.Now()), keptForms[k.Form]})
@@ -187,9 +182,6 @@ func resetVolume(p *ctl.Program, c *cli.Context) error {
 		}
 	}
 	t, err := findTarget(c.Context, s, name, c.String("node"), previous)
-	if err == nil {
-		err = x.checkRelease(t.node)
-	}
 	if err == nil {
 		reset := newOperation(v1.VolumeOperationSpec{Volume: name, Type: v1.OperationReset, Node: t.node})
 		err = replaceData(p, c.Context, s, ctl.TimeoutOf(c), reset)

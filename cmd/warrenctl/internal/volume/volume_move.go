@@ -61,7 +61,7 @@ func moveVolume(p *ctl.Program, c *cli.Context) error {
 	}
 	m := &moveWatcher{p: p, volume: key.Name, to: to, from: v.Status.Node, onProgress: func() {}}
 	m.lastFailover = v.Status.Standby.Failover.Turn
-	if specHolds(v, to) || x.checkRelease("") != nil { // the spec would move the data back, or the managers know no other way
+	if specHolds(v, to) { // the spec would move the data back
 		err = resource.Modify(p, c.Context, s, []meta.Key{key}, func(o meta.Object) (string, error) {
 			o.(*v1.Volume).Spec.Node = to
 			return describeMove(v, to), nil

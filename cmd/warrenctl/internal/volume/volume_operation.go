@@ -36,20 +36,6 @@ func ReadSite(ctx context.Context, s *client.Store) (Site, error) {
 	return Site{resource.Sorted[*v1.Node](v1.NodeKind, all), resource.Sorted[*v1.Volume](v1.VolumeKind, all)}, err
 }
 
-// checkRelease returns an error unless all managers, and a node if one is named, know operations on volumes.
-func (x Site) checkRelease(node string) error {
-	for _, n := range x.nodes {
-		if (n.Status.Role == v1.RoleManager || n.Metadata.Name == node) && !v1.Supports(n, v1.FeatureVolumeSteps) {
-			return ctl.WithHint(fmt.Errorf("node %s runs release %s, which cannot do this", n.Metadata.Name, n.Status.Version),
-				"warrenctl help upgrade")
-		}
-	}
-	if len(x.nodes) == 0 {
-		return errors.New("the cluster has no nodes")
-	}
-	return nil
-}
-
 // operation is a VolumeOperation that this command has asked for.
 type operation struct {
 	p *ctl.Program
@@ -136,15 +122,8 @@ func (o *operation) awaitReplaced(ctx context.Context, most ctl.Timeout) error {
 // meanwhile. If this process dies, the operation expires and they start again.
 func duringBackup(p *ctl.Program, ctx context.Context, s *client.Store, v *v1.Volume, stopTasks bool,
 	take func() (file string, err error)) error {
-	var op *operation
-	x, err := ReadSite(ctx, s)
-	if err == nil {
-		err = x.checkRelease(v.Status.Node)
-	}
-	if err == nil {
-		spec := v1.VolumeOperationSpec{Volume: v.Metadata.Name, Type: v1.OperationBackup, StopTasks: stopTasks}
-		op, err = startOperation(p, ctx, s, newOperation(spec))
-	}
+	spec := v1.VolumeOperationSpec{Volume: v.Metadata.Name, Type: v1.OperationBackup, StopTasks: stopTasks}
+	op, err := startOperation(p, ctx, s, newOperation(spec))
 	if err != nil {
 		if !stopTasks { // a backup matters more than its record
 			_, err = take()

@@ -334,7 +334,7 @@ func (t target) printRestored(p *ctl.Program, b restorable) {
 func noteLaterJobs(p *ctl.Program, ctx context.Context, s *client.Store, volume string, made time.Time) {
 	all, _, err := s.Only(v1.JobKind.Name).List(ctx)
 	if err != nil {
-		return // the restore has succeeded, and a node of 0.2 knows no jobs
+		return // the restore has succeeded
 	}
 	var later []string
 	for _, o := range resource.OfKind(v1.JobKind, all) {

@@ -99,7 +99,7 @@ func restoreIfGone(p *ctl.Program, c *cli.Context, s *client.Store, files volume
 		return nil, err
 	}
 	var has host.DataState
-	if c.NArg() == 0 && (!replace || x.checkRelease(t.node) == nil) { // a node of 0.2 cannot be asked
+	if c.NArg() == 0 {
 		if has, err = hasData(c, s, t); err != nil {
 			return nil, restoreError(about.Volume, err)
 		}
@@ -171,16 +171,13 @@ func hasData(c *cli.Context, s *client.Store, t target) (has host.DataState, err
 	v := t.volume
 	id := v1.DataID(v.Metadata.Name, v.Metadata.UID)
 	if v.Status.Node == t.node {
-		if err := t.site.checkRelease(t.node); err != nil {
-			return has, err
-		}
 		if has, err = s.Host.HasData(client.WithNode(c.Context, t.node), id); err != nil || has.Exists {
 			return has, err
 		}
 	}
 	places := ctl.Collect(v1.IndexKept(t.site.nodes, t.site.volumes)[v.Metadata.Name], v1.KeptCopy.Place)
 	for _, n := range t.site.nodes {
-		if n.Status.State != v1.NodeReady || !v1.Supports(n, v1.FeatureVolumeSteps) {
+		if n.Status.State != v1.NodeReady {
 			continue
 		}
 		// A node that is lost counts as Ready for some seconds after a recovery, so an error means no data.

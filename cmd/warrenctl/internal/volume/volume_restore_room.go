@@ -13,7 +13,6 @@ import (
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/host"
 )
@@ -116,8 +115,6 @@ func (t transfer) makeRoom() (discarded bool, err error) {
 	}
 	room, err := t.askRoom(need, false)
 	switch {
-	case errors.Is(err, rpc.ErrNotServed) && !mayDiscard: // an earlier release stops when its disk is full
-		return false, nil
 	case err != nil || room.GetShortage() == "":
 		return false, err
 	case !mayDiscard || room.GetObstacle() != "":
@@ -126,16 +123,10 @@ func (t transfer) makeRoom() (discarded bool, err error) {
 	return t.discard(need)
 }
 
-// checkDiscard returns an error if the volume is not at rest, or if its standby would take the missing data for a loss.
+// checkDiscard returns an error if the volume is not at rest.
 func (t target) checkDiscard() error {
-	st, n := &t.volume.Status, resource.Named(t.site.nodes, t.node)
-	hasEarlierRelease := n != nil && v1.Lacks(n, v1.FeatureDataRecords) // of the release that outdates the copy first
-	switch {
-	case st.Move.To != "":
-		return fmt.Errorf("nothing was discarded: the volume is moving to node %s", st.Move.To)
-	case hasEarlierRelease && st.Standby.MaxLoss != 0:
-		return ctl.WithHint(fmt.Errorf("nothing was discarded: node %s runs release %s, with which the standby would take over",
-			t.node, n.Status.Version), "upgrade that node, or set the volume's standby to failover: Manual until it is restored")
+	if to := t.volume.Status.Move.To; to != "" {
+		return fmt.Errorf("nothing was discarded: the volume is moving to node %s", to)
 	}
 	return nil
 }

@@ -35,16 +35,3 @@ func TestAfterDiscard(t *testing.T) {
 		}
 	}
 }
-
-func TestEarlierReleaseDiscardsOnlyWithoutAutomaticFailover(t *testing.T) {
-	n := meta.New[v1.Node]("a")
-	n.Status.Version = "0.2.5"
-	x := target{site: Site{nodes: []*v1.Node{n}}, volume: meta.New[v1.Volume]("db"), node: "a"}
-	if err := x.checkDiscard(); err != nil {
-		t.Errorf("without automatic failover: %v", err)
-	}
-	x.volume.Status.Standby.MaxLoss = 1
-	if x.checkDiscard() == nil {
-		t.Error("a node of 0.2.5 may discard data that its standby would bring back")
-	}
-}

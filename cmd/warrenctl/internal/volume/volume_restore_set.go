@@ -143,10 +143,6 @@ type backupFile struct {
 // restoreFiles restores a backup file, with the others of its set, which open finds.
 func restoreFiles(p *ctl.Program, c *cli.Context, s *client.Store, t target, first backupFile, open func(target) (backupFile, error)) error {
 	about := first.reader.About
-	if t.site.checkRelease(t.node) != nil {
-		t.warn(p, c, s, restorable{about: about, name: first.name})
-		return restoreError(nameOf(t.volume), restoreWithoutOperation(p, c.Context, s, t, first, first.reader, first.name))
-	}
 	var opened []backupFile
 	defer func() {
 		for _, f := range opened {

@@ -163,9 +163,6 @@ func restoreFromTarget(p *ctl.Program, c *cli.Context, s *client.Store, volume, 
 	ctx := client.WithNode(c.Context, t.node)
 	list := func(volume string) (all backup.Catalog, err error) {
 		list, err := s.Host.ListRestorable(ctx, &rpc.ListRestorableRequest{Target: name, Volume: volume})
-		if errors.Is(err, rpc.ErrNotServed) {
-			return all, ctl.WithHint(err, "the URL of the target in --from, which works with nodes of 0.2.1")
-		}
 		if err == nil {
 			err = json.Unmarshal(list.GetJson(), &all)
 		}
@@ -306,9 +303,6 @@ func restoreFromURL(p *ctl.Program, c *cli.Context, s *client.Store, volume, url
 		return ctl.Usagef("backup %s is of the %s, not of a volume", b.ID, b.Of)
 	}
 	t, err := findTarget(c.Context, s, volume, c.String("node"), b.Node)
-	if err == nil {
-		err = t.site.checkRelease(t.node)
-	}
 	if err != nil {
 		return err
 	}

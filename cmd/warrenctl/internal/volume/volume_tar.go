@@ -67,9 +67,6 @@ func importVolume(p *ctl.Program, c *cli.Context) error {
 		return err
 	}
 	t, err := findTarget(c.Context, s, name, c.String("node"), "")
-	if err == nil {
-		err = t.site.checkRelease(t.node)
-	}
 	data := ""
 	if err == nil {
 		data, err = sendTree(p, client.WithNode(c.Context, t.node), s, t.volume, from)

@@ -167,13 +167,26 @@ func (w *Writer) commit(ctx context.Context, s *client.Store, ops ...store.Op) e
 		if err := checkSources(ctx, s, step); err != nil {
 			return err
 		}
-		if err := checkOnServer(ctx, s, step, w.askServer); err != nil {
+		if err := w.checkOnServer(ctx, s, step); err != nil {
 			return err
 		}
 	}
 	w.plan.Steps = append(creations(volumes), w.plan.Steps...)
 	w.plan.Findings = resource.Check(ctx, s, w.plan.Steps)
 	return w.send(ctx, s, append(ctl.Collect(volumes, store.CreateOp), ops...))
+}
+
+// checkOnServer asks what the cluster would store, if the user wants that or a field could get lost.
+func (w *Writer) checkOnServer(ctx context.Context, s *client.Store, step manifest.Step) error {
+	if step.Action == manifest.Unchanged {
+		return nil
+	}
+	if w.askServer {
+		if _, err := s.Preview(ctx, step.To); err != nil {
+			return err
+		}
+	}
+	return CheckRelease(ctx, s, step.To)
 }
 
 // send makes the commit, or has it checked in a dry run.

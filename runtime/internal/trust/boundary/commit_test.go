@@ -218,23 +218,6 @@ func TestTheRecordOutlastsWrites(t *testing.T) {
 	s.refuses(s.put(s.admin, compose("shop-eu")), "it belongs to the project shop")
 }
 
-func TestRefusedBesideAnOlderManager(t *testing.T) {
-	s := newSite(t, "")
-	_, rev, err := s.shop.List(t.Context())
-	must(t, err)
-	changes := s.shop.Watch(t.Context(), rev)
-	must(t, s.put(s.shop, web("")))
-	must(t, (<-changes).Err)
-	n := meta.CloneOf(s.get("Node", "n1").(*v1.Node))
-	n.Status.Role, n.Status.Version = v1.RoleManager, "0.2.5"
-	_, err = s.raw.Commit(t.Context(), store.UpdateOp(n))
-	must(t, err)
-	_, _, listed := s.shop.List(t.Context())
-	for _, err := range []error{listed, s.put(s.shop, web("replicas: 2")), (<-changes).Err} {
-		s.refuses(err, "finish the upgrade")
-	}
-}
-
 func TestMessagesNameNoOthers(t *testing.T) {
 	s := newSite(t, "shop:Service shop-web {image: a}")
 	task := parse(t, "Task shop-web-1-1 {service: shop-web}")[0].(*v1.Task)

@@ -48,15 +48,7 @@ func (t *Tracker) scope(ctx context.Context, names []string) (projects.Scope, st
 			return projects.Scope{}, 0, err
 		}
 	}
-	return projects.Scope{Index: t.index, Projects: names}, t.at, checkManagers(t.index)
-}
-
-func checkManagers(x *projects.Index) error {
-	if n := x.OlderManager(); n != nil {
-		return fmt.Errorf("%w: manager %s %s\ntry: ask an administrator to finish the upgrade", store.ErrForbidden,
-			n.Metadata.Name, v1.ExplainUnsupported(n, "users who are limited to projects"))
-	}
-	return nil
+	return projects.Scope{Index: t.index, Projects: names}, t.at, nil
 }
 
 func (t *Tracker) catchUp(ctx context.Context, head store.Revision) error {

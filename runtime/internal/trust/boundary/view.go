@@ -167,9 +167,6 @@ func follow(s projects.Scope, changes []store.Change) (err error) {
 			err = fmt.Errorf("an object has changed its project: %w", store.ErrCompacted)
 		}
 		s.Index.Set(c.Key, c.Object)
-		if c.Key.Kind == v1.NodeKind.Name && err == nil {
-			err = checkManagers(s.Index)
-		}
 	}
 	return err
 }

@@ -15,11 +15,8 @@ type Gap struct {
 }
 
 func (g Gap) String() string {
-	switch g.Kind {
-	case fence.Unbound:
+	if g.Kind == fence.Unbound {
 		return fmt.Sprintf("%s has %s, by which its tasks can get around the rules for their destinations", g.Of, g.Field)
-	case fence.OldNode:
-		return g.Of + " runs an earlier release, which enforces neither egress nor closed ranges"
 	}
 	return g.Of + " has not confirmed the present rules yet"
 }
@@ -43,12 +40,11 @@ func (v *View) Gaps(s Source) (gaps []Gap) {
 			}
 		}
 	}
-	managersKnow := v1.ManagerLacking(all[*v1.Node](v, v1.NodeKind), v1.FeatureFences) == nil
 	for _, t := range s.Namespaces {
 		node, _ := get[*v1.Node](v, v1.NodeKind, t.Spec.Node)
-		gap := fence.GapOf(&v.cluster, t, node, managersKnow)
+		gap := fence.GapOf(&v.cluster, t, node)
 		isCurrent := t.Spec.Internal == s.Fence.Internal && fence.SameEgress(t.Spec.Egress, s.Fence.Egress)
-		if !isCurrent && gap.Kind != fence.OldNode { // the leader has not passed a change on to the task
+		if !isCurrent { // the leader has not passed a change on to the task
 			gap = fence.Gap{Kind: fence.Pending}
 		}
 		if gap.Kind != fence.Unbound {

@@ -10,7 +10,6 @@ import (
 
 func TestNodeLogIsShownToAdministrators(t *testing.T) {
 	n := meta.New[v1.Node]("n1")
-	n.Status.Version = meta.Release
 	for role, want := range map[v1.Role]int{v1.RoleOperator: 0, v1.RoleAdmin: 1} {
 		v := &view{Route: Route{site: &site.Site{}}}
 		v.state.User.Role = string(role)

@@ -274,7 +274,7 @@ func (v *view) ingressSections(x *v1.Ingress) []section {
 
 // nodeLogSection follows the log of warren itself, which only administrators may read.
 func (v *view) nodeLogSection(n *v1.Node) []section {
-	if v1.Role(v.state.User.Role) != v1.RoleAdmin || !v1.Supports(n, v1.FeatureNodeOperations) {
+	if v1.Role(v.state.User.Role) != v1.RoleAdmin {
 		return nil
 	}
 	return []section{v.logsSection(n.Key(), 1)}

@@ -23,7 +23,7 @@ import (
 	"warren.io/warren/runtime/store/memstore"
 )
 
-// lastNight is a node on which a service ran from 18 to 12 hours ago and from 9 to 6, and a node of an earlier release.
+// lastNight is a node on which a service ran from 18 to 12 hours ago and from 9 to 6, and a node that does not answer.
 type lastNight struct {
 	fake.API
 	uid   int64
@@ -31,8 +31,8 @@ type lastNight struct {
 }
 
 func (n lastNight) History(_ context.Context, node string, r *rpc.HistoryRequest) (*rpc.HistoryResponse, error) {
-	if n.calls.Add(1); node == "old" {
-		return nil, rpc.ErrNotServed
+	if n.calls.Add(1); node == "silent" {
+		return nil, context.DeadlineExceeded
 	}
 	s := &rpc.HistorySeries{Of: r.GetOf(), Uid: n.uid, Marks: []*rpc.HistoryMark{{AgeSeconds: 6 * 3600, Kind: usage.Eviction, Count: 1}}}
 	for i := uint32(6 * 6); i < 18*6; i++ {
@@ -47,7 +47,7 @@ func (n lastNight) History(_ context.Context, node string, r *rpc.HistoryRequest
 func TestPlotsShowLastNight(t *testing.T) {
 	mem, web := memstore.New(), meta.New[v1.Service]("web")
 	web.SetDefaults()
-	if _, err := mem.Commit(t.Context(), store.CreateOp(web), store.CreateOp(meta.New[v1.Node]("new")), store.CreateOp(meta.New[v1.Node]("old"))); err != nil {
+	if _, err := mem.Commit(t.Context(), store.CreateOp(web), store.CreateOp(meta.New[v1.Node]("new")), store.CreateOp(meta.New[v1.Node]("silent"))); err != nil {
 		t.Fatal(err)
 	}
 	stored, _ := mem.Get(t.Context(), web.Key())
@@ -60,7 +60,7 @@ func TestPlotsShowLastNight(t *testing.T) {
 		return strings.Contains(page, "in volumes")
 	})
 	for _, want := range []string{`class="line" d="M75 40L150 40h0M187 40L225 40h0"`, `class="event eviction" d="M225 0v80"`, "eviction 6h ago", "24h ago",
-		"Node old, or the manager on the way, runs an earlier release"} {
+		"The history of node silent is missing"} {
 		if !strings.Contains(strings.ReplaceAll(page, "M188 ", "M187 "), want) { // it is halfway between them
 			t.Errorf("the page lacks %s:\n%s", want, page)
 		}

@@ -69,7 +69,7 @@ func (s *Site) Why(in health.Input, key meta.Key) why.Answer {
 		default:
 		}
 	}
-	if a.wanted = about; a.about != about || len(a.lines) == 0 || a.lines[0] == "" { // an older leader has no words for newer kinds
+	if a.wanted = about; a.about != about || len(a.lines) == 0 {
 		return local
 	}
 	return merge(a.lines, local)

@@ -31,7 +31,7 @@ func (r probeResult) store(s *State) {
 }
 
 // probe finds out what no watch tells: the watch of a node that hangs is as quiet as that of an idle cluster, and so is
-// that of a worker that is cut off, or of a manager before 0.2.6 that has lost its majority.
+// that of a worker that is cut off.
 func probe(ctx context.Context, conn *client.Store) (r probeResult, err error) {
 	timed, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()

@@ -5,27 +5,15 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/policy/health"
 )
+
+// Nodes tell these facts only in the words of a message, which are therefore part of the protocol.
 
 var restartTime = meta.Pattern(`; started again at ([-\dT]+:\d\d:\d\dZ)`)
 
-// withRestartDue corrects the tense in which nodes of all releases announce the next attempt.
+// withRestartDue corrects the tense in which nodes announce the next attempt.
 func withRestartDue(text string) string {
 	return restartTime().ReplaceAllString(text, "; its restart is due at $1")
-}
-
-// describeKill says whose memory had run out when the last process of a task was killed, as far as that is known.
-func (s *explainer) describeKill(t *v1.Task) string {
-	if _, cause, ok := strings.Cut(s.LastEvent(t, health.ReasonOOMKilled), " killed "); ok {
-		return "killed " + cause
-	}
-	return health.KillWords(t)
-}
-
-// messageOf returns the message of a task, as corrected by the events of its node.
-func (s *explainer) messageOf(t *v1.Task) string {
-	return health.WithTrueKill(t.Status.Message, func() string { return s.describeKill(t) })
 }
 
 // saysWhatItAwaits reports whether a task with the reason Prepared waits for something other than room on its node.

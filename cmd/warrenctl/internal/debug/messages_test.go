@@ -1,7 +1,6 @@
 package debug
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -29,12 +28,7 @@ func TestLogLinesOfWhyAreRecognized(t *testing.T) {
 	if !hasLog(answer.Lines()) {
 		t.Fatalf("answer = %q, want the log line in it", answer.Lines())
 	}
-	for client, filter := range map[string]*regexp.Regexp{
-		"0.2.1":      regexp.MustCompile(`^\s*\S+ wrote: `),
-		meta.Release: taskOutput(),
-	} {
-		if kept := slices.DeleteFunc(answer.Lines(), filter.MatchString); hasLog(kept) {
-			t.Errorf("warrenctl %s keeps the log line: %q", client, kept)
-		}
+	if kept := slices.DeleteFunc(answer.Lines(), taskOutput().MatchString); hasLog(kept) {
+		t.Errorf("the log line is kept: %q", kept)
 	}
 }
