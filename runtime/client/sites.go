@@ -45,7 +45,6 @@ const (
 	RelayPending         = relay.Pending
 	RelaySilent          = relay.Silent
 	RelayForbidden       = relay.Forbidden
-	RelayUnsupported     = relay.Unsupported
 	RelayInvalid         = relay.Invalid
 )
 

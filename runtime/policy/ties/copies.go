@@ -35,7 +35,7 @@ func TornCopies(v *v1.Volume, get Lookup, nodes []*v1.Node) string {
 func blameRelease(all []*v1.Node, names ...string) string {
 	for _, n := range all {
 		if slices.Contains(names, n.Metadata.Name) && v1.Lacks(n, v1.FeatureStandbySets) {
-			return ", since node " + n.Metadata.Name + " runs an earlier release"
+			return ", since node " + n.Metadata.Name + " runs the last release"
 		}
 	}
 	return ""
