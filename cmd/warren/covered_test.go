@@ -10,9 +10,9 @@ import (
 
 // proven are the flags that no script in e2e/node/testdata uses, and the test with a real node that shows what each does.
 var proven = map[string]string{
-	"run --data-dir":                 "e2e/node/testnode_test.go:start",
-	"run --run-dir":                  "e2e/node/testnode_test.go:start",
-	"run --node-name":                "e2e/node/testnode_test.go:start",
+	"run --data-dir":                 "e2e/harness/node.go:StartAlone",
+	"run --run-dir":                  "e2e/harness/node.go:StartAlone",
+	"run --node-name":                "e2e/harness/node.go:StartAlone",
 	"run --eviction":                 "e2e/node/fulldisk_test.go:TestEvictionOptOut",
 	"run --device":                   "e2e/node/devices_test.go:TestDevices",
 	"run --bundles":                  "e2e/node/bundles_test.go:TestBundles",

@@ -2,45 +2,28 @@
 package artifacts
 
 import (
+	"cmp"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
-	"testing"
 )
 
-// Paths of the programs and of the demo image's archive under test. Main sets them.
-var Warren, Warrenctl, HelloTar string
+// The paths of the program and of the demo image's archive under test. WARREN_BIN may name another warren.
+var (
+	Warren   = cmp.Or(os.Getenv("WARREN_BIN"), inSource("bin/warren"))
+	HelloTar = inSource(".build/hello.tar")
+)
 
-// Main runs the tests of a package and ends the process. The tests get copies, so that a build meanwhile does not change what is tested.
-// WARREN_BIN may name another warren.
-func Main(m *testing.M) {
-	dir, err := os.MkdirTemp("", "warren-e2e-")
-	if err == nil {
-		Warren, Warrenctl, HelloTar = filepath.Join(dir, "warren"), filepath.Join(dir, "warrenctl"), filepath.Join(dir, "hello.tar")
-		err = errors.Join(os.Chmod(dir, 0o755), copyAll()) // other users run them, too
-	}
-	code := 1
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "copy the artifacts:", err, "(try: make build hello)")
-	} else {
-		code = m.Run()
-	}
-	_ = os.RemoveAll(dir)
-	os.Exit(code)
+// inSource returns the path of a file for a test that runs two folders below the top of the source.
+func inSource(file string) string {
+	dir, _ := os.Getwd() // if that fails, the relative path will do
+	return filepath.Join(dir, "../..", file)
 }
 
-func copyAll() error {
-	bin := os.Getenv("WARREN_BIN")
-	if bin == "" {
-		bin = "../../bin/warren"
-	}
-	return errors.Join(link(bin, Warren), Copy("../../.build/hello.tar", HelloTar), os.Symlink("warren", Warrenctl))
-}
-
-// link lets tests that run side by side share the pages of one binary. go build replaces a file and never writes into it.
-func link(from, to string) error {
+// Link copies a program, by a link if it can, so that tests that run side by side share its pages. go build replaces
+// a file and never writes into it.
+func Link(from, to string) error {
 	from, err := filepath.EvalSymlinks(from)
 	if err != nil || os.Link(from, to) == nil {
 		return err

@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/sshd"
 	"warren.io/warren/e2e/testbed"
 )
@@ -39,7 +40,7 @@ func SFTP(t *testing.T, dir string, options ...string) Server {
 	s := Server{Dir: filepath.Join(dir, "shop"), Password: rand.Text()}
 	server := sshd.StartSFTP(t, s.Password, strings.Join(options, " "))
 	key, err := os.ReadFile(server.Identity)
-	must(t, err)
+	harness.Must(t, err)
 	s.URL = server.URL + s.Dir
 	_, s.Address, _ = strings.Cut(server.URL, "@")
 	s.Credentials = map[string][]byte{"ssh-privatekey": key, "known_hosts": []byte(server.KnownHosts)}
@@ -51,7 +52,7 @@ func S3(t *testing.T, dir string) Server {
 	t.Helper()
 	s := newS3(freePorts(t, 1)[0])
 	s.Dir = filepath.Join(dir, "backups", "shop")
-	must(t, os.MkdirAll(filepath.Dir(s.Dir), 0o700))
+	harness.Must(t, os.MkdirAll(filepath.Dir(s.Dir), 0o700))
 	serveS3(t, dir, s)
 	return s
 }
@@ -61,7 +62,7 @@ func S3WithTwoKeys(t *testing.T, dir string) (first, second Server, revokeFirst 
 	t.Helper()
 	port := freePorts(t, 1)[0]
 	first, second = newS3(port), newS3(port)
-	must(t, os.MkdirAll(filepath.Join(dir, "backups"), 0o700))
+	harness.Must(t, os.MkdirAll(filepath.Join(dir, "backups"), 0o700))
 	stop := serveS3(t, dir, first, second)
 	return first, second, func() {
 		stop()
@@ -128,7 +129,7 @@ func (s Server) CredentialsDir(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
 	for key, value := range s.Credentials {
-		must(t, os.WriteFile(filepath.Join(dir, key), value, 0o600))
+		harness.Must(t, os.WriteFile(filepath.Join(dir, key), value, 0o600))
 	}
 	return dir
 }
@@ -137,7 +138,7 @@ func (s Server) CredentialsDir(t *testing.T) string {
 func (s Server) ServeOn(t *testing.T, h *testbed.Host) {
 	t.Helper()
 	var l net.Listener
-	must(t, h.Do(func() (err error) {
+	harness.Must(t, h.Do(func() (err error) {
 		l, err = net.Listen("tcp", s.Address)
 		return err
 	}))
@@ -170,7 +171,7 @@ func freePorts(t *testing.T, n int) (ports []string) {
 	t.Helper()
 	for range n {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
-		must(t, err)
+		harness.Must(t, err)
 		defer l.Close()
 		ports = append(ports, fmt.Sprint(l.Addr().(*net.TCPAddr).Port))
 	}
@@ -183,7 +184,7 @@ func command(t *testing.T, env []string, program string, args ...string) *exec.C
 	install := exec.Command(filepath.Join(sshd.SourceRoot(t), "hack/fixtures/s3"))
 	install.Stderr = os.Stderr
 	bin, err := install.Output()
-	must(t, err)
+	harness.Must(t, err)
 	cmd := exec.CommandContext(t.Context(), filepath.Join(strings.TrimSpace(string(bin)), program), args...)
 	cmd.Dir = t.TempDir()
 	cmd.Env = append(env, "HOME="+cmd.Dir, "TMPDIR="+cmd.Dir, "AWS_EC2_METADATA_DISABLED=true")
@@ -203,7 +204,7 @@ func start(t *testing.T, env []string, program string, args ...string) (stop fun
 		started <- cmd.Start()
 		_ = cmd.Wait()
 	}()
-	must(t, <-started)
+	harness.Must(t, <-started)
 	t.Cleanup(func() {
 		<-ended
 		if t.Failed() {
@@ -220,20 +221,13 @@ func start(t *testing.T, env []string, program string, args ...string) (stop fun
 func await(t *testing.T, method, url string) {
 	t.Helper()
 	request, err := http.NewRequestWithContext(t.Context(), method, "http://"+url, nil)
-	must(t, err)
+	harness.Must(t, err)
 	client := http.Client{Timeout: time.Minute}
-	for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
-		if answer, err := client.Do(request); err == nil {
+	harness.Waiter{T: t, Limit: 2 * time.Minute}.Await(url+" answers", func() bool {
+		answer, err := client.Do(request)
+		if err == nil {
 			_ = answer.Body.Close()
-			return
 		}
-	}
-	t.Fatalf("%s does not answer", url)
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
+		return err == nil
+	})
 }

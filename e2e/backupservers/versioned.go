@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/sshd"
 )
 
@@ -55,7 +56,7 @@ func Versioned(t *testing.T, dir string) Bucket {
 	}
 	text := fmt.Appendf(nil, identities, keyOf(b.Office), keyOf(b.Site), keyOf(b.NextSite), keyOf(b.Hider), &pruners,
 		site, hiding, &theirPolicies)
-	must(t, os.WriteFile(b.config, text, 0o600))
+	harness.Must(t, os.WriteFile(b.config, text, 0o600))
 	stop := func() {}
 	b.restart = func() {
 		stop()
@@ -78,8 +79,8 @@ func (b Bucket) SetVersioning(t *testing.T, status string) {
 func (b Bucket) Revoke(t *testing.T, key Server) {
 	t.Helper()
 	text, err := os.ReadFile(b.config)
-	must(t, err)
-	must(t, os.WriteFile(b.config, []byte(strings.Replace(string(text), keyOf(key), keyOf(newS3("")), 1)), 0o600))
+	harness.Must(t, err)
+	harness.Must(t, os.WriteFile(b.config, []byte(strings.Replace(string(text), keyOf(key), keyOf(newS3("")), 1)), 0o600))
 	b.restart() // it forgets no key while it runs
 }
 
@@ -94,7 +95,7 @@ func (s Server) rclone(t *testing.T, args ...string) (string, error) {
 func policiesOfManual(t *testing.T) (site, office string) {
 	t.Helper()
 	manual, err := os.ReadFile(filepath.Join(sshd.SourceRoot(t), "cmd/warrenctl/help/backup.md"))
-	must(t, err)
+	harness.Must(t, err)
 	_, rest, _ := strings.Cut(string(manual), "```json\n")
 	site, rest, _ = strings.Cut(rest, "```")
 	_, rest, _ = strings.Cut(rest, "```json\n")

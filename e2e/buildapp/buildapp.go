@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -48,9 +47,7 @@ func New(t *testing.T) App {
 
 func (a App) run(program string, args ...string) {
 	a.t.Helper()
-	if out, err := exec.Command(program, args...).CombinedOutput(); err != nil {
-		a.t.Fatalf("%s: %v\n%s", program, err, out)
-	}
+	harness.Local(a.t, program, args...).Must()
 }
 
 // Write writes a file of the project.

@@ -15,7 +15,7 @@ import (
 	"warren.io/warren/e2e/harness"
 )
 
-func (m *machine) awaitReadyReason(node, reason string) {
+func awaitReadyReason(m *harness.Node, node, reason string) {
 	m.T.Helper()
 	m.Await(node+" has the reason "+reason, func() bool {
 		return slices.ContainsFunc(harness.Items[v1.Node](m, "nodes"), func(n v1.Node) bool {
@@ -27,62 +27,59 @@ func (m *machine) awaitReadyReason(node, reason string) {
 // TestShortAbsences keeps nodes away for longer than downAfter in ways that must restart nothing.
 func TestShortAbsences(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, w := c.machine("m"), c.machine("w")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	w.Join(m)
-	m.AwaitNodes(v1.NodeReady, "w")
+	c := harness.New(t)
+	m, w := c.Add("m"), c.Add("w")
+	m.StartCluster(w)
 	m.ImportImage(m)
 	w.ImportImage(m)
-	m.setLiveness("1s", "6s", "8s")
+	setLiveness(m, "1s", "6s", "8s")
 	const service = "apiVersion: warren.io/v1\nkind: Service\nmetadata: {name: web}\n" +
 		"spec: {image: 'warren.io/hello:1', replicas: 2, placement: {maxPerNode: %d}}\n"
 	m.Apply(fmt.Sprintf(service, 1))
-	before := m.awaitTasks(2, "m", "w")
+	before := m.AwaitTasks(2, "m", "w")
 	check := func(fault string) {
 		t.Helper()
 		m.AwaitNodes(v1.NodeReady, "w")
-		c.checkUntouched(fault, before, m.awaitTasks(2, "m", "w"))
+		c.CheckUntouched(fault, before, m.AwaitTasks(2, "m", "w"))
 	}
 
 	for range 2 {
-		c.succeed(w.Cut())
+		harness.Must(c.T, w.Cut())
 		m.AwaitNodes(v1.NodeDown, "w")
 		c.Await("a stand-in waits", func() bool { return len(harness.Items[v1.Task](m, "tasks")) == 3 })
-		c.succeed(w.Heal())
+		harness.Must(c.T, w.Heal())
 		check("the link of a task with nowhere to go drops")
 	}
 
 	m.Apply(fmt.Sprintf(service, 2))
-	c.succeed(w.Warren("stop").Run())
-	<-w.Exited
-	m.awaitReadyReason("w", v1.ReasonStopped)
+	w.Warren("stop").Must()
+	w.AwaitExit()
+	awaitReadyReason(m, "w", v1.ReasonStopped)
 	w.Start("run")
 	check("warren is stopped")
 	c.Await("the stop is forgotten", func() bool { return !strings.Contains(m.Ctl("get", "node/w", "-o", "yaml"), "stopped:") })
 
-	c.succeed(m.Cut())
-	m.awaitReadyReason("w", v1.ReasonIsolated)
-	c.succeed(m.Heal())
+	harness.Must(c.T, m.Cut())
+	awaitReadyReason(m, "w", v1.ReasonIsolated)
+	harness.Must(c.T, m.Heal())
 	check("the manager is unplugged")
 }
 
 // TestHostDataOnNewMachine replaces the machine that has the host path of a service by one of the same name.
 func TestHostDataOnNewMachine(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, w := c.machine("m"), c.machine("w")
+	c := harness.New(t)
+	m, w := c.Add("m"), c.Add("w")
 	top := t.TempDir()
 	data, saved, spool := filepath.Join(top, "data"), filepath.Join(top, "saved"), filepath.Join(top, "spool")
-	c.succeed(errors.Join(os.Mkdir(data, 0o777), os.Mkdir(spool, 0o777)))
+	harness.Must(c.T, errors.Join(os.Mkdir(data, 0o777), os.Mkdir(spool, 0o777)))
 	w.Flags = []string{"--allow-host-path", top}
 	m.StartManager(w.Flags...)
 	m.AwaitNodes(v1.NodeReady, "m")
 	w.Join(m)
 	m.AwaitNodes(v1.NodeReady, "w")
 	m.ImportImage(m)
-	m.setLiveness("1s", "5s", "6s")
+	setLiveness(m, "1s", "5s", "6s")
 	m.Ctl("node", "cordon", "m")
 	m.Apply(fmt.Sprintf(`apiVersion: warren.io/v1
 kind: Service
@@ -95,7 +92,7 @@ spec:
 `, data, spool), "--wait")
 	m.Ctl("node", "uncordon", "m")
 	m.Ctl("restart", "service/db", "--wait") // on its own machine a path may be empty
-	before := m.awaitTasks(1, "w")[0]
+	before := m.AwaitTasks(1, "w")[0]
 
 	// A job joins the service whose path it writes, although the other node is idle.
 	m.Apply(fmt.Sprintf(`apiVersion: warren.io/v1
@@ -111,33 +108,31 @@ spec: {image: 'warren.io/hello:1', args: [-exit, "0"], mounts: [{path: /data, ho
 	}
 	m.Ctl("delete", "job/migrate")
 
-	// An earlier release has left no marks.
-	c.succeed(w.Warren("stop", "--tasks").Run())
-	<-w.Exited
-	c.succeed(os.RemoveAll(filepath.Join(w.DataDir, "host-paths")))
-	w.Start(append([]string{"run"}, w.Flags...)...)
-	c.Await("the task runs again", func() bool { return m.awaitTasks(1, "w")[0].Status.PID != before.Status.PID })
+	// Old data directories have no marks.
+	w.Warren("stop", "--tasks").Must()
+	w.AwaitExit()
+	harness.Must(c.T, os.RemoveAll(filepath.Join(w.DataDir, "host-paths")))
+	w.StartAgain()
+	c.Await("the task runs again", func() bool { return m.AwaitTasks(1, "w")[0].Status.PID != before.Status.PID })
 
-	c.succeed(w.Reboot())
-	<-w.Exited
-	c.succeed(errors.Join(os.RemoveAll(w.DataDir), os.Rename(data, saved), os.Mkdir(data, 0o777)))
+	w.CutPower()
+	harness.Must(c.T, errors.Join(os.RemoveAll(w.DataDir), os.Rename(data, saved), os.Mkdir(data, 0o777)))
 	m.AwaitNodes(v1.NodeDown, "w")
 	m.Ctl("node", "rm", "w")
 	awaitWhy := func(words string) {
 		t.Helper()
 		c.Await("why says "+words, func() bool {
-			if ready := m.readyTasks(); len(ready) > 0 && ready[0].Metadata.Name != "db-1-2" {
+			if ready := m.ReadyTasks(); len(ready) > 0 && ready[0].Metadata.Name != "db-1-2" {
 				t.Fatalf("%s runs on %s without its data", ready[0].Metadata.Name, ready[0].Spec.Node)
 			}
-			out, _, _ := m.Try("why", "service/db")
-			return strings.Contains(out, words)
+			return strings.Contains(m.Try("why", "service/db").Out, words)
 		})
 	}
 	awaitWhy("its host path is on node w, which is gone")
 	w.Join(m)
 	awaitWhy("the data of hostPath " + data + " is not on this machine")
-	c.succeed(errors.Join(os.Remove(data), os.Rename(saved, data)))
+	harness.Must(c.T, errors.Join(os.Remove(data), os.Rename(saved, data)))
 	awaitWhy("the data of hostPath " + spool + " is not on this machine")
-	c.succeed(os.WriteFile(filepath.Join(spool, "empty"), nil, 0o600))
-	m.awaitTasks(1, "w")
+	harness.Must(c.T, os.WriteFile(filepath.Join(spool, "empty"), nil, 0o600))
+	m.AwaitTasks(1, "w")
 }

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
 )
 
 // apiClient is a service without root, a writable disk or a way out, which has warrenctl.
@@ -26,37 +26,34 @@ func ctlIn(task v1.Task, command string) []string {
 
 func TestServiceUsesTheAPI(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, w := c.machine("m"), c.machine("w")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	w.Join(m)
-	m.AwaitNodes(v1.NodeReady, "m", "w")
-	m.bePatient()
+	c := harness.New(t)
+	m, w := c.Add("m"), c.Add("w")
+	m.StartCluster(w)
+	bePatient(m)
 	m.ImportImage(m)
-	program, err := filepath.EvalSymlinks(artifacts.Warrenctl)
+	program, err := filepath.EvalSymlinks(m.Binary("warrenctl"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	m.Ctl("cluster", "set", "allow-host-path="+program, "api-read=bot:Service", "api-write=bot:Config")
 	m.Ctl("label", "node/m", "node/w", "bot=yes")
 	m.Apply(fmt.Sprintf(apiClient, program))
-	tasks := m.awaitTasks(2, "m", "w")
+	tasks := m.AwaitTasks(2, "m", "w")
 
 	awaitWrites := func(config string, tasks ...v1.Task) {
 		t.Helper()
 		for _, task := range tasks {
 			c.Await("the task on "+task.Spec.Node+" writes config/"+config, func() bool {
 				command := "create config " + config + " --overwrite --from-literal node=" + task.Spec.Node
-				_, _, err := c.byName(task.Spec.Node).Try(ctlIn(task, command)...)
+				err := c.Named(task.Spec.Node).Try(ctlIn(task, command)...).Err
 				return err == nil
 			})
 		}
 	}
 	refused := func(task v1.Task, command, want string) {
 		t.Helper()
-		if out, errs, err := c.byName(task.Spec.Node).Try(ctlIn(task, command)...); err == nil || !strings.Contains(errs, want) {
-			t.Errorf("%s on %s: %v, want %q:\n%s%s", command, task.Spec.Node, err, want, out, errs)
+		if r := c.Named(task.Spec.Node).Try(ctlIn(task, command)...); r.OK() || !strings.Contains(r.Stderr, want) {
+			t.Errorf("%s on %s: %v, want %q:\n%s%s", command, task.Spec.Node, r.Err, want, r.Out, r.Stderr)
 		}
 	}
 	for _, task := range tasks {
@@ -68,51 +65,43 @@ func TestServiceUsesTheAPI(t *testing.T) {
 	}
 	c.Await("the audit log names the service", func() bool { return strings.Contains(m.Ctl("audit", "--for", "config/w"), "service/bot") })
 
-	onWorker := tasksOn(tasks, "w")[0]
-	c.killWarren(m)
+	onWorker := harness.TasksOn(tasks, "w")[0]
+	m.KillWarren()
 	refused(onWorker, "get services", "does not answer")
-	c.killWarren(w)
+	w.KillWarren()
 	w.Start("run")
 	m.Start("run")
 	awaitWrites("restarted", tasks...)
 
-	out, ended := m.rotateCA()
-	c.awaitEnd("the rotation", out, ended)
+	m.Ctl("cluster", "rotate-ca")
 	awaitWrites("rotated", tasks...)
-	c.checkUntouched("after the rotation", tasks, m.awaitTasks(2, "m", "w"))
+	c.CheckUntouched("after the rotation", tasks, m.AwaitTasks(2, "m", "w"))
 
 	backup, phrase := filepath.Join(t.TempDir(), "backup"), filepath.Join(t.TempDir(), "passphrase")
 	if err := os.WriteFile(phrase, []byte("correct horse\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	m.Ctl("backup", "create", "-o", backup, "--passphrase-file", phrase)
-	c.killWarren(m)
-	if out, err := m.Warren("recover", "--from", backup, "--passphrase-file", phrase, "--force").CombinedOutput(); err != nil {
-		t.Fatalf("recover: %v %s", err, out)
-	}
+	m.KillWarren()
+	m.Warren("recover", "--from", backup, "--passphrase-file", phrase, "--force").Must()
 	m.Start("run")
 	awaitWrites("restored", tasks...)
 
-	m2, m3 := c.machine("m2"), c.machine("m3")
-	m2.JoinAsManager(m)
-	m3.JoinAsManager(m)
-	c.awaitQuorum(m, m, m2, m3)
+	m2, m3 := c.Add("m2"), c.Add("m3")
+	m2.JoinAs("manager", m)
+	m3.JoinAs("manager", m)
+	m.AwaitQuorum(m, m2, m3)
 	m.AwaitNodes(v1.NodeReady, "m2", "m3")
 	c.Await("the worker knows another manager", func() bool {
-		known, _ := os.ReadFile(filepath.Join(filepath.Dir(w.keyFile("")), "node.json"))
+		known, _ := os.ReadFile(filepath.Join(filepath.Dir(keyFile(w, "")), "node.json"))
 		return strings.Contains(string(known), m2.APIAddress())
 	})
-	c.killWarren(m)
+	m.KillWarren()
 	awaitWrites("elected", onWorker)
 
-	watch, seen := w.Command(t.Context(), artifacts.Warrenctl, ctlIn(onWorker, "get configs -w")...), &text{}
-	watch.Stdout, watch.Stderr = seen, seen
-	if err := watch.Start(); err != nil {
-		t.Fatal(err)
-	}
-	go watch.Wait()
-	c.Await("the watch has begun", func() bool { return strings.Contains(seen.String(), "elected") })
+	watch := w.Begin(ctlIn(onWorker, "get configs -w")...)
+	watch.AwaitLine("elected")
 	m2.Ctl("cluster", "unset", "api-read=bot", "api-write=bot")
 	refused(onWorker, "get configs", "has no access")
-	c.Await("the watch has ended", func() bool { return strings.Contains(seen.String(), "has no access") })
+	watch.AwaitLine("has no access")
 }

@@ -5,9 +5,7 @@ package cluster
 import (
 	"io"
 	"maps"
-	"net"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -16,25 +14,19 @@ import (
 	"time"
 
 	"warren.io/warren/e2e/backupservers"
+	"warren.io/warren/e2e/harness"
 )
 
 // subscribe returns whether the site has posted a word.
 func (s backedUpSite) subscribe(word string) (posted func() bool) {
 	var heard atomic.Bool
-	server := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+	address := s.m.Serve("127.0.0.1:0", http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		if body, _ := io.ReadAll(r.Body); strings.Contains(string(body), word) {
 			heard.Store(true)
 		}
 	}))
-	s.must(server.Listener.Close())
-	s.must(s.m.Do(func() (err error) {
-		server.Listener, err = net.Listen("tcp4", "127.0.0.1:0")
-		return err
-	}))
-	server.Start()
-	s.T.Cleanup(server.Close)
 	s.m.Apply(`{apiVersion: warren.io/v1, kind: Notification, metadata: {name: office},
-  spec: {site: shop, delay: 1s, url: "` + server.URL + `"}}`)
+  spec: {site: shop, delay: 1s, url: "http://` + address + `"}}`)
 	return heard.Load
 }
 
@@ -42,13 +34,13 @@ func (s backedUpSite) subscribe(word string) (posted func() bool) {
 func TestAppendOnlyTarget(t *testing.T) {
 	t.Parallel()
 	const oldPhrase, newPhrase = "correct horse battery", "another long phrase"
-	b, s := backupservers.Versioned(t, t.TempDir()), newBackedUpSite(newCluster(t))
+	b, s := backupservers.Versioned(t, t.TempDir()), newBackedUpSite(harness.New(t))
 	b.Site.ServeOn(t, s.m.Host)
 	b.Site.ServeOn(t, s.a.Host)
 	url, posted := b.Site.URL, s.subscribe("BackupsLost")
 	with := func(key backupservers.Server, passphrase string, args ...string) []string {
 		file := filepath.Join(t.TempDir(), "passphrase")
-		s.must(os.WriteFile(file, []byte(passphrase), 0o600))
+		harness.Must(s.T, os.WriteFile(file, []byte(passphrase), 0o600))
 		return append(args, "--passphrase-file", file, "--credentials-file", key.CredentialsDir(t))
 	}
 	backUp := func(file, want string) {
@@ -73,8 +65,8 @@ func TestAppendOnlyTarget(t *testing.T) {
 		t.Errorf("the site has pruned: %+v", found)
 	}
 	removal := []string{"backup", "rm", url, "--site", "shop", "--yes"}
-	if _, errs, err := s.m.Try(with(b.Site, oldPhrase, removal...)...); !strings.Contains(errs, "access is denied") {
-		t.Fatalf("backup rm with the site's key: %v\n%s", err, errs)
+	if r := s.m.Try(with(b.Site, oldPhrase, removal...)...); !strings.Contains(r.Stderr, "access is denied") {
+		t.Fatalf("backup rm with the site's key: %v", r)
 	}
 	s.m.Ctl(with(b.Office, oldPhrase, "backup", "prune", url, "--keep-within=0s", "--keep-days=0", "--keep-weeks=0", "--yes")...)
 	backUp("earlier", "volume/db: 2 backups")
@@ -97,14 +89,14 @@ func TestAppendOnlyTarget(t *testing.T) {
 	s.Await("the server's clock has ticked", func() bool { return time.Now().After(nextSecond) })
 	s.m.Ctl(with(b.Hider, oldPhrase, removal...)...)
 	s.m.Ctl("backup", "run", "s3")
-	s.awaitOutput(`(?s)2 of the backups vanished.*--accept-loss`, "why", "backuptarget/s3")
+	s.m.AwaitOutput(`(?s)2 of the backups vanished.*--accept-loss`, "why", "backuptarget/s3")
 	s.Await("the loss is posted", posted)
 	if !has(past, oldPhrase, "earlier") {
 		t.Error("the earlier versions lack the file")
 	}
 	prune := with(b.Office, oldPhrase, "backup", "prune", url, "--yes") // no backup with this passphrase is listed
-	if _, errs, err := s.m.Try(prune...); err == nil || !strings.Contains(errs, "are hidden") || !strings.Contains(errs, "--unhide") {
-		t.Errorf("backup prune: %v\n%swant it to report hidden backups", err, errs)
+	if r := s.m.Try(prune...); r.OK() || !strings.Contains(r.Stderr, "are hidden") || !strings.Contains(r.Stderr, "--unhide") {
+		t.Errorf("backup prune: %vwant it to report hidden backups", r)
 	}
 	s.m.Ctl(append(prune, "--unhide")...)
 	if !has(url, oldPhrase, "earlier") {
@@ -112,21 +104,21 @@ func TestAppendOnlyTarget(t *testing.T) {
 	}
 	s.m.Ctl(with(b.Hider, oldPhrase, removal...)...)
 	s.m.Ctl(append(prune, "--accept-loss")...)
-	if out, _, _ := s.m.Try(with(b.Office, oldPhrase, "backup", "list", past)...); strings.Contains(out, "volume/db") {
+	if out := s.m.Try(with(b.Office, oldPhrase, "backup", "list", past)...).Out; strings.Contains(out, "volume/db") {
 		t.Errorf("the versions of the backups that were given up are still there:\n%s", out)
 	}
 	s.m.Ctl(with(b.Office, newPhrase, removal...)...)
 	s.m.Ctl(with(b.Office, newPhrase, "backup", "prune", url, "--yes")...) // head office's own removal is no theft
 	s.m.Ctl("backup", "run", "s3", "--accept-loss")
-	s.awaitOutput(`s3 +Restorable +1/1`, "get", "backuptargets")
+	s.m.AwaitOutput(`s3 +Restorable +1/1`, "get", "backuptargets")
 
 	for want, key := range map[string]backupservers.Server{"can hide backups": b.Hider, "can delete versions": b.Office} {
 		maps.Copy(values, key.Credentials)
 		s.applyTarget("s3", url, fields, values)
-		s.awaitOutput(want, "why", "backuptarget/s3")
+		s.m.AwaitOutput(want, "why", "backuptarget/s3")
 	}
 
 	b.SetVersioning(t, "Suspended")
 	s.m.Ctl("backup", "run", "s3")
-	s.awaitOutput(`overwriting`, "why", "backuptarget/s3")
+	s.m.AwaitOutput(`overwriting`, "why", "backuptarget/s3")
 }

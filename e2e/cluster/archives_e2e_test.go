@@ -17,20 +17,17 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/static"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 
-	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
 )
 
 // TestIndexesOfOtherTools imports what docker buildx writes, an image beside its attestation, and what docker save, nerdctl and ctr write of an image for
 // several platforms of which they have one. All nodes get them, and run them.
 func TestIndexesOfOtherTools(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, a := c.machine("m"), c.machine("a")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	a.Join(m)
-	m.AwaitNodes(v1.NodeReady, "a")
+	c := harness.New(t)
+	m, a := c.Add("m"), c.Add("a")
+	m.StartCluster(a)
 
 	hello := artifacts.HelloImage(t)
 	note, err := mutate.AppendLayers(empty.Image, static.NewLayer([]byte(`{"_type": "https://in-toto.io/Statement/v0.1"}`), "application/vnd.in-toto+json"))
@@ -52,12 +49,12 @@ func TestIndexesOfOtherTools(t *testing.T) {
 	}
 	for name, folder := range map[string]string{"attested": attested, "partial": partial} {
 		m.Ctl("image", "import", "--all", folder)
-		if found := m.imageStates("docker.io/shop/" + name + ":1"); len(found) != 1 || found[0].on() != "a m" {
+		if found := imageStates(m, "docker.io/shop/"+name+":1"); len(found) != 1 || found[0].on() != "a m" {
 			t.Errorf("%s: %+v", name, found)
 		}
 		m.Apply(strings.NewReplacer("name: web", "name: "+name, "replicas: 3", "mode: Global", "warren.io/hello:1", "shop/"+name+":1").Replace(web))
 	}
-	m.awaitTasks(4, "m", "a")
+	m.AwaitTasks(4, "m", "a")
 }
 
 // indexFolder writes an OCI layout with an index of the image and another one, named as docker and containerd do it.
@@ -83,15 +80,12 @@ func indexFolder(t *testing.T, name string, image, other ggcr.Image, system, arc
 // it could not pass the image on.
 func TestRecompressedLayers(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, a := c.machine("m"), c.machine("a")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	a.Join(m)
-	m.AwaitNodes(v1.NodeReady, "a")
+	c := harness.New(t)
+	m, a := c.Add("m"), c.Add("a")
+	m.StartCluster(a)
 	m.Ctl("image", "import", "--all", artifacts.HelloTar)
 	m.Ctl("image", "import", "--all", recompressed(t, "other.example/hello:1"))
-	if found := m.imageStates("other.example/hello:1"); len(found) != 1 || found[0].on() != "a m" {
+	if found := imageStates(m, "other.example/hello:1"); len(found) != 1 || found[0].on() != "a m" {
 		t.Errorf("%+v", found)
 	}
 }

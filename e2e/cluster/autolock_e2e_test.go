@@ -14,7 +14,6 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/e2e/testbed"
 )
 
 // guarded is a service with a secret.
@@ -25,18 +24,8 @@ metadata: {name: web}
 spec: {image: "warren.io/hello:1", replicas: 3, mounts: [{secret: db}]}
 `
 
-// isLocked reports whether a node is shown as locked.
-func (m *machine) isLocked(name string) bool {
-	for _, n := range harness.Items[v1.Node](m, "nodes") {
-		if n.Metadata.Name == name {
-			return n.Status.Locked
-		}
-	}
-	return false
-}
-
 // unlock unlocks a manager with a key.
-func (m *machine) unlock(key string) (out, errs string, err error) {
+func unlock(m *harness.Node, key string) harness.Result {
 	m.T.Helper()
 	file := filepath.Join(m.T.TempDir(), "key")
 	if err := os.WriteFile(file, []byte(key+"\n"), 0o600); err != nil {
@@ -46,10 +35,10 @@ func (m *machine) unlock(key string) (out, errs string, err error) {
 }
 
 // checkNoKeyOnDisk searches everything that a machine has on disk for a key that opens the cluster.
-func (m *machine) checkNoKeyOnDisk(key string) {
+func checkNoKeyOnDisk(m *harness.Node, key string) {
 	m.T.Helper()
 	m.Await(m.Name+" has no key on its disk", func() bool {
-		return m.hasKeyFile("ca.sealed") && !m.hasKeyFile("unlock.key") && !m.hasKeyFile("admin.key") && !m.hasKeyFile("ca.key")
+		return hasKeyFile(m, "ca.sealed") && !hasKeyFile(m, "unlock.key") && !hasKeyFile(m, "admin.key") && !hasKeyFile(m, "ca.key")
 	})
 	_ = filepath.WalkDir(m.DataDir, func(path string, e fs.DirEntry, err error) error {
 		if err != nil || !e.Type().IsRegular() {
@@ -63,120 +52,122 @@ func (m *machine) checkNoKeyOnDisk(key string) {
 }
 
 // canSign reports whether a manager has the authority's key.
-func (m *machine) canSign() bool {
-	_, _, err := m.Try("token", "create", "--role", "worker")
-	return err == nil
+func canSign(m *harness.Node) bool {
+	return m.Try("token", "create", "--role", "worker").OK()
 }
 
 // TestAutolock restarts three locked managers, one by one and all at once: tasks do not notice, and one call unlocks them. A worker that is
 // promoted is not locked out by its own restart. Without autolock managers start by themselves.
 func TestAutolock(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	a, b, d := c.machine("a"), c.machine("b"), c.machine("d")
-	all := []*machine{a, b, d}
+	c := harness.New(t)
+	a, b, d := c.Add("a"), c.Add("b"), c.Add("d")
+	all := []*harness.Node{a, b, d}
 	a.Start("run", "--node-name", "a", "--listen", "0.0.0.0:7070")
 	a.AwaitNodes(v1.NodeReady, "a")
-	b.JoinAsManager(a)
-	d.JoinAsManager(a)
-	c.awaitQuorum(a, all...)
+	b.JoinAs("manager", a)
+	d.JoinAs("manager", a)
+	a.AwaitQuorum(all...)
 	for _, m := range all {
 		m.ImportImage(a)
 	}
-	a.bePatient()
+	bePatient(a)
 	a.Apply(guarded)
-	before := a.awaitTasks(3, "a", "b", "d")
+	before := a.AwaitTasks(3, "a", "b", "d")
 
 	key := strings.TrimSpace(b.Ctl("cluster", "update", "--autolock"))
 	for _, m := range all {
-		m.checkNoKeyOnDisk(key)
+		checkNoKeyOnDisk(m, key)
 	}
-	c.killWarren(a)
+	a.KillWarren()
 	a.Start("run")
 	c.Await("a says that it is locked", func() bool {
-		status, errs, _ := a.Try("cluster", "status")
-		return b.isLocked("a") && strings.Contains(status+errs, "warrenctl cluster unlock") && strings.Contains(b.Ctl("get", "nodes"), "Ready,Locked") && a.hasLogged("this manager is locked")
+		r := a.Try("cluster", "status")
+		return b.NodeStatus("a").Locked && strings.Contains(r.Text(), "warrenctl cluster unlock") && strings.Contains(b.Ctl("get", "nodes"), "Ready,Locked") && a.HasLogged("this manager is locked")
 	})
-	if _, errs, err := a.Try("token", "create", "--role", "worker"); err == nil || !strings.Contains(errs, "warrenctl cluster unlock") {
-		t.Errorf("a locked manager makes a token: %v %s", err, errs)
+	if r := a.Try("token", "create", "--role", "worker"); r.OK() || !strings.Contains(r.Stderr, "warrenctl cluster unlock") {
+		t.Errorf("a locked manager makes a token: %v", r)
 	}
-	if _, errs, err := a.unlock(strings.Repeat("A", 52)); err == nil || !strings.Contains(errs, "not belong to this cluster") || !b.isLocked("a") {
-		t.Errorf("a wrong key: %v %s", err, errs)
+	if r := unlock(a, strings.Repeat("A", 52)); r.OK() || !strings.Contains(r.Stderr, "not belong to this cluster") || !b.NodeStatus("a").Locked {
+		t.Errorf("a wrong key: %v", r)
 	}
 
-	c.killWarren(d)
+	d.KillWarren()
 	next := strings.TrimSpace(b.Ctl("cluster", "unlock-key", "--rotate"))
 	d.Start("run")
-	c.Await("d is locked, too", func() bool { return b.isLocked("d") })
-	if _, errs, err := d.unlock(key); err == nil {
-		t.Errorf("the key of before opens d: %s", errs)
+	c.Await("d is locked, too", func() bool { return b.NodeStatus("d").Locked })
+	if r := unlock(d, key); r.OK() {
+		t.Errorf("the key of before opens d: %s", r.Stderr)
 	}
-	if out, errs, err := b.unlock(next); err != nil || strings.Count(out, "is unlocked") != 3 {
-		t.Errorf("one call for all: %v %s%s", err, out, errs)
+	if r := unlock(b, next); !r.OK() || strings.Count(r.Out, "is unlocked") != 3 {
+		t.Errorf("one call for all: %v", r)
 	}
-	c.Await("nobody is locked", func() bool { return !b.isLocked("a") && !b.isLocked("d") && a.canSign() && d.canSign() })
-	c.checkUntouched("locked and unlocked", before, a.awaitTasks(3, "a", "b", "d"))
+	c.Await("nobody is locked", func() bool { return !b.NodeStatus("a").Locked && !b.NodeStatus("d").Locked && canSign(a) && canSign(d) })
+	c.CheckUntouched("locked and unlocked", before, a.AwaitTasks(3, "a", "b", "d"))
 
-	c.killWarren(all...)
+	for _, x := range all {
+		x.KillWarren()
+	}
 	for _, m := range all {
 		m.Start("run")
 	}
-	c.awaitQuorum(a, all...)
-	c.Await("all are locked", func() bool { return a.isLocked("a") && a.isLocked("b") && a.isLocked("d") })
-	c.checkUntouched("all locked", before, a.awaitTasks(3, "a", "b", "d"))
+	a.AwaitQuorum(all...)
+	c.Await("all are locked", func() bool { return a.NodeStatus("a").Locked && a.NodeStatus("b").Locked && a.NodeStatus("d").Locked })
+	c.CheckUntouched("all locked", before, a.AwaitTasks(3, "a", "b", "d"))
 	a.Ctl("scale", "service/web=4") // which needs nothing locked
-	c.Await("a fourth task runs", func() bool { return len(a.readyTasks()) == 4 })
-	if _, errs, err := d.unlock(next); err != nil {
-		t.Errorf("%v %s", err, errs)
+	c.Await("a fourth task runs", func() bool { return len(a.ReadyTasks()) == 4 })
+	if r := unlock(d, next); !r.OK() {
+		t.Errorf("%v", r)
 	}
-	c.Await("all sign", func() bool { return a.canSign() && b.canSign() && d.canSign() })
+	c.Await("all sign", func() bool { return canSign(a) && canSign(b) && canSign(d) })
 	a.Apply(strings.Replace(vaultManifest, "c4nary", "n3w", 1)) // and the leader reads it
 
 	a.Ctl("cluster", "rotate-ca") // each restarts its process for that
 	c.Await("nobody is locked by that", func() bool {
-		return !a.isLocked("a") && !a.isLocked("b") && !a.isLocked("d") && a.canSign() && b.canSign() && d.canSign()
+		return !a.NodeStatus("a").Locked && !a.NodeStatus("b").Locked && !a.NodeStatus("d").Locked && canSign(a) && canSign(b) && canSign(d)
 	})
 
-	e := c.machine("e")
-	e.Start("join", a.APIAddress(), "--token", strings.TrimSpace(a.Ctl("token", "create", "--role", "worker")), "--node-name", "e", "--listen", "0.0.0.0:7070")
+	e := c.Add("e")
+	e.Join(a, "--listen", "0.0.0.0:7070")
 	a.AwaitNodes(v1.NodeReady, "e")
-	c.Await("e has an address and is promoted", func() bool {
-		_, _, err := a.Try("node", "promote", "e")
-		return err == nil
-	})
-	c.awaitQuorum(a, a, b, d, e)
-	c.Await("e signs", e.canSign)
-	e.checkNoKeyOnDisk(next)
+	a.AwaitCtl("node", "promote", "e")
+	a.AwaitQuorum(a, b, d, e)
+	c.Await("e signs", func() bool { return canSign(e) })
+	checkNoKeyOnDisk(e, next)
 	a.Ctl("node", "demote", "e")
-	c.awaitQuorum(a, all...)
-	c.Await("e has nothing any more", func() bool { return !e.hasKeyFile("ca.sealed") && a.state("e") == v1.NodeReady && !a.isLocked("e") })
+	a.AwaitQuorum(all...)
+	c.Await("e has nothing any more", func() bool {
+		return !hasKeyFile(e, "ca.sealed") && a.NodeStatus("e").State == v1.NodeReady && !a.NodeStatus("e").Locked
+	})
 
-	c.killWarren(a)
+	a.KillWarren()
 	a.Start("run")
-	c.Await("a is locked again", func() bool { return b.isLocked("a") })
+	c.Await("a is locked again", func() bool { return b.NodeStatus("a").Locked })
 	d.Ctl("cluster", "update", "--autolock=false") // and a gets the key from the other managers
 	c.Await("the key is on the disks again", func() bool {
-		return a.hasKeyFile("unlock.key") && b.hasKeyFile("unlock.key") && d.hasKeyFile("unlock.key")
+		return hasKeyFile(a, "unlock.key") && hasKeyFile(b, "unlock.key") && hasKeyFile(d, "unlock.key")
 	})
-	c.killWarren(all...)
+	for _, x := range all {
+		x.KillWarren()
+	}
 	for _, m := range all {
 		m.Start("run")
 	}
-	c.awaitQuorum(a, all...)
-	c.Await("they start by themselves", func() bool { return a.canSign() && b.canSign() && d.canSign() })
+	a.AwaitQuorum(all...)
+	c.Await("they start by themselves", func() bool { return canSign(a) && canSign(b) && canSign(d) })
 }
 
 // TestAutolockAlone kills a single manager at any moment while its lock changes: it opens with the old key or with the printed one. Backup
 // and recovery keep the lock.
 func TestAutolockAlone(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m := c.machine("m")
+	c := harness.New(t)
+	m := c.Add("m")
 	m.Start("run", "--node-name", "m")
 	m.AwaitNodes(v1.NodeReady, "m")
 	m.ImportImage(m)
 	m.Apply(guarded)
-	before := m.awaitTasks(3, "m")
+	before := m.AwaitTasks(3, "m")
 	keys := []string{strings.TrimSpace(m.Ctl("cluster", "update", "--autolock"))}
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
@@ -184,21 +175,21 @@ func TestAutolockAlone(t *testing.T) {
 	for range 6 {
 		printed := make(chan string, 1)
 		go func() {
-			out, _, _ := m.Try("cluster", "unlock-key", "--rotate")
+			out := m.Try("cluster", "unlock-key", "--rotate").Out
 			printed <- strings.TrimSpace(out)
 		}()
 		timer := time.NewTimer(time.Duration(random.IntN(1500)) * time.Millisecond)
 		<-timer.C
-		c.killWarren(m)
+		m.KillWarren()
 		if key := <-printed; key != "" {
 			keys = append(keys, key)
 		}
 		m.Start("run")
-		c.Await("it is locked", func() bool { return m.isLocked("m") })
+		c.Await("it is locked", func() bool { return m.NodeStatus("m").Locked })
 		keys = keys[max(0, len(keys)-2):]
 		opened := ""
 		for _, key := range keys {
-			if _, _, err := m.unlock(key); err == nil {
+			if err := unlock(m, key).Err; err == nil {
 				opened = key
 			}
 		}
@@ -207,36 +198,30 @@ func TestAutolockAlone(t *testing.T) {
 		}
 		keys = []string{opened}
 		c.Await("it knows the secret", func() bool {
-			return !m.isLocked("m") && strings.TrimSpace(m.Ctl("cluster", "unlock-key", "-q")) == opened
+			return !m.NodeStatus("m").Locked && strings.TrimSpace(m.Ctl("cluster", "unlock-key", "-q")) == opened
 		})
-		m.checkNoKeyOnDisk(opened)
+		checkNoKeyOnDisk(m, opened)
 	}
-	c.checkUntouched("six times locked", before, m.awaitTasks(3, "m"))
+	c.CheckUntouched("six times locked", before, m.AwaitTasks(3, "m"))
 
 	pass, file := filepath.Join(t.TempDir(), "pass"), filepath.Join(t.TempDir(), "m.backup")
 	if err := os.WriteFile(pass, []byte("correct horse\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	m.Ctl("backup", "create", "-o", file, "--passphrase-file", pass)
-	if err := m.Kill(testbed.Warren); err != nil {
-		t.Fatal(err)
-	}
-	if out, err := m.Warren("recover", "--from", file, "--passphrase-file", pass, "--force").CombinedOutput(); err != nil {
-		t.Fatalf("%v %s", err, out)
-	}
+	m.KillWarren()
+	m.Warren("recover", "--from", file, "--passphrase-file", pass, "--force").Must()
 	m.Start("run")
-	c.Await("what is recovered is locked", func() bool { return m.isLocked("m") })
-	if _, errs, err := m.unlock(keys[0]); err != nil {
-		t.Fatalf("%v %s", err, errs)
-	}
-	c.checkUntouched("recovered", before, m.awaitTasks(3, "m"))
+	c.Await("what is recovered is locked", func() bool { return m.NodeStatus("m").Locked })
+	unlock(m, keys[0]).Must()
+	c.CheckUntouched("recovered", before, m.AwaitTasks(3, "m"))
 }
 
 // TestAutolockKiosk checks that a manifest directory with a secret is applied again after unlocking, and that its tasks run before that.
 func TestAutolockKiosk(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, dir := c.machine("m"), t.TempDir()
+	c := harness.New(t)
+	m, dir := c.Add("m"), t.TempDir()
 	put := func(text string) {
 		t.Helper()
 		file := filepath.Join(dir, "stack.yaml")
@@ -250,24 +235,22 @@ func TestAutolockKiosk(t *testing.T) {
 	put(guarded)
 	m.Start("run", "--node-name", "m", "--manifests", dir)
 	m.ImportImage(m)
-	before := m.awaitTasks(3, "m")
+	before := m.AwaitTasks(3, "m")
 	key := strings.TrimSpace(m.Ctl("cluster", "update", "--autolock"))
-	c.killWarren(m)
+	m.KillWarren()
 	m.Start("run", "--manifests", dir)
-	c.Await("it is locked", func() bool { return m.isLocked("m") })
-	if _, text := m.Get("/readyz"); !strings.Contains(text, "authority") || !strings.Contains(text, "warrenctl cluster unlock") {
+	c.Await("it is locked", func() bool { return m.NodeStatus("m").Locked })
+	if text := m.Get("/readyz").Body; !strings.Contains(text, "authority") || !strings.Contains(text, "warrenctl cluster unlock") {
 		t.Errorf("readyz of a locked manager: %s", text)
 	}
-	c.checkUntouched("locked", before, m.awaitTasks(3, "m"))
+	c.CheckUntouched("locked", before, m.AwaitTasks(3, "m"))
 	put(strings.Replace(guarded, "replicas: 3", "replicas: 2", 1))
 	c.Await("the log says what the directory waits for", func() bool {
-		return m.hasLogged("manifests were not applied") && m.hasLogged("warrenctl cluster unlock")
+		return m.HasLogged("manifests were not applied") && m.HasLogged("warrenctl cluster unlock")
 	})
-	if _, errs, err := m.unlock(key); err != nil {
-		t.Fatalf("%v %s", err, errs)
-	}
-	m.awaitTasks(2, "m")
-	if _, text := m.Get("/readyz"); strings.Contains(text, "unlock") {
+	unlock(m, key).Must()
+	m.AwaitTasks(2, "m")
+	if text := m.Get("/readyz").Body; strings.Contains(text, "unlock") {
 		t.Errorf("readyz of an unlocked manager: %s", text)
 	}
 }

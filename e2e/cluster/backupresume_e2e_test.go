@@ -20,6 +20,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/backupservers"
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/testbed"
 )
 
@@ -33,7 +34,7 @@ const unlimited = 1 << 60
 
 // newMeteredLink returns a link, and the server as it is reached through that.
 func newMeteredLink(t *testing.T, server backupservers.Server, bytesPerSecond rate.Limit) (*meteredLink, backupservers.Server) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := net.Listen("tcp4", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -94,23 +95,23 @@ const (
 
 func newMeteredSite(t *testing.T) *meteredSite {
 	link, server := newMeteredLink(t, backupservers.S3(t, t.TempDir()), 1<<20)
-	c := newCluster(t)
-	m, a := c.machine("m"), c.machine("a")
+	c := harness.New(t)
+	m, a := c.Add("m"), c.Add("a")
 	disk, err := a.AddDisk()
-	c.succeed(err)
+	harness.Must(c.T, err)
 	s := &meteredSite{doomedSite: startDoomedSite(c, m, a, server), server: server, link: link, disk: disk}
 	s.noise = make([]byte, noiseSize)
 	m.Env = append(m.Env, "WARREN_PASSPHRASE=correct horse battery")
 	_, _ = rand.Read(s.noise) // never fails
 	file := filepath.Join(s.only(a, "db-*/data"), "noise")
-	c.succeed(os.WriteFile(file, s.noise, 0o600))
+	harness.Must(c.T, os.WriteFile(file, s.noise, 0o600))
 	m.Ctl("backup", "run", "offsite")
-	c.succeed(os.Remove(file))
+	harness.Must(c.T, os.Remove(file))
 	return s
 }
 
 // only returns the one path among the volumes of a machine that matches a pattern.
-func (s *meteredSite) only(m *machine, pattern string) string {
+func (s *meteredSite) only(m *harness.Node, pattern string) string {
 	s.T.Helper()
 	found, _ := filepath.Glob(filepath.Join(m.DataDir, "volumes", pattern))
 	if len(found) != 1 {
@@ -121,12 +122,12 @@ func (s *meteredSite) only(m *machine, pattern string) string {
 
 func (s *meteredSite) restoreFrom(from ...string) func() error {
 	return func() error {
-		_, errs, err := s.m.Try(slices.Concat([]string{"volume", "restore", "db"}, from, s.backup)...)
-		s.T.Log(errs)
-		if hint := regexp.MustCompile(`--backup [\w-]+`).FindString(errs); hint != "" {
+		r := s.m.Try(slices.Concat([]string{"volume", "restore", "db"}, from, s.backup)...)
+		s.T.Log(r.Stderr)
+		if hint := regexp.MustCompile(`--backup [\w-]+`).FindString(r.Stderr); hint != "" {
 			s.backup = strings.Fields(hint)
 		}
-		return err
+		return r.Err
 	}
 }
 
@@ -142,7 +143,7 @@ func (s *meteredSite) failInOutage(restore func() error) {
 }
 
 // interrupt runs a restore to its end. The link fails halfway, and the faults follow.
-func (s *meteredSite) interrupt(on *machine, restore func() error, faults ...func()) {
+func (s *meteredSite) interrupt(on *harness.Node, restore func() error, faults ...func()) {
 	s.T.Helper()
 	s.failInOutage(restore)
 	ended := make(chan error, 1)
@@ -160,7 +161,7 @@ func (s *meteredSite) interrupt(on *machine, restore func() error, faults ...fun
 		fault()
 	}
 	if <-ended != nil {
-		s.succeed(restore())
+		harness.Must(s.T, restore())
 	}
 	sent := s.link.sent.Load()
 	s.T.Logf("the target has sent %.1f MiB for %d", float64(sent)/(1<<20), noiseSize>>20)
@@ -170,7 +171,7 @@ func (s *meteredSite) interrupt(on *machine, restore func() error, faults ...fun
 	s.checkRestored(on)
 }
 
-func (s *meteredSite) checkRestored(on *machine) {
+func (s *meteredSite) checkRestored(on *harness.Node) {
 	s.T.Helper()
 	if got, err := os.ReadFile(s.only(on, "db-*/data/noise")); !bytes.Equal(got, s.noise) {
 		s.T.Errorf("the restored data differs: %v", err)
@@ -194,14 +195,14 @@ func (s *meteredSite) killWorker() {
 
 // cutWorkersPower loses what was not synced. Like a cheap card, the disk also loses the last MiB that was.
 func (s *meteredSite) cutWorkersPower() {
-	s.succeed(s.disk.CutPower())
+	harness.Must(s.T, s.disk.CutPower())
 	s.server.ServeOn(s.T, s.a.Host)
 	f, err := os.OpenFile(s.only(s.a, ".restore-*/data/noise"), os.O_WRONLY, 0)
-	s.succeed(err)
+	harness.Must(s.T, err)
 	size, err := f.Seek(0, io.SeekEnd)
-	s.succeed(err)
+	harness.Must(s.T, err)
 	_, err = f.WriteAt(make([]byte, 1<<20), size-1<<20)
-	s.succeed(errors.Join(err, f.Close()))
+	harness.Must(s.T, errors.Join(err, f.Close()))
 	s.startWorker()
 }
 
@@ -228,7 +229,7 @@ func TestRecoveryResumes(t *testing.T) {
 	s.lose(s.m, s.a)
 	var recovery atomic.Pointer[os.Process]
 	s.interrupt(s.x, func() error {
-		cmd := s.x.Warren(append([]string{"recover", "--accept-loss"}, s.from...)...)
+		cmd := s.x.Program(s.x.Binary("warren"), append([]string{"recover", "--accept-loss"}, s.from...)...)
 		cmd.Stderr = t.Output()
 		if err := cmd.Start(); err != nil {
 			return err

@@ -7,29 +7,26 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/e2e/testbed"
 )
 
 // TestBackupsElsewhere keeps backups of a worker's volume on another node, on demand and by schedule. One continues after the worker's
 // warren was killed. The data is restored on a third node.
 func TestBackupsElsewhere(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, a := c.machine("m"), c.machine("a")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	a.Join(m)
-	m.AwaitNodes(v1.NodeReady, "a")
-	c.testImages(m, a)
+	c := harness.New(t)
+	m, a := c.Add("m"), c.Add("a")
+	m.StartCluster(a)
+	testImages(c, m, a)
 	m.Apply(strings.Replace(rows, "metadata: {name: db}\n---", "metadata: {name: db}\nspec: {node: a}\n---", 1))
-	c.Await("the database runs on a", func() bool { return a.onlyTask().Status.Ready })
-	a.rows(http.MethodPost, a.onlyTask().Status.Address)
+	c.Await("the database runs on a", func() bool { return onlyTask(a).Status.Ready })
+	requestRows(a, http.MethodPost, onlyTask(a).Status.Address)
 	volume := func(name string) (found v1.Volume) {
 		for _, v := range harness.Items[v1.Volume](m, "volumes") {
 			if v.Metadata.Name == name {
@@ -51,7 +48,8 @@ func TestBackupsElsewhere(t *testing.T) {
 
 	ended := make(chan string, 1)
 	go func() {
-		_, errs, err := m.Try("volume", "backup", "db", "-o", file, "--passphrase-file", pass)
+		r := m.Try("volume", "backup", "db", "-o", file, "--passphrase-file", pass)
+		errs, err := r.Stderr, r.Err
 		if err != nil {
 			errs += err.Error()
 		}
@@ -61,14 +59,12 @@ func TestBackupsElsewhere(t *testing.T) {
 		info, err := os.Stat(filepath.Join(dir, ".db.volume.unfinished"))
 		return err == nil && info.Size() > 1<<20 || len(ended) > 0
 	})
-	if err := a.Kill(testbed.Warren); err != nil {
-		t.Fatal(err)
-	}
+	a.KillWarren()
 	a.Start("run")
 	if said := <-ended; !strings.Contains(said, "keep the passphrase elsewhere") {
 		t.Fatalf("backup: %s", said)
 	}
-	c.Await("the worker is back, also if the backup was faster than its death", func() bool { _, _, err := m.Try("image", "list", "--node", "a"); return err == nil })
+	m.AwaitCtl("image", "list", "--node", "a")
 	there := strings.TrimSpace(m.Ctl("volume", "backup", "db", "--to-node", "m", "--passphrase-file", pass))
 	if !strings.HasPrefix(there, "m:"+m.DataDir) {
 		t.Errorf("it is in %s", there)
@@ -105,9 +101,6 @@ func TestBackupsElsewhere(t *testing.T) {
 	}
 	m.Ctl("volume", "backup", "one", "--to-node", "m", "--passphrase-file", pass) // or the node would look in a minute
 	command := "volume restore db --from m:" + newer + " --node m"
-	c.Await("why recommends "+command, func() bool {
-		out, _, _ := m.Try("why", "volume/db")
-		return strings.Contains(out, "warrenctl "+command+"\n")
-	})
+	m.AwaitOutput(regexp.QuoteMeta("warrenctl "+command+"\n"), "why", "volume/db")
 	m.Ctl(append(strings.Fields(command), "--passphrase-file", pass)...)
 }

@@ -71,18 +71,14 @@ while True:
 // under load and forced checkpoints. Each starts, and has the rows that were acknowledged before it and none from after it.
 func TestBackupsOfDatabaseWithLog(t *testing.T) {
 	t.Parallel()
-	root, c := postgres.UnpackImage(t), newCluster(t)
-	m := c.machine("m")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	c.Await("containers are up", func() bool {
-		_, _, err := m.Try("image", "import", postgres.Image)
-		return err == nil
-	})
+	root, c := postgres.UnpackImage(t), harness.New(t)
+	m := c.Add("m")
+	m.StartCluster()
+	m.AwaitCtl("image", "import", postgres.Image)
 	m.Apply(postgresWithLog, "--wait")
 	ask := func(query string) (string, error) {
-		out, _, err := m.Try("exec", "service/db", "psql", "-At", "-c", query)
-		return strings.TrimSpace(out), err
+		r := m.Try("exec", "service/db", "psql", "-At", "-c", query)
+		return strings.TrimSpace(r.Out), r.Err
 	}
 	writers := postgres.StartWriters(t, m.Host, root)
 	goOn := func() int64 {
@@ -102,10 +98,10 @@ func TestBackupsOfDatabaseWithLog(t *testing.T) {
 		}
 	})
 
-	site := backedUpSite{cluster: c, m: m}
+	site := backedUpSite{Cluster: c, m: m}
 	site.applyTarget("stick", "node://m", "keep: {last: 30}", nil)
 	passphrase := filepath.Join(t.TempDir(), "passphrase")
-	site.must(os.WriteFile(passphrase, []byte("correct horse battery"), 0o600))
+	harness.Must(site.T, os.WriteFile(passphrase, []byte("correct horse battery"), 0o600))
 	type backup struct {
 		restore     []string
 		least, most int64

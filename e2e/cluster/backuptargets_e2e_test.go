@@ -24,13 +24,13 @@ import (
 
 // backedUpSite is the manager m, and the worker a with the volume db.
 type backedUpSite struct {
-	*cluster
-	m, a *machine
+	*harness.Cluster
+	m, a *harness.Node
 	data string // the directory of the volume
 }
 
-func newBackedUpSite(c *cluster, managerFlags ...string) backedUpSite {
-	s := backedUpSite{cluster: c, m: c.machine("m"), a: c.machine("a")}
+func newBackedUpSite(c *harness.Cluster, managerFlags ...string) backedUpSite {
+	s := backedUpSite{Cluster: c, m: c.Add("m"), a: c.Add("a")}
 	s.m.StartManager(managerFlags...)
 	s.m.AwaitNodes(v1.NodeReady, "m")
 	s.a.Join(s.m)
@@ -48,24 +48,17 @@ func newBackedUpSite(c *cluster, managerFlags ...string) backedUpSite {
 	return s
 }
 
-func (s backedUpSite) must(err error) {
-	s.T.Helper()
-	if err != nil {
-		s.T.Fatal(err)
-	}
-}
-
 func (s backedUpSite) write(name string, size int) {
 	data := make([]byte, size)
 	_, _ = rand.Read(data)
-	s.must(os.WriteFile(filepath.Join(s.data, name), data, 0o600))
+	harness.Must(s.T, os.WriteFile(filepath.Join(s.data, name), data, 0o600))
 }
 
 func (s backedUpSite) applyTarget(name, url, fields string, credentials map[string][]byte) {
 	values := map[string][]byte{"passphrase": []byte("correct horse battery")}
 	maps.Copy(values, credentials)
 	data, err := json.Marshal(values)
-	s.must(err)
+	harness.Must(s.T, err)
 	s.m.Apply(fmt.Sprintf(`apiVersion: warren.io/v1
 kind: Secret
 metadata: {name: %[1]s}
@@ -88,28 +81,18 @@ func (s backedUpSite) found(target string) v1.BackupInventory {
 	return v1.BackupInventory{}
 }
 
-func (s backedUpSite) awaitOutput(pattern string, args ...string) {
-	s.T.Helper()
-	var out string
-	defer func() { s.T.Log(out) }()
-	s.Await(fmt.Sprintf("%s shows %s", args, pattern), func() bool {
-		out, _, _ = s.m.Try(args...)
-		return regexp.MustCompile(pattern).MatchString(out)
-	})
-}
-
 func (s backedUpSite) runFails(target, cause string) {
 	s.T.Helper()
-	if out, errs, err := s.m.Try("backup", "run", target); err == nil || !strings.Contains(out, cause) {
-		s.T.Errorf("backup run %s: %v\n%s%s\nwant a failure with %q", target, err, out, errs, cause)
+	if r := s.m.Try("backup", "run", target); r.OK() || !strings.Contains(r.Out, cause) {
+		s.T.Errorf("backup run %s: %v\nwant a failure with %q", target, r, cause)
 	}
 }
 
 // awaitRounds waits until a node has made some more successful attempts.
-func (s backedUpSite) awaitRounds(on *machine, more int) {
+func (s backedUpSite) awaitRounds(on *harness.Node, more int) {
 	s.T.Helper()
 	count := func() (sum int) {
-		_, page := on.Get("/metrics")
+		page := on.Get("/metrics").Body
 		for _, m := range regexp.MustCompile(`warren_backup_attempts_total\{result="ok".* (\d+)`).FindAllStringSubmatch(page, -1) {
 			n, _ := strconv.Atoi(m[1])
 			sum += n
@@ -137,8 +120,8 @@ func modificationTimes(dirs ...string) map[string]time.Time {
 // TestSiteBacksUpToNodes uses a stick in the manager, and the data directory of the worker.
 func TestSiteBacksUpToNodes(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	holder := c.machine("stick")
+	c := harness.New(t)
+	holder := c.Add("stick")
 	if _, err := holder.AddDisk(); err != nil {
 		t.Fatal(err)
 	}
@@ -150,10 +133,10 @@ func TestSiteBacksUpToNodes(t *testing.T) {
 	s.applyTarget("stick", dir, "every: 1s, keep: {last: 2}", nil)
 	s.applyTarget("worker", "node://a", "", nil)
 	t.Log(s.m.Ctl("backup", "run", "worker"))
-	s.awaitOutput(`stick +Restorable +1/1.*\nworker +Restorable +0/1`, "get", "backuptargets")
-	s.awaitOutput(`images: 1 backup`, "why", "backuptarget/stick")
-	s.awaitOutput(`worker: 1 backup.*same disk`, "describe", "volume/db")
-	if _, page := s.m.Get("/metrics"); !strings.Contains(page, `warren_backup_restorable{of="volume/db",target="stick"} 1`) {
+	s.m.AwaitOutput(`stick +Restorable +1/1.*\nworker +Restorable +0/1`, "get", "backuptargets")
+	s.m.AwaitOutput(`images: 1 backup`, "why", "backuptarget/stick")
+	s.m.AwaitOutput(`worker: 1 backup.*same disk`, "describe", "volume/db")
+	if page := s.m.Get("/metrics").Body; !strings.Contains(page, `warren_backup_restorable{of="volume/db",target="stick"} 1`) {
 		t.Error("the metrics do not show that the volume can be restored")
 	} else if !strings.Contains(page, `warren_backup_newest_timestamp_seconds{of="volume/db",target="stick"}`) {
 		t.Error("the metrics lack the time of the volume's backup")
@@ -171,49 +154,49 @@ func TestSiteBacksUpToNodes(t *testing.T) {
 
 	written := []string{dir, filepath.Join(s.a.DataDir, "backup-series"), filepath.Join(s.m.DataDir, "backup-series")}
 	s.Await("rounds that write neither to the store nor to a disk", func() bool {
-		revision, files := s.m.revision(), modificationTimes(written...)
+		revision, files := s.m.Revision(), modificationTimes(written...)
 		s.awaitRounds(s.a, 3)
-		return s.m.revision() == revision && maps.Equal(modificationTimes(written...), files)
+		return s.m.Revision() == revision && maps.Equal(modificationTimes(written...), files)
 	})
 
 	last := s.found("stick").ID
-	s.must(os.RemoveAll(dir))
+	harness.Must(s.T, os.RemoveAll(dir))
 	s.Await("the emptied target is filled again", func() bool {
 		now := s.found("stick")
 		return now.ID != last && now.Backups == 1
 	})
 
-	s.awaitOutput(`stick +BackupsLost`, "get", "backuptargets")
+	s.m.AwaitOutput(`stick +BackupsLost`, "get", "backuptargets")
 	s.m.Ctl("backup", "run", "stick", "--accept-loss")
-	s.awaitOutput(`stick +Restorable`, "get", "backuptargets")
+	s.m.AwaitOutput(`stick +Restorable`, "get", "backuptargets")
 
 	s.Await("the stick is pulled", func() bool { return syscall.Unmount(holder.DataDir, 0) == nil })
 	s.runFails("stick", "not mounted")
-	s.awaitOutput(`stick +BackupUnavailable +0/1.*\nworker +SameDisk`, "get", "backuptargets")
+	s.m.AwaitOutput(`stick +BackupUnavailable +0/1.*\nworker +SameDisk`, "get", "backuptargets")
 	if beneath := modificationTimes(dir); len(beneath) > 0 {
 		t.Errorf("written beneath the mount point: %v", beneath)
 	}
 
 	_, err := holder.AddDisk()
-	s.must(err)
+	harness.Must(s.T, err)
 	if out := s.m.Ctl("backup", "run", "stick"); strings.Contains(out, "vanished") {
 		t.Errorf("a new stick counts as a loss:\n%s", out)
 	}
-	s.awaitOutput(`stick +Restorable +1/1`, "get", "backuptargets")
+	s.m.AwaitOutput(`stick +Restorable +1/1`, "get", "backuptargets")
 
 	s.m.Apply(fmt.Sprintf("{apiVersion: warren.io/v1, kind: Service, metadata: {name: nvr}, "+
 		"spec: {image: 'warren.io/hello:1', mounts: [{path: /media, hostPath: %q}]}}", holder.DataDir))
-	s.awaitOutput(`stick +Incomplete +1/1`, "get", "backuptargets")
+	s.m.AwaitOutput(`stick +Incomplete +1/1`, "get", "backuptargets")
 	s.m.Ctl("patch", "backuptarget/stick", "-p", `{"spec": {"excludeHostData": ["nvr"]}}`)
-	s.awaitOutput(`stick +Restorable +1/1`, "get", "backuptargets")
+	s.m.AwaitOutput(`stick +Restorable +1/1`, "get", "backuptargets")
 }
 
 // TestSiteBacksUpToServers goes on without the manager, and restores the volume after its node was lost.
 func TestSiteBacksUpToServers(t *testing.T) {
 	t.Parallel()
 	s3, sftp := backupservers.S3(t, t.TempDir()), backupservers.SFTP(t, t.TempDir())
-	s := newBackedUpSite(newCluster(t))
-	for _, on := range []*machine{s.m, s.a} {
+	s := newBackedUpSite(harness.New(t))
+	for _, on := range []*harness.Node{s.m, s.a} {
 		s3.ServeOn(t, on.Host)
 		sftp.ServeOn(t, on.Host)
 	}
@@ -238,7 +221,7 @@ func TestSiteBacksUpToServers(t *testing.T) {
 	s.runFails("s3", "node a, which makes the backups, is down")
 
 	s.m.Ctl("node", "rm", "a", "--yes-lose-volumes")
-	s.awaitOutput(`warrenctl volume restore db --from s3`, "why", "volume/db")
+	s.m.AwaitOutput(`warrenctl volume restore db --from s3`, "why", "volume/db")
 	s.m.Ctl("volume", "restore", "db", "--from", "s3", "--node", "m")
 	if found, _ := filepath.Glob(filepath.Join(s.m.DataDir, "volumes/db-*/data/alone")); len(found) != 1 {
 		t.Errorf("the file that was written without a manager is in %v", found)

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 )
 
 const pooledTableSize = 48 << 20
@@ -22,26 +23,23 @@ const pooledTableSize = 48 << 20
 type pooledSite struct{ backedUpSite }
 
 func newPooledSite(t *testing.T, manifest string) pooledSite {
-	c := newCluster(t)
-	s := pooledSite{backedUpSite{cluster: c, m: c.machine("m"), a: c.machine("a")}}
+	c := harness.New(t)
+	s := pooledSite{backedUpSite{Cluster: c, m: c.Add("m"), a: c.Add("a")}}
 	_, err := s.a.AddDisk()
-	s.must(err)
+	harness.Must(s.T, err)
 	s.a.Flags = []string{"--volume-pool", "512Mi"}
-	s.m.StartManager()
-	s.m.AwaitNodes(v1.NodeReady, "m")
-	s.a.Join(s.m)
-	s.m.AwaitNodes(v1.NodeReady, "a")
+	s.m.StartCluster(s.a)
 	s.m.ImportImage(s.m)
 	s.m.Apply(manifest, "--wait")
-	c.Await("the volume has data", func() bool { return s.m.volumeStatus("db").Made })
-	s.data = s.m.volumeStatus("db").Path
+	c.Await("the volume has data", func() bool { return s.m.VolumeStatus("db").Made })
+	s.data = s.m.VolumeStatus("db").Path
 	s.write("table", pooledTableSize)
 	return s
 }
 
 func (s pooledSite) openTable() *os.File {
 	table, err := os.OpenFile(filepath.Join(s.data, "table"), os.O_RDWR, 0)
-	s.must(err)
+	harness.Must(s.T, err)
 	return table
 }
 
@@ -50,19 +48,19 @@ func (s pooledSite) updateTable() {
 	defer table.Close()
 	for at := int64(0); at < pooledTableSize; at += pooledTableSize / 8 {
 		_, err := table.WriteAt([]byte(rand.Text()), at)
-		s.must(err)
+		harness.Must(s.T, err)
 	}
 }
 
 // readDuring returns what warren on a has read meanwhile, from the page cache, too.
 func (s pooledSite) readDuring(work func()) uint64 {
 	warren, err := procfs.NewProc(s.a.Cmd.Process.Pid)
-	s.must(err)
+	harness.Must(s.T, err)
 	before, err := warren.IO()
-	s.must(err)
+	harness.Must(s.T, err)
 	work()
 	after, err := warren.IO()
-	s.must(err)
+	harness.Must(s.T, err)
 	s.T.Logf("a has read %d KiB", (after.RChar-before.RChar)>>10)
 	return after.RChar - before.RChar
 }
@@ -106,7 +104,7 @@ func TestBackupsInPoolReadChanges(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.Await("the full pool has no baselines", func() bool { return !s.hasBaselines() })
-	s.must(os.Remove(filler.Name()))
+	harness.Must(s.T, os.Remove(filler.Name()))
 	s.startBackups()
 	wantCheapBackup("with room again")
 }
@@ -116,23 +114,23 @@ func TestMoveFromPoolReadsOnce(t *testing.T) {
 	t.Parallel()
 	// The task ignores this signal, and so holds up the last pass until it is killed.
 	s := newPooledSite(t, pinnedRows+"  stopSignal: SIGWINCH\n  stopGracePeriod: 10m\n")
-	task := s.a.onlyTask()
+	task := onlyTask(s.a)
 	var want []byte
 	read := s.readDuring(func() {
 		s.m.Ctl("volume", "move", "db", "--to", "m", "--no-wait")
-		s.Await("the early passes are over", func() bool { return s.m.volumeStatus("db").Move.Phase == v1.MoveStopping })
+		s.Await("the early passes are over", func() bool { return s.m.VolumeStatus("db").Move.Phase == v1.MoveStopping })
 		s.updateTable()
 		var err error
 		want, err = os.ReadFile(filepath.Join(s.data, "table"))
-		s.must(err)
-		s.a.killTask(task)
-		s.m.awaitRowCount("0")
+		harness.Must(s.T, err)
+		s.a.KillTask(task)
+		awaitRowCount(s.m, "0")
 	})
 	if read < pooledTableSize || read > pooledTableSize*5/4 {
 		t.Errorf("the move has read %d bytes, want little more than %d", read, pooledTableSize)
 	}
 	s.Await("the table is on m with its last change", func() bool {
-		got, _ := os.ReadFile(filepath.Join(s.m.volumeStatus("db").Path, "table"))
+		got, _ := os.ReadFile(filepath.Join(s.m.VolumeStatus("db").Path, "table"))
 		return bytes.Equal(got, want)
 	})
 }

@@ -20,6 +20,7 @@ import (
 	"testing"
 
 	"warren.io/warren/e2e/backupservers"
+	"warren.io/warren/e2e/harness"
 )
 
 // cloudBucket gives rclone what it lacks: it claims to keep versions, and archives packs on request.
@@ -88,13 +89,13 @@ func (b *cloudBucket) setClasses(r *http.Response) error {
 // TestCloudBucket has a versioned bucket, whose packs are archived. Then the site prunes during a restore by URL.
 func TestCloudBucket(t *testing.T) {
 	t.Parallel()
-	b, s := newCloudBucket(t), newBackedUpSite(newCluster(t))
+	b, s := newCloudBucket(t), newBackedUpSite(harness.New(t))
 	b.ServeOn(t, s.m.Host)
 	b.ServeOn(t, s.a.Host)
 	s.applyTarget("s3", b.URL, "credentials: s3, keep: {last: 1}", b.Credentials)
 	s.m.Ctl("backup", "run", "s3")
-	s.awaitOutput(`pruning frees no space`, "why", "backuptarget/s3")
-	s.awaitOutput(`s3 +Restorable`, "get", "backuptargets")
+	s.m.AwaitOutput(`pruning frees no space`, "why", "backuptarget/s3")
+	s.m.AwaitOutput(`s3 +Restorable`, "get", "backuptargets")
 
 	packs, _ := filepath.Glob(filepath.Join(b.Dir, "*/*/volume.db/packs/*"))
 	for _, name := range packs {
@@ -102,22 +103,22 @@ func TestCloudBucket(t *testing.T) {
 	}
 	s.a.KillWarren() // or it would look only in an hour
 	s.a.Start("run")
-	s.awaitOutput(`s3 +Archived +0/1`, "get", "backuptargets")
-	s.awaitOutput(`lifecycle rule, then`, "why", "backuptarget/s3")
+	s.m.AwaitOutput(`s3 +Archived +0/1`, "get", "backuptargets")
+	s.m.AwaitOutput(`lifecycle rule, then`, "why", "backuptarget/s3")
 	passphrase := filepath.Join(t.TempDir(), "passphrase")
-	s.must(os.WriteFile(passphrase, []byte("correct horse battery"), 0o600))
+	harness.Must(s.T, os.WriteFile(passphrase, []byte("correct horse battery"), 0o600))
 	restore := []string{"volume", "restore", "db", "--from", b.URL,
 		"--passphrase-file", passphrase, "--credentials-file", b.CredentialsDir(t)}
-	if _, errs, err := s.m.Try(restore...); err == nil || !strings.Contains(errs, "archive storage class") {
-		t.Errorf("restore: %v\n%s\nwant a failure that names the archive", err, errs)
+	if r := s.m.Try(restore...); r.OK() || !strings.Contains(r.Stderr, "archive storage class") {
+		t.Errorf("restore: %v\nwant a failure that names the archive", r)
 	}
 	s.m.Ctl("backup", "run", "s3")
-	s.awaitOutput(`s3 +Restorable +1/1`, "get", "backuptargets")
+	s.m.AwaitOutput(`s3 +Restorable +1/1`, "get", "backuptargets")
 
 	s.write("large", 1<<20)
 	prune := func() {
-		if out, errs, err := s.m.Try("backup", "run", "s3"); err != nil || !strings.Contains(out, "volume/db: 2 backups") {
-			t.Errorf("backup run: %v\n%s%s\nwant the new backup and the one that is being read", err, out, errs)
+		if r := s.m.Try("backup", "run", "s3"); !r.OK() || !strings.Contains(r.Out, "volume/db: 2 backups") {
+			t.Errorf("backup run: %v\nwant the new backup and the one that is being read", r)
 		}
 	}
 	b.beforeDownload.Store(&prune)

@@ -20,15 +20,14 @@ import (
 	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/buildapp"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/e2e/release"
 	"warren.io/warren/runtime/policy/imagechoice"
 )
 
 // workshop is a manager, and somebody on its machine who builds an app.
 type workshop struct {
 	buildapp.App
-	*cluster
-	m   *machine
+	*harness.Cluster
+	m   *harness.Node
 	dev *harness.Node
 }
 
@@ -36,11 +35,10 @@ type workshop struct {
 const quickly = "deploy: {update_config: {monitor: 1s}}"
 
 func newWorkshop(t *testing.T, env ...string) *workshop {
-	w := &workshop{App: buildapp.New(t), cluster: newCluster(t)}
-	w.m = w.machine("m")
-	w.m.StartManager()
-	w.m.AwaitNodes(v1.NodeReady, "m")
-	w.dev = w.On(w.m.Node, env...)
+	w := &workshop{App: buildapp.New(t), Cluster: harness.New(t)}
+	w.m = w.Add("m")
+	w.m.StartCluster()
+	w.dev = w.On(w.m, env...)
 	return w
 }
 
@@ -51,11 +49,11 @@ func (w *workshop) apply(flags ...string) string {
 
 func (w *workshop) fails(want string, args ...string) (said string) {
 	w.T.Helper()
-	out, errs, err := w.dev.Try(args...)
-	if err == nil || !strings.Contains(out+errs, want) {
-		w.T.Fatalf("%q: %v\n%s%s\nwant %q", args, err, out, errs, want)
+	r := w.dev.Try(args...)
+	if r.OK() || !strings.Contains(r.Text(), want) {
+		w.T.Fatalf("%q: %v\nwant %q", args, r, want)
 	}
-	return out + errs
+	return r.Text()
 }
 
 // program makes a file of the app executable, and returns its path.
@@ -129,11 +127,11 @@ func TestBuildWithBuildah(t *testing.T) {
 	t.Log("another pipeline builds the same service before this one has saved its image")
 	w.Write("rival/compose.yaml", "name: shop\nservices: {web: {build: {dockerfile_inline: \"FROM scratch\\nCOPY compose.yaml /\"}}}")
 	w.Write("bin/buildah", fmt.Sprintf("#!/bin/sh\nbuildah \"$@\" || exit\n[ $1 != build ] || %s apply -f %s --build --dry-run\n",
-		artifacts.Warrenctl, filepath.Join(w.Dir, "rival/compose.yaml")))
+		w.Binary("warrenctl"), filepath.Join(w.Dir, "rival/compose.yaml")))
 	w.apply("--build", "--builder", w.program("bin/buildah"))
 	w.Check(w.dev, 3)
-	if tags, _, err := w.dev.Run("", "buildah", "images"); err != nil || strings.Contains(tags, " new-") {
-		t.Errorf("the builds have left tags behind: %v\n%s", err, tags)
+	if r := w.dev.Run("", "buildah", "images"); !r.OK() || strings.Contains(r.Out, " new-") {
+		t.Errorf("the builds have left tags behind: %v", r)
 	}
 	w.m.Ctl("rollout", "undo", "service/shop-web", "--wait")
 	w.Check(w.dev, 2)
@@ -167,7 +165,7 @@ func TestInterruptedSendingChangesNothing(t *testing.T) {
 	w.Check(w.dev, 2)
 
 	t.Log("the way back to the registry")
-	if _, said, _ := w.dev.Try("diff", "-f", w.File()); !strings.Contains(said, "does not pull "+name) {
+	if said := w.dev.Try("diff", "-f", w.File()).Stderr; !strings.Contains(said, "does not pull "+name) {
 		t.Errorf("nothing says that the build takes precedence:\n%s", said)
 	}
 	w.dev.Ctl("compose", "-f", w.File(), "down")
@@ -186,9 +184,7 @@ func TestImportedBuildIsRolledOut(t *testing.T) {
 		w.Edit(version)
 		archive := filepath.Join(t.TempDir(), "web.tar")
 		for _, args := range [][]string{{"build", "-t", "web", w.Dir}, {"push", "web", "docker-archive:" + archive + ":shop-web"}} {
-			if out, errs, err := w.dev.Run("", "buildah", args...); err != nil {
-				t.Fatal(err, out, errs)
-			}
+			w.dev.Run("", "buildah", args...).Must()
 		}
 		w.m.Ctl("image", "import", archive)
 		w.apply()
@@ -217,10 +213,10 @@ COPY missing /
 		`  base: {scale: 0, build: {dockerfile_inline: "FROM scratch\nCOPY hello /hello\nENTRYPOINT [\"/hello\"]"}}`,
 		"secrets: {token: {file: ./token}, other: {environment: OTHER}}")
 	up := []string{"compose", "-f", w.File(), "up", "-d", "web"}
-	if _, errs, err := w.dev.Try(up...); err != nil || !strings.Contains(errs, "with podman") {
-		t.Fatalf("up has not built the missing image with podman: %v\n%s", err, errs)
+	if r := w.dev.Try(up...); !r.OK() || !strings.Contains(r.Stderr, "with podman") {
+		t.Fatalf("up has not built the missing image with podman: %v", r)
 	}
-	if config, _, _ := w.dev.Run("", "podman", "inspect", "shop-web"); !strings.Contains(config, "CODE=seven") || !strings.Contains(config, `"a": "b"`) {
+	if config := w.dev.Run("", "podman", "inspect", "shop-web").Out; !strings.Contains(config, "CODE=seven") || !strings.Contains(config, `"a": "b"`) {
 		t.Errorf("the image lacks its argument or label:\n%s", config)
 	}
 	w.Edit(2)
@@ -234,7 +230,7 @@ func TestBuildWithDocker(t *testing.T) {
 	for name, buildKit := range map[string]string{"classic": "0", "BuildKit": "1"} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorkshop(t)
-			d := startDocker(w.machine("docker").developerOf(w.m, "ci", v1.RoleOperator))
+			d := startDocker(developerOf(w.Add("docker"), w.m, "ci", v1.RoleOperator))
 			client, _ := filepath.Abs("../../.build/docker/usr/bin/docker")
 			w.dev.Env = append(w.dev.Env, "DOCKER_HOST=unix://"+d.socket, "DOCKER_BUILDKIT="+buildKit, "WARREN_BUILDER="+client)
 			w.Describe("build: ., " + quickly)
@@ -268,8 +264,8 @@ func TestBuildOfAProjectsOperator(t *testing.T) {
 func TestBuildsLeaveFewImages(t *testing.T) {
 	t.Parallel()
 	w := newWorkshop(t, "WARREN_BUILDER=buildah")
-	old := w.machine("old")
-	old.BinDir = releasedBinDir(t, release.Last)
+	old := w.Add("old")
+	old.BinDir = harness.LastRelease(t)
 	old.Join(w.m)
 	w.m.AwaitNodes(v1.NodeReady, "m", "old")
 	w.Describe("build: ., deploy: {update_config: {monitor: 1s}, placement: {constraints: [node.role == worker]}}")
@@ -311,16 +307,15 @@ func TestBuildForTwoPlatforms(t *testing.T) {
 func TestManagerKeepsForeignVariantsOfABuild(t *testing.T) {
 	t.Parallel()
 	installClients(t)
-	m, app := newCluster(t).machine("m"), appVersions{t}
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
+	m, app := harness.New(t).Add("m"), appVersions{t}
+	m.StartCluster()
 	platform := &ggcr.Platform{OS: "linux", Architecture: "riscv64"}
 	index := mutate.AppendManifests(empty.Index, mutate.IndexAddendum{Add: app.image(1), Descriptor: ggcr.Descriptor{Platform: platform}})
 	dir, err := layout.Write(t.TempDir(), empty.Index)
-	app.must(err)
-	app.must(dir.AppendIndex(index, layout.WithAnnotations(map[string]string{imagechoice.AnnotationAllPlatforms: "true"})))
+	harness.Must(app.t, err)
+	harness.Must(app.t, dir.AppendIndex(index, layout.WithAnnotations(map[string]string{imagechoice.AnnotationAllPlatforms: "true"})))
 	m.Ctl("image", "import", "--name", "shop-web", string(dir))
 	m.Ctl("image", "import", artifacts.HelloTar)
 	m.Ctl("image", "rm", "warren.io/hello:1") // which collects garbage
-	m.developer("ci", v1.RoleViewer).must("skopeo", "copy", "--all", "docker://"+m.APIAddress()+"/shop-web", "dir:"+t.TempDir())
+	newDeveloper(m, "ci", v1.RoleViewer).must("skopeo", "copy", "--all", "docker://"+m.APIAddress()+"/shop-web", "dir:"+t.TempDir())
 }

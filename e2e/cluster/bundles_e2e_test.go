@@ -4,7 +4,6 @@ package cluster
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,50 +11,41 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
-	"warren.io/warren/e2e/testbed"
+	"warren.io/warren/e2e/harness"
 )
 
 // TestBundleForAllNodes checks that a bundle applied at one manager brings its images to all nodes, and by hand to one that was off.
 func TestBundleForAllNodes(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, a, b := c.machine("m"), c.machine("a"), c.machine("b")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	a.Join(m)
-	b.Join(m)
-	m.AwaitNodes(v1.NodeReady, "a", "b")
-	at := m.makeBundles()
-	if out, err := b.Warren("stop", "--tasks").CombinedOutput(); err != nil {
-		t.Fatalf("stop: %v %s", err, out)
-	}
+	c := harness.New(t)
+	m, a, b := c.Add("m"), c.Add("a"), c.Add("b")
+	m.StartCluster(a, b)
+	at := makeBundles(m)
+	b.Warren("stop", "--tasks").Must()
 	m.AwaitNodes(v1.NodeDown, "b")
-	if _, errs, err := a.Try("bundle", "apply", at("site.bundle")); err == nil || !strings.Contains(errs, "is a worker") {
-		t.Errorf("at a worker: %s", errs)
+	if r := a.Try("bundle", "apply", at("site.bundle")); r.OK() || !strings.Contains(r.Stderr, "is a worker") {
+		t.Errorf("at a worker: %s", r.Stderr)
 	}
-	_, errs, err := m.Try("bundle", "apply", at("site.bundle"))
-	if err != nil || !strings.Contains(errs, "node b has not received the images: it is Down") || strings.Contains(errs, "node a") {
-		t.Fatalf("apply: %v, %s", err, errs)
+	r := m.Try("bundle", "apply", at("site.bundle"))
+	if !r.OK() || !strings.Contains(r.Stderr, "node b has not received the images: it is Down") || strings.Contains(r.Stderr, "node a") {
+		t.Fatalf("apply: %v, %s", r.Err, r.Stderr)
 	}
-	c.Await("it runs on the others", func() bool { return len(tasksOn(m.readyTasks(), "m")) == 1 && len(tasksOn(m.readyTasks(), "a")) == 1 })
+	c.Await("it runs on the others", func() bool {
+		return len(harness.TasksOn(m.ReadyTasks(), "m")) == 1 && len(harness.TasksOn(m.ReadyTasks(), "a")) == 1
+	})
 	b.Start("run")
 	m.AwaitNodes(v1.NodeReady, "b")
-	c.Await("b has the images", func() bool {
-		_, _, err := m.Try("image", "import", at("site.bundle"), "--node", "b")
-		return err == nil
-	})
-	m.awaitTasks(3, "m", "a", "b")
+	m.AwaitCtl("image", "import", at("site.bundle"), "--node", "b")
+	m.AwaitTasks(3, "m", "a", "b")
 }
 
 // makeBundles creates a key, makes the cluster trust it, and writes a bundle of a service with a task on each node. It returns the paths of
 // the files.
-func (m *machine) makeBundles() func(name string) string {
+func makeBundles(m *harness.Node) func(name string) string {
 	t, dir := m.T, m.T.TempDir()
 	t.Helper()
 	at := func(name string) string { return filepath.Join(dir, name) }
-	if out, err := exec.Command("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "anna", "-f", at("key")).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	harness.Local(t, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "anna", "-f", at("key")).Must()
 	public, err := os.ReadFile(at("key.pub"))
 	if err != nil {
 		t.Fatal(err)
@@ -64,7 +54,7 @@ func (m *machine) makeBundles() func(name string) string {
 	if err := os.WriteFile(at("trust.yaml"), []byte(trust), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	m.Await("all managers have said that they know bundles", func() bool { _, _, err := m.Try("apply", "-f", at("trust.yaml")); return err == nil })
+	m.AwaitCtl("apply", "-f", at("trust.yaml"))
 	manifest := "apiVersion: warren.io/v1\nkind: Service\nmetadata: {name: web}\nspec: {image: 'warren.io/hello:1', mode: Global}\n"
 	if err := os.WriteFile(at("web.yaml"), []byte(manifest), 0o600); err != nil {
 		t.Fatal(err)
@@ -77,26 +67,23 @@ func (m *machine) makeBundles() func(name string) string {
 // gone.
 func TestBundleOfAnyManager(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, a, b := c.machine("m"), c.machine("a"), c.machine("b")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	a.JoinAsManager(m)
-	c.awaitQuorum(m, m, a)
-	b.JoinAsManager(m)
-	leader := c.awaitQuorum(m, m, a, b)
+	c := harness.New(t)
+	m, a, b := c.Add("m"), c.Add("a"), c.Add("b")
+	m.StartCluster()
+	a.JoinAs("manager", m)
+	m.AwaitQuorum(m, a)
+	b.JoinAs("manager", m)
+	leader := m.AwaitQuorum(m, a, b)
 	m.AwaitNodes(v1.NodeReady, "a", "b")
-	others := slices.DeleteFunc([]*machine{m, a, b}, func(x *machine) bool { return x == leader })
-	at := m.makeBundles()
-	if _, errs, err := others[0].Try("bundle", "apply", at("site.bundle")); err != nil || strings.Contains(errs, "warning") {
-		t.Fatalf("%v, %s", err, errs)
+	others := slices.DeleteFunc([]*harness.Node{m, a, b}, func(x *harness.Node) bool { return x == leader })
+	at := makeBundles(m)
+	if r := others[0].Try("bundle", "apply", at("site.bundle")); !r.OK() || strings.Contains(r.Stderr, "warning") {
+		t.Fatalf("%v, %s", r.Err, r.Stderr)
 	}
-	m.awaitTasks(3, "m", "a", "b")
-	if err := leader.Kill(testbed.Warren); err != nil {
-		t.Fatal(err)
-	}
+	m.AwaitTasks(3, "m", "a", "b")
+	leader.KillWarren()
 	c.Await("the others know the bundle", func() bool {
-		_, errs, err := others[1].Try("bundle", "apply", at("site.bundle"))
-		return err != nil && strings.Contains(errs, "; nothing changed")
+		r := others[1].Try("bundle", "apply", at("site.bundle"))
+		return !r.OK() && strings.Contains(r.Stderr, "; nothing changed")
 	})
 }

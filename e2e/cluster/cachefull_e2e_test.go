@@ -19,17 +19,16 @@ import (
 // is space.
 func TestJournalDiskFull(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, a := c.machine("m"), c.machine("a")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
+	c := harness.New(t)
+	m, a := c.Add("m"), c.Add("a")
+	m.StartCluster()
 	journal := filepath.Join(a.DataDir, "journal")
 	if err := errors.Join(os.MkdirAll(journal, 0o700), syscall.Mount("tmpfs", journal, "tmpfs", 0, "size=1M")); err != nil {
 		t.Fatal(err)
 	}
 	a.Join(m)
 	m.AwaitNodes(v1.NodeReady, "a")
-	c.testImages(m, a)
+	testImages(c, m, a)
 	full := func(status meta.ConditionStatus) {
 		t.Helper()
 		c.Await("the node says of its disk: "+string(status), func() bool {
@@ -48,7 +47,7 @@ func TestJournalDiskFull(t *testing.T) {
 	const service = `{apiVersion: warren.io/v1, kind: Service, metadata: {name: web}, spec: {image: "warren.io/hello:1", placement: {constraints: [node.name == a]}, env: {LONG: "`
 	m.Apply(service + strings.Repeat("x", 20<<10) + `"}}}`)
 	full(meta.True)
-	if out, _, _ := m.Try("why", "node/a"); !strings.Contains(out, "no room is left for the journal") {
+	if out := m.Try("why", "node/a").Out; !strings.Contains(out, "no room is left for the journal") {
 		t.Errorf("why: %s", out)
 	}
 	c.Await("the task runs all the same", func() bool {
@@ -59,7 +58,7 @@ func TestJournalDiskFull(t *testing.T) {
 		t.Fatal(err)
 	}
 	full(meta.False)
-	if !strings.Contains(string(a.cacheFile()), "LONG") {
+	if !strings.Contains(string(cacheFile(a)), "LONG") {
 		t.Error("what the node runs is not in its journal")
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"io"
 	"log"
 	"math/rand/v2"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -19,14 +18,15 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/host/containerd/registry/registrytest"
 )
 
 // TestOnlyWhatChangedCrossesTheLink has five nodes run an image whose layer is zstd:chunked, and then a version of it with one changed file of hundreds.
 func TestOnlyWhatChangedCrossesTheLink(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	count, at := c.registry()
+	c := harness.New(t)
+	count, at := addRegistry(c)
 	r := rand.New(rand.NewPCG(1, 1))
 	files := make([][]byte, 500)
 	for i := range files {
@@ -37,7 +37,7 @@ func TestOnlyWhatChangedCrossesTheLink(t *testing.T) {
 	files[250] = noise(r, changed)
 	pushChunked(t, count, "app:2", files)
 	mirror := []string{"--registry-mirror", "site.example=http://" + at}
-	all := []*machine{c.machine("m"), c.machine("a"), c.machine("b"), c.machine("d"), c.machine("e")}
+	all := []*harness.Node{c.Add("m"), c.Add("a"), c.Add("b"), c.Add("d"), c.Add("e")}
 	m := all[0]
 	m.StartManager(mirror...)
 	m.AwaitNodes(v1.NodeReady, "m")
@@ -48,11 +48,11 @@ func TestOnlyWhatChangedCrossesTheLink(t *testing.T) {
 	m.AwaitNodes(v1.NodeReady, "a", "b", "d", "e")
 	service := strings.Replace(strings.Replace(web, "replicas: 3", "mode: Global", 1), "warren.io/hello:1", "site.example/app:1", 1)
 	m.Apply(service)
-	m.awaitTasks(5, "m", "a", "b", "d", "e")
+	m.AwaitTasks(5, "m", "a", "b", "d", "e")
 	before := count.Sent("")
 	count.Set(registrytest.Rules{Slow: 250 * time.Millisecond}) // for each 64 KiB: 2 Mbit/s
 	m.Apply(strings.Replace(strings.Replace(service, "app:1", "app:2", 1), "name: web", "name: next", 1))
-	m.awaitTasks(10, "m", "a", "b", "d", "e")
+	m.AwaitTasks(10, "m", "a", "b", "d", "e")
 	sent := count.Sent("") - before
 	t.Logf("%d bytes for a changed file of %d, after %d for the image", sent, changed, before)
 	if sent < changed || sent > changed*13/10 {
@@ -60,22 +60,13 @@ func TestOnlyWhatChangedCrossesTheLink(t *testing.T) {
 	}
 }
 
-// registry starts a registry outside of all nodes, which counts.
-func (c *cluster) registry() (count *registrytest.Registry, address string) {
+// addRegistry starts a registry outside of all nodes, which counts.
+func addRegistry(c *harness.Cluster) (count *registrytest.Registry, address string) {
 	c.T.Helper()
-	outside, err := c.Network.AddHost("registry")
-	if err != nil {
-		c.T.Fatal(err)
-	}
-	var l net.Listener
-	if err := outside.Do(func() (err error) { l, err = net.Listen("tcp4", outside.Address.Addr().String()+":5000"); return err }); err != nil {
-		c.T.Fatal(err)
-	}
+	outside := c.AddOutsider("registry")
 	count = registrytest.New(registry.New(registry.Logger(log.New(io.Discard, "", 0))))
-	server := &http.Server{Handler: count, ReadHeaderTimeout: 5 * time.Second}
-	go func() { _ = server.Serve(l) }()
-	c.T.Cleanup(func() { _ = server.Close() })
-	return count, l.Addr().String()
+	served := outside.Serve(outside.Address.Addr().String()+":5000", count)
+	return count, served
 }
 
 func noise(r *rand.Rand, size int) []byte {

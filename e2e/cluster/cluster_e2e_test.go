@@ -3,7 +3,6 @@
 package cluster
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -28,52 +27,48 @@ spec: {image: "warren.io/hello:1", replicas: 3, env: {SECRET: s3cr3t}}
 // TestWorkers follows the life of a small cluster: machines join, one is killed, one is cut off, the manager is killed.
 func TestWorkers(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, a, b := c.machine("m"), c.machine("a"), c.machine("b")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
+	c := harness.New(t)
+	m, a, b := c.Add("m"), c.Add("a"), c.Add("b")
+	m.StartCluster()
 	began := time.Now()
 	a.Join(m)
 	b.Join(m)
 	m.AwaitNodes(v1.NodeReady, "a", "b")
 	t.Logf("two workers were ready %s after their first command", time.Since(began).Round(time.Millisecond))
-	c.testImages(m, a, b)
-	m.bePatient()
+	testImages(c, m, a, b)
+	bePatient(m)
 	m.Apply(web)
-	tasks := m.awaitTasks(3, "m", "a", "b")
+	tasks := m.AwaitTasks(3, "m", "a", "b")
 	for _, n := range []string{"m", "a", "b"} {
-		if len(tasksOn(tasks, n)) != 1 {
-			t.Errorf("3 tasks on 3 nodes, %d on %s", len(tasksOn(tasks, n)), n)
+		if len(harness.TasksOn(tasks, n)) != 1 {
+			t.Errorf("3 tasks on 3 nodes, %d on %s", len(harness.TasksOn(tasks, n)), n)
 		}
 	}
-	c.testExecAcrossNodes(m, tasks)
-	c.testUsage(m, tasks)
-	c.testWorkerAPI(m, a, tasks)
-	c.testWarrenKilled(m, a)
-	c.testWorkerCutOff(m, b)
-	c.testNoManager(m, a)
-	c.testIdleWritesNothing(m)
-	c.testWorkerStopped(m, a)
-	c.testWorkerRebooted(m, a)
+	testExecAcrossNodes(c, m, tasks)
+	testUsage(c, m, tasks)
+	testWorkerAPI(c, m, a, tasks)
+	testWarrenKilled(c, m, a)
+	testWorkerCutOff(c, m, b)
+	testNoManager(c, m, a)
+	testIdleWritesNothing(c, m)
+	testWorkerStopped(c, m, a)
+	testWorkerRebooted(c, m, a)
 }
 
 // TestNodesGo checks that tasks leave a drained worker, each after its successor serves, and follow a label that they require. A removed
 // worker stays removed until it joins again, which it may do under its old name.
 func TestNodesGo(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, a := c.machine("m"), c.machine("a")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	a.Join(m)
-	m.AwaitNodes(v1.NodeReady, "a")
-	c.testImages(m, a)
+	c := harness.New(t)
+	m, a := c.Add("m"), c.Add("a")
+	m.StartCluster(a)
+	testImages(c, m, a)
 	m.Apply(strings.Replace(web, "replicas: 3", "replicas: 2", 1))
-	before := m.awaitTasks(2, "m", "a")
+	before := m.AwaitTasks(2, "m", "a")
 	m.Ctl("node", "drain", "a", "--timeout", "1m")
-	after := m.awaitTasks(2, "m")
-	c.checkUntouched("a is drained", tasksOn(before, "m"), after)
-	old, next := tasksOn(before, "a")[0], ""
+	after := m.AwaitTasks(2, "m")
+	c.CheckUntouched("a is drained", harness.TasksOn(before, "m"), after)
+	old, next := harness.TasksOn(before, "a")[0], ""
 	for _, x := range after {
 		if x.Spec.Slot == old.Spec.Slot {
 			next = x.Metadata.Name
@@ -85,40 +80,36 @@ func TestNodesGo(t *testing.T) {
 	m.Ctl("node", "uncordon", "a")
 	m.Ctl("label", "node/a", "zone=roof")
 	m.Apply(strings.Replace(web, "replicas: 3", "replicas: 2, placement: {constraints: [node.labels.zone == roof]}", 1))
-	m.awaitTasks(2, "a")
+	m.AwaitTasks(2, "a")
 	m.Ctl("label", "node/m", "zone=roof")
 	m.Ctl("label", "node/a", "zone-")
-	after = m.awaitTasks(2, "m")
+	after = m.AwaitTasks(2, "m")
 	m.Ctl("node", "rm", "a", "--force")
 	c.Await("the removed worker hears that it is not wanted", func() bool {
-		data, _ := os.ReadFile(a.LogFile)
-		return strings.Contains(string(data), "to rejoin: run warren reset there")
+		data := a.Log()
+		return strings.Contains(data, "to rejoin: run warren reset there")
 	})
 	if nodes := harness.Items[v1.Node](m, "nodes"); len(nodes) != 1 {
 		t.Errorf("%d nodes after one of two was removed", len(nodes))
 	}
-	if err := a.Kill(testbed.Warren); err != nil {
-		t.Fatal(err)
-	}
-	if out, err := a.Warren("reset", "--yes").CombinedOutput(); err != nil {
-		t.Fatalf("reset: %v %s", err, out)
-	}
+	a.KillWarren()
+	a.Warren("reset", "--yes").Must()
 	a.Join(m)
 	m.AwaitNodes(v1.NodeReady, "a")
-	c.checkUntouched("a is back", after, m.awaitTasks(2, "m"))
+	c.CheckUntouched("a is back", after, m.AwaitTasks(2, "m"))
 }
 
 var lastColumn = regexp.MustCompile(`(?m)\S+$`)
 
 // imageLines returns a machine's list of images, without their age.
-func imageLines(m *machine, args ...string) string {
+func imageLines(m *harness.Node, args ...string) string {
 	m.T.Helper()
 	return lastColumn.ReplaceAllString(m.Ctl(append([]string{"image", "list"}, args...)...), "")
 }
 
 // testImages imports the image to all machines through the manager.
-func (c *cluster) testImages(m, a *machine, more ...*machine) {
-	for _, x := range append([]*machine{m, a}, more...) {
+func testImages(c *harness.Cluster, m, a *harness.Node, more ...*harness.Node) {
+	for _, x := range append([]*harness.Node{m, a}, more...) {
 		x.ImportImage(m)
 	}
 	const hello = "warren.io/hello:1"
@@ -133,27 +124,27 @@ func (c *cluster) testImages(m, a *machine, more ...*machine) {
 		c.T.Errorf("removed from a, and there is\n%s", own)
 	}
 	m.Ctl("image", "import", artifacts.HelloTar, "--node", "a")
-	_, errs, err := m.Try("image", "list", "--node", "nowhere")
-	if err == nil || !strings.Contains(errs, `node "nowhere": not found`) {
-		c.T.Errorf("images of no node: %v %s", err, errs)
+	r := m.Try("image", "list", "--node", "nowhere")
+	if r.OK() || !strings.Contains(r.Stderr, `node "nowhere": not found`) {
+		c.T.Errorf("images of no node: %v", r)
 	}
-	_, errs, err = a.Try("image", "list", "--node", "b")
-	if err == nil || !strings.Contains(errs, "node a is a worker") {
-		c.T.Errorf("images of another node at a worker: %v %s", err, errs)
+	r = a.Try("image", "list", "--node", "b")
+	if r.OK() || !strings.Contains(r.Stderr, "node a is a worker") {
+		c.T.Errorf("images of another node at a worker: %v", r)
 	}
 }
 
 // testExecAcrossNodes asks the manager for logs, files and processes on other nodes.
-func (c *cluster) testExecAcrossNodes(m *machine, tasks []v1.Task) {
+func testExecAcrossNodes(c *harness.Cluster, m *harness.Node, tasks []v1.Task) {
 	for _, x := range tasks {
 		name := x.Metadata.Name
-		m.awaitHello(x)
+		awaitHello(m, x)
 		file := filepath.Join(c.T.TempDir(), "passwd")
 		m.Ctl("cp", name+":/etc/passwd", file)
 		if data, err := os.ReadFile(file); err != nil || !strings.Contains(string(data), "app") {
 			c.T.Errorf("cp of %s: %q %v", name, data, err)
 		}
-		c.Await("a connection to "+name, func() bool { return strings.Contains(m.visit(name), name) })
+		c.Await("a connection to "+name, func() bool { return strings.Contains(visitTask(m, name), name) })
 		if out := m.Ctl("exec", name, "--", "/hello", "-lines", "2", "-exit", "0"); strings.Count(out, "\n") != 2 {
 			c.T.Errorf("exec in %s: %q", name, out)
 		}
@@ -161,7 +152,7 @@ func (c *cluster) testExecAcrossNodes(m *machine, tasks []v1.Task) {
 }
 
 // testUsage reads the usage of all nodes at the manager.
-func (c *cluster) testUsage(m *machine, tasks []v1.Task) {
+func testUsage(c *harness.Cluster, m *harness.Node, tasks []v1.Task) {
 	for _, x := range tasks {
 		if out := m.Ctl("top", "tasks", "--node", x.Spec.Node, "--interval", "1ms"); strings.Count(out, "web-") != 1 || !strings.Contains(out, x.Metadata.Name) {
 			c.T.Errorf("tasks of %s use\n%s", x.Spec.Node, out)
@@ -173,7 +164,7 @@ func (c *cluster) testUsage(m *machine, tasks []v1.Task) {
 }
 
 // testWorkerAPI checks that a worker shows its own tasks and changes nothing.
-func (c *cluster) testWorkerAPI(m, a *machine, tasks []v1.Task) {
+func testWorkerAPI(c *harness.Cluster, m, a *harness.Node, tasks []v1.Task) {
 	got := harness.Items[v1.Task](a, "tasks")
 	if len(got) != 1 || got[0].Spec.Node != "a" {
 		c.T.Errorf("worker a sees %d tasks", len(got))
@@ -187,31 +178,29 @@ func (c *cluster) testWorkerAPI(m, a *machine, tasks []v1.Task) {
 	if out := a.Ctl("get", "tokens", "-o", "name"); strings.TrimSpace(out) != "" {
 		c.T.Errorf("worker a sees tokens: %s", out)
 	}
-	_, errs, err := a.Try("scale", "service/web", "--replicas", "1")
-	if err == nil || !strings.Contains(errs, "node a is a worker") || !strings.Contains(errs, "--server "+m.APIAddress()) {
-		c.T.Errorf("scaling at a worker: %v %s", err, errs)
+	r := a.Try("scale", "service/web", "--replicas", "1")
+	if r.OK() || !strings.Contains(r.Stderr, "node a is a worker") || !strings.Contains(r.Stderr, "--server "+m.APIAddress()) {
+		c.T.Errorf("scaling at a worker: %v", r)
 	}
 }
 
 // testWarrenKilled kills warren on a worker, which returns once in time and once after its tasks were replaced.
-func (c *cluster) testWarrenKilled(m, a *machine) {
-	before := m.readyTasks()
-	if err := a.Kill(testbed.Warren); err != nil {
-		c.T.Fatal(err)
-	}
+func testWarrenKilled(c *harness.Cluster, m, a *harness.Node) {
+	before := m.ReadyTasks()
+	a.KillWarren()
 	a.Start("run")
 	c.Await("the worker takes its task over", func() bool {
-		out, _, err := a.Try("logs", tasksOn(before, "a")[0].Metadata.Name)
-		return err == nil && strings.Contains(out, "hello")
+		r := a.Try("logs", harness.TasksOn(before, "a")[0].Metadata.Name)
+		return r.OK() && strings.Contains(r.Out, "hello")
 	})
 	m.AwaitNodes(v1.NodeReady, "a")
-	c.checkUntouched("worker killed and back", before, m.awaitTasks(3, "m", "a", "b"))
+	c.CheckUntouched("worker killed and back", before, m.AwaitTasks(3, "m", "a", "b"))
 }
 
 // testWorkerCutOff checks that the tasks of a silent worker are started elsewhere, and that only the surplus is stopped when it is back.
-func (c *cluster) testWorkerCutOff(m, b *machine) {
-	m.setLiveness("3s", "6s", "12s")
-	moved := tasksOn(m.awaitTasks(3, "m", "a", "b"), "b")[0]
+func testWorkerCutOff(c *harness.Cluster, m, b *harness.Node) {
+	setLiveness(m, "3s", "6s", "12s")
+	moved := harness.TasksOn(m.AwaitTasks(3, "m", "a", "b"), "b")[0]
 	began := time.Now()
 	if err := b.Cut(); err != nil {
 		c.T.Fatal(err)
@@ -225,13 +214,13 @@ func (c *cluster) testWorkerCutOff(m, b *machine) {
 	})
 	var elsewhere []v1.Task
 	c.Await("the task of the cut worker runs elsewhere", func() bool {
-		elsewhere = slices.DeleteFunc(m.readyTasks(), func(t v1.Task) bool { return t.Spec.Node == "b" })
+		elsewhere = slices.DeleteFunc(m.ReadyTasks(), func(t v1.Task) bool { return t.Spec.Node == "b" })
 		return len(elsewhere) == 3
 	})
 	c.T.Logf("down %s after the cut, task runs elsewhere %s after it", down.Round(time.Millisecond), time.Since(began).Round(time.Millisecond))
-	_, errs, err := m.Try("logs", moved.Metadata.Name)
-	if err == nil || !strings.Contains(errs, "b") {
-		c.T.Errorf("logs of a task on a cut node: %v %s", err, errs)
+	r := m.Try("logs", moved.Metadata.Name)
+	if r.OK() || !strings.Contains(r.Stderr, "b") {
+		c.T.Errorf("logs of a task on a cut node: %v", r)
 	}
 	began = time.Now()
 	if err := b.Heal(); err != nil {
@@ -239,19 +228,17 @@ func (c *cluster) testWorkerCutOff(m, b *machine) {
 	}
 	m.AwaitNodes(v1.NodeReady, "b")
 	c.T.Logf("ready %s after the cut was healed", time.Since(began).Round(time.Millisecond))
-	after := m.awaitTasks(3, "m", "a", "b")
-	c.checkUntouched("worker cut and healed", elsewhere, after)
-	m.bePatient()
+	after := m.AwaitTasks(3, "m", "a", "b")
+	c.CheckUntouched("worker cut and healed", elsewhere, after)
+	bePatient(m)
 }
 
 // testNoManager checks that tasks run on without a manager, and that a crashed one is restarted.
-func (c *cluster) testNoManager(m, a *machine) {
-	before := m.readyTasks()
-	if err := m.Kill(testbed.Warren); err != nil {
-		c.T.Fatal(err)
-	}
-	crashed := tasksOn(before, "a")[0]
-	a.killTask(crashed)
+func testNoManager(c *harness.Cluster, m, a *harness.Node) {
+	before := m.ReadyTasks()
+	m.KillWarren()
+	crashed := harness.TasksOn(before, "a")[0]
+	a.KillTask(crashed)
 	c.Await("the crashed task runs again without a manager", func() bool {
 		ps, err := a.Processes()
 		if err != nil {
@@ -267,30 +254,30 @@ func (c *cluster) testNoManager(m, a *machine) {
 	m.Start("run", "--listen", m.APIAddress())
 	m.AwaitNodes(v1.NodeReady, "m", "a", "b")
 	c.Await("the restart is reported", func() bool {
-		for _, x := range m.readyTasks() {
+		for _, x := range m.ReadyTasks() {
 			if x.Metadata.Name == crashed.Metadata.Name {
 				return x.Status.Restarts == crashed.Status.Restarts+1
 			}
 		}
 		return false
 	})
-	after := m.awaitTasks(3, "m", "a", "b")
-	c.checkUntouched("manager killed and back", append(tasksOn(before, "m"), tasksOn(before, "b")...), after)
-	if len(tasksOn(after, "a")) != len(tasksOn(before, "a")) {
+	after := m.AwaitTasks(3, "m", "a", "b")
+	c.CheckUntouched("manager killed and back", append(harness.TasksOn(before, "m"), harness.TasksOn(before, "b")...), after)
+	if len(harness.TasksOn(after, "a")) != len(harness.TasksOn(before, "a")) {
 		c.T.Error(fmt.Sprint("tasks of a were replaced: ", after))
 	}
 }
 
 // testIdleWritesNothing checks that heartbeats are not written. Earlier work may still be, for a while.
-func (c *cluster) testIdleWritesNothing(m *machine) {
-	last, since := m.revision(), time.Now()
+func testIdleWritesNothing(c *harness.Cluster, m *harness.Node) {
+	last, since := m.Revision(), time.Now()
 	c.Await("nothing is written during some heartbeats", func() bool {
-		if now := m.revision(); now != last {
+		if now := m.Revision(); now != last {
 			last, since = now, time.Now()
 		}
 		return time.Since(since) > 3*v1.DefaultHeartbeat
 	})
-	for _, x := range c.machines {
+	for _, x := range c.Nodes {
 		data, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", x.Cmd.Process.Pid))
 		_, rss, _ := strings.Cut(string(data), "VmRSS:")
 		rss, _, _ = strings.Cut(rss, "\n")
@@ -299,17 +286,12 @@ func (c *cluster) testIdleWritesNothing(m *machine) {
 }
 
 // testWorkerStopped stops and starts a worker, which continues and reports its state on its own socket.
-func (c *cluster) testWorkerStopped(m, a *machine) {
-	before := m.readyTasks()
-	if out, err := a.Warren("stop").CombinedOutput(); err != nil {
-		c.T.Fatalf("stop: %v %s", err, out)
-	}
+func testWorkerStopped(c *harness.Cluster, m, a *harness.Node) {
+	before := m.ReadyTasks()
+	a.Warren("stop").Must()
 	a.Start("run")
-	c.Await("the worker is up again", func() bool {
-		_, _, err := a.Try("logs", tasksOn(before, "a")[0].Metadata.Name)
-		return err == nil
-	})
-	c.checkUntouched("worker stopped and back", before, m.awaitTasks(3, "m", "a", "b"))
+	a.AwaitCtl("logs", harness.TasksOn(before, "a")[0].Metadata.Name)
+	c.CheckUntouched("worker stopped and back", before, m.AwaitTasks(3, "m", "a", "b"))
 	if out := a.Ctl("version"); !strings.Contains(out, "on node a") {
 		c.T.Errorf("version at a worker: %s", out)
 	}
@@ -319,51 +301,44 @@ func (c *cluster) testWorkerStopped(m, a *machine) {
 }
 
 // testWorkerRebooted checks that a worker restarts its tasks after a power cut, under the same names if it is back soon.
-func (c *cluster) testWorkerRebooted(m, a *machine) {
-	before := m.readyTasks()
-	if err := a.Reboot(); err != nil {
-		c.T.Fatal(err)
-	}
+func testWorkerRebooted(c *harness.Cluster, m, a *harness.Node) {
+	before := m.ReadyTasks()
+	a.CutPower()
 	a.Start("run")
-	own := tasksOn(before, "a")
+	own := harness.TasksOn(before, "a")
 	c.Await("the tasks of the worker run again", func() bool {
-		now := tasksOn(m.readyTasks(), "a")
+		now := harness.TasksOn(m.ReadyTasks(), "a")
 		return len(now) == len(own) && now[0].Metadata.Name == own[0].Metadata.Name && now[0].Status.PID != own[0].Status.PID
 	})
-	after := m.awaitTasks(3, "m", "a", "b")
-	c.checkUntouched("worker rebooted", append(tasksOn(before, "m"), tasksOn(before, "b")...), after)
+	after := m.AwaitTasks(3, "m", "a", "b")
+	c.CheckUntouched("worker rebooted", append(harness.TasksOn(before, "m"), harness.TasksOn(before, "b")...), after)
 }
 
 // TestAdvertise checks the address that a manager announces when it listens on all addresses.
 func TestAdvertise(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m := c.machine("m")
+	c := harness.New(t)
+	m := c.Add("m")
 	m.Start("run", "--node-name", "m", "--listen", "0.0.0.0:7070", "--advertise", m.APIAddress())
 	m.AwaitNodes(v1.NodeReady, "m")
-	_, errs, err := m.Try("token", "create", "--role", "worker", "--ttl", "5m")
-	if err != nil || !strings.Contains(errs, "warren join "+m.APIAddress()+" --token") {
-		t.Errorf("%v %s", err, errs)
+	r := m.Try("token", "create", "--role", "worker", "--ttl", "5m")
+	if !r.OK() || !strings.Contains(r.Stderr, "warren join "+m.APIAddress()+" --token") {
+		t.Errorf("%v", r)
 	}
-	if _, errs, err := m.Try("--server", m.APIAddress(), "--keys", filepath.Join(m.DataDir, "keys"), "get", "nodes"); err != nil {
-		t.Errorf("by the address that it advertises: %s", errs)
+	if r := m.Try("--server", m.APIAddress(), "--keys", filepath.Join(m.DataDir, "keys"), "get", "nodes"); !r.OK() {
+		t.Errorf("by the address that it advertises: %s", r.Stderr)
 	}
-	m.testLateListenAddress()
+	testLateListenAddress(m)
 }
 
 // testLateListenAddress assigns the address of --listen only after warren has started. Until then warren does everything but listen.
-func (m *machine) testLateListenAddress() {
+func testLateListenAddress(m *harness.Node) {
 	t := m.T
-	if err := errors.Join(m.Kill(testbed.Warren), m.RemoveAddress()); err != nil {
-		t.Fatal(err)
-	}
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
+	m.KillWarren()
+	harness.Must(t, m.RemoveAddress())
+	m.StartCluster()
 	if out, err := m.Command(t.Context(), "ip", "address", "add", m.Address.String(), "dev", "eth0").CombinedOutput(); err != nil {
 		t.Fatalf("%v %s", err, out)
 	}
-	m.Await("it listens", func() bool {
-		_, _, err := m.Try("--server", m.APIAddress(), "--keys", filepath.Join(m.DataDir, "keys"), "get", "nodes")
-		return err == nil
-	})
+	m.AwaitCtl("--server", m.APIAddress(), "--keys", filepath.Join(m.DataDir, "keys"), "get", "nodes")
 }

@@ -7,12 +7,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"sync"
 	"testing"
 
-	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/pki"
@@ -24,40 +22,28 @@ type job struct {
 	credential, home string
 }
 
-func newJob(on *machine, credential string) job {
-	n := *on.Node
+func newJob(on *harness.Node, credential string) job {
+	n := *on
 	j := job{&n, strings.TrimSpace(credential), n.T.TempDir()}
 	n.Env = []string{"HOME=" + j.home, "WARREN_SERVER=", "WARREN_CREDENTIAL=" + j.credential}
 	return j
 }
 
-func (j job) at(m *machine) job {
+func (j job) at(m *harness.Node) job {
 	n := *j.Node
 	n.Env = append([]string{}, append(n.Env, "WARREN_SERVER="+m.APIAddress())...)
 	j.Node = &n
 	return j
 }
 
-// awaitSaying repeats a command until its output or its error matches.
-func awaitSaying(n *harness.Node, pattern string, args ...string) {
-	n.T.Helper()
-	var said string
-	defer func() { n.T.Logf("warrenctl %s:\n%s", strings.Join(args, " "), said) }()
-	n.Await("warrenctl says "+pattern, func() bool {
-		out, errs, _ := n.Try(args...)
-		said = out + errs
-		return regexp.MustCompile("(?m)" + pattern).MatchString(said)
-	})
-}
-
 // curl returns the body and the status of a request to a manager that it verifies.
-func (j job) curl(ca string, m *machine, path string) string {
-	out, errs, _ := j.Run(ca, "curl", "-sS", "--noproxy", "*", "--cacert", "/dev/stdin", "-w", "%{http_code}",
+func (j job) curl(ca string, m *harness.Node, path string) string {
+	r := j.Run(ca, "curl", "-sS", "--noproxy", "*", "--cacert", "/dev/stdin", "-w", "%{http_code}",
 		"-H", "Authorization: Bearer "+j.credential, "https://"+m.APIAddress()+path)
-	return out + errs
+	return r.Text()
 }
 
-func (j job) checkLeftNoTrace(managers ...*machine) {
+func (j job) checkLeftNoTrace(managers ...*harness.Node) {
 	j.T.Helper()
 	if files, _ := os.ReadDir(j.home); len(files) > 0 {
 		j.T.Errorf("the job has written %v", files)
@@ -79,26 +65,25 @@ func (j job) checkLeftNoTrace(managers ...*machine) {
 
 func TestCredentialOfAPipeline(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, runner := c.machine("m"), c.machine("r")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
+	c := harness.New(t)
+	m, runner := c.Add("m"), c.Add("r")
+	m.StartCluster()
 	ci := newJob(runner, m.Ctl("token", "create", "--role", "operator", "--program", "ci"))
-	awaitSaying(m.Node, `^ci +operator +Valid +program +never .* none in `, "token", "list")
-	awaitSaying(m.Node, "already a token ci", "token", "create", "--role", "admin", "--program", "ci")
+	m.AwaitSaying(`^ci +operator +Valid +program +never .* none in `, "token", "list")
+	m.AwaitSaying("already a token ci", "token", "create", "--role", "admin", "--program", "ci")
 
 	var jobs sync.WaitGroup
 	for range 5 {
 		jobs.Go(func() {
-			if out, errs, err := ci.Try("whoami"); err != nil || !strings.Contains(out, "token/ci") {
-				t.Errorf("whoami: %v\n%s%s", err, out, errs)
+			if r := ci.Try("whoami"); !r.OK() || !strings.Contains(r.Out, "token/ci") {
+				t.Errorf("whoami: %v", r)
 			}
 		})
 	}
 	jobs.Wait()
 	ci.Ctl("image", "import", artifacts.HelloTar)
 	ci.Apply(web)
-	m.awaitTasks(3, "m")
+	m.AwaitTasks(3, "m")
 	ci.Ctl("logs", "service/web")
 	ci.Ctl("cp", "web:/hello", filepath.Join(t.TempDir(), "hello"))
 	ca := ci.Ctl("cluster", "ca")
@@ -110,10 +95,10 @@ func TestCredentialOfAPipeline(t *testing.T) {
 			t.Errorf("%s: %s", path, got)
 		}
 	}
-	awaitSaying(ci.Node, "token/ci has the role operator", "token", "create", "--role", "viewer", "--program", "more")
-	awaitSaying(m.Node, `^ci .* \d+s ago$`, "token", "list")
-	awaitSaying(m.Node, `(?s)token/ci \(operator\) created service/web.*token/ci \(operator\) from .* was refused`, "audit")
-	awaitSaying(m.Node, "hashes of the credentials ci", "node", "secrets", "m")
+	ci.AwaitSaying("token/ci has the role operator", "token", "create", "--role", "viewer", "--program", "more")
+	m.AwaitSaying(`^ci .* \d+s ago$`, "token", "list")
+	m.AwaitSaying(`(?s)token/ci \(operator\) created service/web.*token/ci \(operator\) from .* was refused`, "audit")
+	m.AwaitSaying("hashes of the credentials ci", "node", "secrets", "m")
 
 	t.Log("a revocation ends a watch")
 	file, phrase := filepath.Join(t.TempDir(), "backup"), filepath.Join(t.TempDir(), "phrase")
@@ -121,16 +106,11 @@ func TestCredentialOfAPipeline(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.Ctl("backup", "create", "-o", file, "--passphrase-file", phrase)
-	watch := ci.Program(artifacts.Warrenctl, "get", "services", "-w")
-	var said text
-	watch.Stdout, watch.Stderr = &said, &said
-	if err := watch.Start(); err != nil {
-		t.Fatal(err)
-	}
-	c.Await("the job watches", func() bool { return strings.Contains(said.String(), "web") })
+	watch := ci.Begin("get", "services", "-w")
+	watch.AwaitLine("web")
 	m.Ctl("token", "revoke", "ci")
-	if err := watch.Wait(); err == nil || !strings.Contains(said.String(), "ci was revoked") {
-		t.Errorf("the watch ends with %v: %s", err, &said)
+	if r := watch.Wait(); r.OK() || !strings.Contains(r.Out, "ci was revoked") {
+		t.Errorf("the end of the watch: %v", r)
 	}
 	if got := ci.curl(ca, m, "/v1/services"); !strings.HasSuffix(got, "401") {
 		t.Errorf("after the revocation: %s", got)
@@ -138,13 +118,13 @@ func TestCredentialOfAPipeline(t *testing.T) {
 
 	t.Log("a recovery names the credential that it brings back")
 	m.KillWarren()
-	out, err := m.Warren("recover", "--from", file, "--passphrase-file", phrase, "--force").CombinedOutput()
-	if err != nil || !strings.Contains(string(out), "token/ci (operator)") {
-		t.Fatalf("recover: %v\n%s", err, out)
+	r := m.Warren("recover", "--from", file, "--passphrase-file", phrase, "--force")
+	if !r.OK() || !strings.Contains(r.Text(), "token/ci (operator)") {
+		t.Fatalf("recover: %v", r)
 	}
 	m.StartManager()
-	awaitSaying(m.Node, `^ci .* none in `, "token", "list")
-	awaitSaying(ci.Node, "^web ", "get", "services")
+	m.AwaitSaying(`^ci .* none in `, "token", "list")
+	ci.AwaitSaying("^web ", "get", "services")
 
 	t.Log("a credential ends with its author")
 	anna := []string{"--config", filepath.Join(t.TempDir(), "config.yaml"), "--context", "lab"}
@@ -152,19 +132,19 @@ func TestCredentialOfAPipeline(t *testing.T) {
 	runner.Ctl(append(anna, "login", m.APIAddress(), "--token", invitation)...)
 	hers := newJob(runner, runner.Ctl(append(anna, "token", "create", "--role", "admin", "--program", "hers")...))
 	hers.Ctl("token", "create", "--role", "viewer", "--program", "child", "--ttl", "1h")
-	awaitSaying(hers.Node, "would lock itself out", "cluster", "rotate-ca")
-	_, errs, err := m.Try("user", "rm", "anna")
-	if err != nil || !strings.Contains(errs, "token/hers (admin) was created") || !strings.Contains(errs, "token/child") {
-		t.Errorf("user rm: %v\n%s", err, errs)
+	hers.AwaitSaying("would lock itself out", "cluster", "rotate-ca")
+	r = m.Try("user", "rm", "anna")
+	if !r.OK() || !strings.Contains(r.Stderr, "token/hers (admin) was created") || !strings.Contains(r.Stderr, "token/child") {
+		t.Errorf("user rm: %v", r)
 	}
-	awaitSaying(hers.Node, "hers was revoked", "whoami")
+	hers.AwaitSaying("hers was revoked", "whoami")
 
 	t.Log("after a rotation, only those who are given the new authority go on")
 	const warning = "credentials child, ci need you as soon as the phase renew begins"
-	if _, errs, err := m.Try("cluster", "rotate-ca"); err != nil || !strings.Contains(errs, warning) {
-		t.Fatalf("rotate-ca: %v\n%s", err, errs)
+	if r := m.Try("cluster", "rotate-ca"); !r.OK() || !strings.Contains(r.Stderr, warning) {
+		t.Fatalf("rotate-ca: %v", r)
 	}
-	awaitSaying(ci.Node, "after warrenctl cluster rotate-ca, a new credential", "whoami")
+	ci.AwaitSaying("after warrenctl cluster rotate-ca, a new credential", "whoami")
 	ca = m.Ctl("cluster", "ca")
 	c.Await("curl gets in", func() bool { return strings.HasSuffix(ci.curl(ca, m, "/v1/services"), "200") })
 	ci.checkLeftNoTrace(m)
@@ -172,27 +152,26 @@ func TestCredentialOfAPipeline(t *testing.T) {
 
 func TestCredentialAtLockedManagersWithoutQuorum(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	a, b, runner := c.machine("a"), c.machine("b"), c.machine("r")
-	a.StartManager()
-	a.AwaitNodes(v1.NodeReady, "a")
-	b.JoinAsManager(a)
-	c.awaitQuorum(a, a, b)
+	c := harness.New(t)
+	a, b, runner := c.Add("a"), c.Add("b"), c.Add("r")
+	a.StartCluster()
+	b.JoinAs("manager", a)
+	a.AwaitQuorum(a, b)
 	a.Ctl("cluster", "update", "--autolock")
 	ci := newJob(runner, a.Ctl("token", "create", "--role", "viewer", "--program", "ci"))
 	ci.at(b).Ctl("get", "nodes")
-	awaitSaying(a.Node, `^ci .* \d+s ago$`, "token", "list")
+	a.AwaitSaying(`^ci .* \d+s ago$`, "token", "list")
 
 	a.KillWarren()
-	awaitSaying(ci.Node, "^b ", "get", "nodes") // the credential has the address of b, too
-	awaitSaying(b.Node, `(?s)^ci .* ago or later$.*manager a does not answer`, "token", "list")
+	ci.AwaitSaying("^b ", "get", "nodes") // the credential has the address of b, too
+	b.AwaitSaying(`(?s)^ci .* ago or later$.*manager a does not answer`, "token", "list")
 	b.KillWarren()
 	b.Start("run")
-	awaitSaying(ci.Node, "token/ci", "whoami")
+	ci.AwaitSaying("token/ci", "whoami")
 	a.Start("run")
-	c.Await("both are locked", func() bool { _, _, err := a.Try("get", "nodes"); return err == nil && a.isLocked("a") })
-	awaitSaying(ci.at(a).Node, "^a .*Locked", "get", "nodes")
-	awaitSaying(a.Node, "cluster unlock", "token", "create", "--role", "viewer", "--program", "other")
-	awaitSaying(a.Node, "token/ci revoked", "token", "revoke", "ci")
-	awaitSaying(ci.at(b).Node, "ci was revoked", "whoami")
+	c.Await("both are locked", func() bool { return a.Try("get", "nodes").OK() && a.NodeStatus("a").Locked })
+	ci.at(a).AwaitSaying("^a .*Locked", "get", "nodes")
+	a.AwaitSaying("cluster unlock", "token", "create", "--role", "viewer", "--program", "other")
+	a.AwaitSaying("token/ci revoked", "token", "revoke", "ci")
+	ci.at(b).AwaitSaying("ci was revoked", "whoami")
 }

@@ -60,28 +60,26 @@ spec:
 // TestCronJobWhileCutOff: a worker runs its CronJobs without a manager, also after a reboot, and the cluster shows the runs afterwards.
 func TestCronJobWhileCutOff(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, a := c.machine("m"), c.machine("a")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
+	c := harness.New(t)
+	m, a := c.Add("m"), c.Add("a")
+	m.StartCluster()
 	a.Join(m)
-	c.testCronJobs(m, a)
+	testCronJobs(c, m, a)
 }
 
 // TestCronJobWithoutQuorum: so does a manager without a majority.
 func TestCronJobWithoutQuorum(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, a, b := c.machine("m"), c.machine("a"), c.machine("b")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	a.JoinAsManager(m)
-	b.JoinAsManager(m)
-	c.awaitQuorum(m, m, a, b)
-	c.testCronJobs(m, a)
+	c := harness.New(t)
+	m, a, b := c.Add("m"), c.Add("a"), c.Add("b")
+	m.StartCluster()
+	a.JoinAs("manager", m)
+	b.JoinAs("manager", m)
+	m.AwaitQuorum(m, a, b)
+	testCronJobs(c, m, a)
 }
 
-func (c *cluster) testCronJobs(m, a *machine) {
+func testCronJobs(c *harness.Cluster, m, a *harness.Node) {
 	m.AwaitNodes(v1.NodeReady, "a")
 	m.Ctl("image", "import", artifacts.HelloTar)        // the node has to fetch it from there
 	for _, suspend := range []string{"true", "false"} { // the node prepares before any run needs it
@@ -91,39 +89,32 @@ func (c *cluster) testCronJobs(m, a *machine) {
 	if err := a.Cut(); err != nil {
 		c.T.Fatal(err)
 	}
-	alone := []string{a.awaitFinishedRun(time.Now())}
-	if err := a.Reboot(); err != nil {
-		c.T.Fatal(err)
-	}
+	alone := []string{awaitFinishedRun(a, time.Now())}
+	a.CutPower()
 	if err := a.Cut(); err != nil {
 		c.T.Fatal(err)
 	}
 	a.Start("run")
-	alone = append(alone, a.awaitFinishedRun(time.Now()))
-	c.Await("the cluster knows that it does not know", func() bool {
-		out, _, _ := m.Try("why", "cronjob/fails")
-		return strings.Contains(out, "node a is not responding")
-	})
+	alone = append(alone, awaitFinishedRun(a, time.Now()))
+	m.AwaitOutput("node a is not responding", "why", "cronjob/fails")
 	if err := a.Heal(); err != nil {
 		c.T.Fatal(err)
 	}
 	for _, job := range alone {
 		c.Await("the cluster shows "+job+" with its exit code and log", func() bool {
-			out, _, _ := m.Try("logs", job+".1")
-			return strings.Count(out, "s3cr3t") == 1 && slices.ContainsFunc(harness.Items[v1.Task](m, "tasks"), func(t v1.Task) bool {
+			return strings.Count(m.Try("logs", job+".1").Out, "s3cr3t") == 1 && slices.ContainsFunc(harness.Items[v1.Task](m, "tasks"), func(t v1.Task) bool {
 				return t.Spec.Job == job && t.Spec.Node == "a" && t.Status.ExitCode != nil && *t.Status.ExitCode == 1
 			})
 		})
 	}
-	c.checkAllRunsAreKnown(m)
+	checkAllRunsAreKnown(c, m)
 	c.Await("the logs outlast the node's record of the run", func() bool {
-		out, _, _ := m.Try("logs", alone[0]+".1")
-		return strings.Contains(out, "s3cr3t") && !slices.ContainsFunc(a.ledger(), func(r ledgerRun) bool { return r.Job.Metadata.Name == alone[0] })
+		return strings.Contains(m.Try("logs", alone[0]+".1").Out, "s3cr3t") && !slices.ContainsFunc(ledger(a), func(r ledgerRun) bool { return r.Job.Metadata.Name == alone[0] })
 	})
 	c.T.Log("\n" + m.Ctl("get", "cronjobs,jobs,tasks") + m.Ctl("describe", "cronjob", "fails") + m.Ctl("why", "cronjob/works"))
 	m.Ctl("delete", "cronjobs", "--all")
 	c.Await("nothing is left", func() bool {
-		return len(harness.Items[v1.Job](m, "jobs"))+len(harness.Items[v1.Task](m, "tasks"))+len(harness.Items[v1.Delivery](m, "deliveries"))+len(a.ledger()) == 0
+		return len(harness.Items[v1.Job](m, "jobs"))+len(harness.Items[v1.Task](m, "tasks"))+len(harness.Items[v1.Delivery](m, "deliveries"))+len(ledger(a)) == 0
 	})
 	if out := m.Ctl("logs", "cronjob/fails"); !strings.Contains(out, alone[0]+".1 | ") {
 		c.T.Errorf("logs of the deleted CronJob = %q, want those of %s from the worker", out, alone[0])
@@ -131,7 +122,7 @@ func (c *cluster) testCronJobs(m, a *machine) {
 }
 
 // checkAllRunsAreKnown checks that each scheduled time has a job or counts as missed, and that the histories are bounded.
-func (c *cluster) checkAllRunsAreKnown(m *machine) {
+func checkAllRunsAreKnown(c *harness.Cluster, m *harness.Node) {
 	c.Await("each run has a job or a record, and old ones are pruned", func() bool {
 		jobs, complete := map[string]int64{}, map[string]int{}
 		for _, j := range harness.Items[v1.Job](m, "jobs") {
@@ -152,7 +143,7 @@ type ledgerRun struct {
 }
 
 // ledger returns the runs of the CronJob fails that the machine has on its disk.
-func (m *machine) ledger() []ledgerRun {
+func ledger(m *harness.Node) []ledgerRun {
 	var entry struct{ Runs []ledgerRun }
 	data, _ := os.ReadFile(filepath.Join(m.DataDir, "cronjobs", "fails.json"))
 	_ = json.Unmarshal(data, &entry)
@@ -160,9 +151,9 @@ func (m *machine) ledger() []ledgerRun {
 }
 
 // awaitFinishedRun returns the job of a run that was scheduled after a time, once the machine has finished it.
-func (m *machine) awaitFinishedRun(after time.Time) (job string) {
+func awaitFinishedRun(m *harness.Node, after time.Time) (job string) {
 	m.Await(m.Name+" has finished a run", func() bool {
-		return slices.ContainsFunc(m.ledger(), func(r ledgerRun) bool {
+		return slices.ContainsFunc(ledger(m), func(r ledgerRun) bool {
 			job = r.Job.Metadata.Name
 			return r.Scheduled.After(after) && r.Job.Status.Finished()
 		})

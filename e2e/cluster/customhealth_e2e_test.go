@@ -9,15 +9,15 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/store"
 )
 
 func TestCustomObjectWhoseControllerIsGone(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m := c.machine("m")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
+	c := harness.New(t)
+	m := c.Add("m")
+	m.StartCluster()
 	says := func(command, want string) {
 		t.Helper()
 		if got := m.Ctl(strings.Fields(command)...); !strings.Contains(got, want) || strings.Contains(got, "Camera.front") {
@@ -27,7 +27,7 @@ func TestCustomObjectWhoseControllerIsGone(t *testing.T) {
 	m.Apply(yamlObject("CustomResourceDefinition", "camera", "kind: Camera, schema: {type: object}"))
 	m.Apply("{apiVersion: custom.warren.io/v1, kind: Camera, metadata: {name: front}}")
 
-	api := m.dial()
+	api := m.Store()
 	defer api.Close()
 	o, err := api.Get(t.Context(), meta.CustomKey("Camera", "front"))
 	if err != nil {

@@ -10,7 +10,6 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/e2e/testbed"
 )
 
 var cameraKind = yamlObject("CustomResourceDefinition", "camera", "kind: Camera, schema: {type: object, properties: {id: {type: integer}}}")
@@ -21,7 +20,7 @@ func yamlCamera(name, spec string) string {
 
 func TestCustomKindInKioskAndBackup(t *testing.T) {
 	t.Parallel()
-	c, kiosk, phrase := newCluster(t), t.TempDir(), filepath.Join(t.TempDir(), "phrase")
+	c, kiosk, phrase := harness.New(t), t.TempDir(), filepath.Join(t.TempDir(), "phrase")
 	write := func(path, text string) {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -29,7 +28,7 @@ func TestCustomKindInKioskAndBackup(t *testing.T) {
 	}
 	site, config := filepath.Join(kiosk, "site.yaml"), yamlObject("Config", "site", "data: {a: b}")
 	write(site, yamlCamera("front", "id: 1")+cameraKind+config)
-	m := c.machine("m")
+	m := c.Add("m")
 	m.StartManager("--manifests", kiosk)
 	hasOnly := func(name string) func() bool {
 		return func() bool {
@@ -38,27 +37,23 @@ func TestCustomKindInKioskAndBackup(t *testing.T) {
 		}
 	}
 	c.Await("the directory is applied", hasOnly("front"))
-	m.checkRefusal("stdin:5: Camera/back: spec.di: unknown field", yamlCamera("back", "di: 1"), "apply", "-f", "-")
+	checkRefusal(m, "stdin:5: Camera/back: spec.di: unknown field", yamlCamera("back", "di: 1"), "apply", "-f", "-")
 	m.Apply(yamlCamera("back", "id: 9007199254740993"))
-	m.checkRefusal("still has objects", "", "delete", "crd/camera")
+	checkRefusal(m, "still has objects", "", "delete", "crd/camera")
 	write(site, config)
 	c.Await("the directory prunes its object, but not the kind", hasOnly("back"))
 
-	_, before := m.Get("/v1/cameras/back")
+	before := m.Get("/v1/cameras/back").Body
 	write(phrase, "correct horse battery\n")
 	m.Ctl("backup", "create", "-o", phrase+".backup", "--passphrase-file", phrase)
 	m.Ctl("delete", "customresources", "--all")
 	m.Ctl("delete", "crd/camera")
-	if err := m.Kill(testbed.Warren); err != nil {
-		t.Fatal(err)
-	}
-	if out, err := m.Warren("recover", "--from", phrase+".backup", "--passphrase-file", phrase, "--force").CombinedOutput(); err != nil {
-		t.Fatalf("%v %s", err, out)
-	}
+	m.KillWarren()
+	m.Warren("recover", "--from", phrase+".backup", "--passphrase-file", phrase, "--force").Must()
 	m.Start("run")
 	c.Await("the object is back", hasOnly("back"))
 	// This includes the UID, by which owned objects refer to it.
-	if _, after := m.Get("/v1/cameras/back"); after != before || !strings.Contains(after, "9007199254740993") {
+	if after := m.Get("/v1/cameras/back").Body; after != before || !strings.Contains(after, "9007199254740993") {
 		t.Errorf("got  %swant %s", after, before)
 	}
 }

@@ -16,8 +16,8 @@ import (
 
 func TestTechnicianAndCustomObjects(t *testing.T) {
 	t.Parallel()
-	c, kiosk := newCluster(t), t.TempDir()
-	m := c.machine("m")
+	c, kiosk := harness.New(t), t.TempDir()
+	m := c.Add("m")
 	m.StartManager("--manifests", kiosk)
 	m.ImportImage(m)
 	m.Apply(yamlObject("CustomResourceDefinition", "camera", "kind: Camera, columns: [{name: URL, field: spec.url}], "+
@@ -30,18 +30,18 @@ func TestTechnicianAndCustomObjects(t *testing.T) {
 	}
 	c.Await("the refusal quotes the value", func() bool { return strings.Contains(m.Ctl("get", "sets,events", "-o", "yaml"), "s3cr3t") })
 
-	if _, checks := m.Get("/readyz"); !strings.Contains(checks, "s3cr3t") {
+	if checks := m.Get("/readyz").Body; !strings.Contains(checks, "s3cr3t") {
 		t.Errorf("an administrator does not see the refused value: %s", checks)
 	}
 
 	config := filepath.Join(t.TempDir(), "config.yaml")
 	tom := func(stdin, command, want string) string {
 		t.Helper()
-		out, errs, _ := m.Run(stdin, m.Binary("warrenctl"), append([]string{"--config", config, "--context", "shop"}, strings.Fields(command)...)...)
-		if !strings.Contains(out+errs, want) || strings.Contains(out+errs, "s3cr3t") {
-			t.Errorf("%s: want %q and no value:\n%s%s", command, want, out, errs)
+		r := m.Feed(stdin, append([]string{"--config", config, "--context", "shop"}, strings.Fields(command)...)...)
+		if !strings.Contains(r.Text(), want) || strings.Contains(r.Text(), "s3cr3t") {
+			t.Errorf("%s: want %q and no value:\n%s%s", command, want, r.Out, r.Stderr)
 		}
-		return out
+		return r.Out
 	}
 	tom("", "login "+m.APIAddress()+" --token "+m.Ctl("token", "create", "--role", "technician", "--user", "tom"), "technician")
 	for command, want := range map[string]string{
@@ -64,7 +64,7 @@ func TestTechnicianAndCustomObjects(t *testing.T) {
 	}
 }
 
-func checkTechnicianByHTTP(t *testing.T, m *machine) {
+func checkTechnicianByHTTP(t *testing.T, m *harness.Node) {
 	credential := strings.TrimSpace(m.Ctl("token", "create", "--role", "technician", "--program", "panel"))
 	transport := &http.Transport{DialContext: m.Dial, DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}
 	client := http.Client{Transport: transport, Timeout: harness.Timeout}

@@ -9,15 +9,15 @@ import (
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 )
 
 // TestDamagedStore checks that a single manager with a broken store says once how to continue, waits for that, and that the advice works.
 func TestDamagedStore(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m := c.machine("m")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
+	c := harness.New(t)
+	m := c.Add("m")
+	m.StartCluster()
 	m.Ctl("label", "node/m", "since=before")
 	dir := t.TempDir()
 	file, phrase := filepath.Join(dir, "backup"), filepath.Join(dir, "passphrase")
@@ -25,8 +25,8 @@ func TestDamagedStore(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.Ctl("backup", "create", "-o", file, "--passphrase-file", phrase)
-	if out, err := m.Warren("stop").CombinedOutput(); err != nil { // the last second is only in the log, which gets damaged
-		t.Fatalf("stop: %v %s", err, out)
+	if r := m.Warren("stop"); !r.OK() { // the last second is only in the log, which gets damaged
+		t.Fatalf("stop: %v", r)
 	}
 	m.Start("run")
 	m.AwaitNodes(v1.NodeReady, "m")
@@ -49,18 +49,16 @@ func TestDamagedStore(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		m.damage(e.do, store)
+		damageFiles(m, e.do, store)
 		c.Await(e.what+": people are told what to do", func() bool {
-			_, errs, err := m.Try("get", "nodes")
-			return err != nil && strings.Contains(errs, e.says)
+			r := m.Try("get", "nodes")
+			return !r.OK() && strings.Contains(r.Stderr, e.says)
 		})
-		if out, err := m.Warren("recover", "--alone").CombinedOutput(); err == nil || !strings.Contains(string(out), "warren stop") {
-			t.Errorf("%s: a node that runs is recovered: %v %s", e.what, err, out)
+		if r := m.Warren("recover", "--alone"); r.OK() || !strings.Contains(r.Text(), "warren stop") {
+			t.Errorf("%s: a node that runs is recovered: %v", e.what, r)
 		}
 		for _, args := range [][]string{{"stop"}, append([]string{"recover"}, e.recover...)} {
-			if out, err := m.Warren(args...).CombinedOutput(); err != nil {
-				t.Fatalf("%s: %s: %v %s", e.what, args, err, out)
-			}
+			m.Warren(args...).Must()
 		}
 		if times := strings.Count(m.Log(), "level=ERROR"); times != 1 {
 			t.Errorf("%s: it was told %d times:\n%s", e.what, times, m.Log())

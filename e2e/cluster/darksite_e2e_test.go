@@ -4,15 +4,12 @@ package cluster
 
 import (
 	"errors"
-	"net"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
 )
 
@@ -31,17 +28,15 @@ spec:
 // A leader that loses its majority keeps its term, and must not vouch for the site with its last view.
 func TestNoSignOfLifeWithoutQuorum(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, a, b := c.machine("m"), c.machine("a"), c.machine("b")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	a.JoinAsManager(m)
-	b.JoinAsManager(m)
-	leader := c.awaitQuorum(m, m, a, b)
+	c := harness.New(t)
+	m, a, b := c.Add("m"), c.Add("a"), c.Add("b")
+	m.StartCluster()
+	a.JoinAs("manager", m)
+	b.JoinAs("manager", m)
+	leader := m.AwaitQuorum(m, a, b)
 	isAlive := deadMansSwitch(t, m, a, b)
 	reportsHealth := func() bool {
-		_, metrics := leader.Get("/metrics")
-		return strings.Contains(metrics, "warren_health{")
+		return strings.Contains(leader.Get("/metrics").Body, "warren_health{")
 	}
 	m.Apply(withHeartbeat)
 	c.Await("heartbeats arrive", isAlive)
@@ -60,21 +55,12 @@ func TestNoSignOfLifeWithoutQuorum(t *testing.T) {
 }
 
 // deadMansSwitch listens on the loopback of some machines. isAlive is false after five missed heartbeats.
-func deadMansSwitch(t *testing.T, machines ...*machine) (isAlive func() bool) {
+func deadMansSwitch(t *testing.T, machines ...*harness.Node) (isAlive func() bool) {
 	var last atomic.Int64
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /ping", func(http.ResponseWriter, *http.Request) { last.Store(time.Now().UnixNano()) })
 	for _, m := range machines {
-		s := &httptest.Server{Config: &http.Server{Handler: mux, ReadHeaderTimeout: harness.Timeout}}
-		err := m.Do(func() (err error) {
-			s.Listener, err = net.Listen("tcp4", switchAddress)
-			return err
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		s.Start()
-		t.Cleanup(s.Close)
+		m.Serve(switchAddress, mux)
 	}
 	return func() bool { return time.Since(time.Unix(0, last.Load())) < 5*time.Second }
 }

@@ -11,27 +11,19 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/postgres"
-	"warren.io/warren/e2e/testbed"
 )
 
 // TestDatabaseMoves moves PostgreSQL to another node and back while rows are written. Every acknowledged row survives, even if warren is
 // killed on the sending node.
 func TestDatabaseMoves(t *testing.T) {
 	t.Parallel()
-	root, c := postgres.UnpackImage(t), newCluster(t)
-	m, a, b := c.machine("m"), c.machine("a"), c.machine("b")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	a.Join(m)
-	b.Join(m)
-	m.AwaitNodes(v1.NodeReady, "a", "b")
-	for _, x := range []*machine{a, b} {
-		c.Await("containers of "+x.Name+" are up", func() bool {
-			_, _, err := x.Try("image", "import", postgres.Image)
-			return err == nil
-		})
+	root, c := postgres.UnpackImage(t), harness.New(t)
+	m, a, b := c.Add("m"), c.Add("a"), c.Add("b")
+	m.StartCluster(a, b)
+	for _, x := range []*harness.Node{a, b} {
+		x.AwaitCtl("image", "import", postgres.Image)
 	}
-	m.startDatabase("a")
+	startDatabase(m, "a")
 	writers := postgres.StartWriters(t, m.Host, root)
 	goOn := func(when string) {
 		t.Helper()
@@ -40,9 +32,7 @@ func TestDatabaseMoves(t *testing.T) {
 	}
 	goOn("on a")
 
-	if out, errs, err := m.Try("volume", "move", "notes-db", "--to", "b", "--timeout", "80s"); err != nil {
-		t.Fatalf("%v: %s%s", err, out, errs)
-	}
+	m.Try("volume", "move", "notes-db", "--to", "b", "--timeout", "80s").Must()
 	goOn("on b")
 
 	m.Ctl("volume", "move", "notes-db", "--to", "a", "--no-wait")
@@ -53,9 +43,7 @@ func TestDatabaseMoves(t *testing.T) {
 		return v1.VolumeStatus{}
 	}
 	c.Await("data is on its way to a", func() bool { return volume().Move.Pass > 0 })
-	if err := b.Kill(testbed.Warren); err != nil {
-		t.Fatal(err)
-	}
+	b.KillWarren()
 	if s := volume(); s.Node != "b" {
 		t.Errorf("the data was on %s before warren was killed on b", s.Node)
 	}
@@ -65,12 +53,12 @@ func TestDatabaseMoves(t *testing.T) {
 	goOn("on a again")
 	writers.Stop()
 
-	task := m.awaitTasks(1, "a")[0].Metadata.Name
+	task := m.AwaitTasks(1, "a")[0].Metadata.Name
 	writers.CheckRows(t, func(query string) string { return strings.TrimSpace(m.Ctl("exec", task, "psql", "-At", "-c", query)) })
 }
 
 // startDatabase starts the example's database for clients on all nodes.
-func (m *machine) startDatabase(node string) {
+func startDatabase(m *harness.Node, node string) {
 	m.T.Helper()
 	password := filepath.Join(m.T.TempDir(), "password")
 	if err := os.WriteFile(password, []byte(postgres.Password), 0o600); err != nil {
@@ -83,5 +71,5 @@ func (m *machine) startDatabase(node string) {
 	}
 	parts := strings.SplitN(string(text), "\n---\n", 3) // the volume, the database, and the rest
 	m.Apply(strings.NewReplacer("size: 1Gi", "node: "+node, "{port: 5432}]", "{port: 5432, publish: Cluster}]").Replace(parts[0] + "\n---\n" + parts[1] + "\n"))
-	m.awaitTasks(1, node)
+	m.AwaitTasks(1, node)
 }

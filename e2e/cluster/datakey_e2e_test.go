@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/e2e/testbed"
+	"warren.io/warren/e2e/harness"
 )
 
 const vaultManifest = `apiVersion: warren.io/v1
@@ -22,39 +22,34 @@ spec: {stringData: {password: c4nary-of-the-cluster}}
 // meanwhile, and one that takes the lead after the leader died during it.
 func TestDataKeyOfManagers(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	a, b, d := c.machine("a"), c.machine("b"), c.machine("d")
+	c := harness.New(t)
+	a, b, d := c.Add("a"), c.Add("b"), c.Add("d")
 	a.Start("run", "--node-name", "a", "--listen", "0.0.0.0:7070")
 	a.AwaitNodes(v1.NodeReady, "a")
-	b.JoinAsManager(a)
-	d.JoinAsManager(a)
-	all := []*machine{a, b, d}
-	c.awaitQuorum(a, all...)
+	b.JoinAs("manager", a)
+	d.JoinAs("manager", a)
+	all := []*harness.Node{a, b, d}
+	a.AwaitQuorum(all...)
 	file := filepath.Join(t.TempDir(), "db.yaml")
 	if err := os.WriteFile(file, []byte(vaultManifest), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	knows := func(m *machine) {
+	knows := func(m *harness.Node) {
 		t.Helper()
 		c.Await(m.Name+" knows the secret", func() bool {
-			out, errs, err := m.Try("diff", "-f", file)
-			return err == nil && out+errs == ""
+			r := m.Try("diff", "-f", file)
+			return r.OK() && r.Text() == ""
 		})
 	}
-	c.Await("b takes the secret", func() bool {
-		_, _, err := b.Try("apply", "-f", file)
-		return err == nil
-	})
+	b.AwaitCtl("apply", "-f", file)
 	for _, m := range all {
 		knows(m)
 	}
 	for round := range 4 {
 		down := all[round%len(all)]
-		leader := c.awaitQuorum(a, all...)
+		leader := a.AwaitQuorum(all...)
 		if round%2 == 0 { // which has not heard of it
-			if err := down.Kill(testbed.Warren); err != nil {
-				t.Fatal(err)
-			}
+			down.KillWarren()
 			up := without(all, down)
 			up[0].Ctl("cluster", "rotate-key")
 			knows(up[0])
@@ -62,14 +57,12 @@ func TestDataKeyOfManagers(t *testing.T) {
 		} else { // the leader dies with the request
 			down = leader
 			up := without(all, down)
-			go func() { _, _, _ = up[1].Try("cluster", "rotate-key") }()
-			if err := down.Kill(testbed.Warren); err != nil {
-				t.Fatal(err)
-			}
+			go func() { up[1].Try("cluster", "rotate-key") }()
+			down.KillWarren()
 			knows(up[0])
 		}
 		down.Start("run")
-		c.awaitQuorum(a, all...)
+		a.AwaitQuorum(all...)
 		for _, m := range all {
 			knows(m)
 		}

@@ -35,8 +35,8 @@ var workerDiskFaults = []workerDiskFault{
 
 // faultyWorker is the worker w, whose disk can get a fault, with its manager m.
 type faultyWorker struct {
-	*machine
-	manager *machine
+	*harness.Node
+	manager *harness.Node
 	disk    *testbed.Disk
 	fault   workerDiskFault
 }
@@ -53,55 +53,36 @@ func withEachDiskFault(t *testing.T, test func(*testing.T, faultyWorker)) {
 }
 
 func startFaultyWorker(t *testing.T, fault workerDiskFault) faultyWorker {
-	c := newCluster(t)
-	m, w := c.machine("m"), c.machine("w")
+	c := harness.New(t)
+	m, w := c.Add("m"), c.Add("w")
 	disk, err := w.AddDisk()
 	if err != nil {
 		t.Fatal(err)
 	}
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	w.Join(m)
-	m.AwaitNodes(v1.NodeReady, "w")
+	m.StartCluster(w)
 	w.ImportImage(m)
 	return faultyWorker{w, m, disk, fault}
-}
-
-func (w faultyWorker) must(err error) {
-	w.T.Helper()
-	if err != nil {
-		w.T.Fatal(err)
-	}
 }
 
 // breakDisk syncs first: an aborted file system loses the latest writes, which is the subject of other tests.
 func (w faultyWorker) breakDisk() {
 	dir, err := os.Open(w.DataDir)
-	w.must(err)
+	harness.Must(w.T, err)
 	defer dir.Close()
-	w.must(unix.Syncfs(int(dir.Fd())))
-	w.must(w.fault.begin(w.disk))
+	harness.Must(w.T, unix.Syncfs(int(dir.Fd())))
+	harness.Must(w.T, w.fault.begin(w.disk))
 }
 
 // mendDisk waits until the fault is gone. Only an aborted file system needs a reboot.
 func (w faultyWorker) mendDisk() {
-	w.must(w.fault.end(w.disk))
+	harness.Must(w.T, w.fault.end(w.disk))
 	if w.fault.reason == v1.DiskReadOnly {
 		w.Start("run")
 	}
 	w.Await("the worker is ready again", func() bool {
-		code, _ := w.Get("/readyz")
-		return code == 200 && w.statusOf("w").DiskFault.Reason == ""
+		code := w.Get("/readyz").Code
+		return code == 200 && w.manager.NodeStatus("w").DiskFault.Reason == ""
 	})
-}
-
-func (w faultyWorker) statusOf(node string) v1.NodeStatus {
-	for _, n := range harness.Items[v1.Node](w.manager, "nodes") {
-		if n.Metadata.Name == node {
-			return n.Status
-		}
-	}
-	return v1.NodeStatus{}
 }
 
 func (w faultyWorker) applyHere(service, spec string, flags ...string) {
@@ -110,16 +91,11 @@ func (w faultyWorker) applyHere(service, spec string, flags ...string) {
   spec: {image: "warren.io/hello:1", placement: {constraints: [node.name == w]}, %s}}`, service, spec), flags...)
 }
 
-func (w faultyWorker) tasksOf(service string) []v1.Task {
-	all := harness.Items[v1.Task](w.manager, "tasks")
-	return slices.DeleteFunc(all, func(t v1.Task) bool { return t.Spec.Service != service })
-}
-
 func (w faultyWorker) awaitFaultInReadyz() {
 	w.T.Helper()
 	w.Await("/readyz names the fault", func() bool {
-		code, body := w.Get("/readyz")
-		return code == 503 && strings.Contains(body, w.fault.message)
+		a := w.Get("/readyz")
+		return a.Code == 503 && strings.Contains(a.Body, w.fault.message)
 	})
 }
 
@@ -131,41 +107,40 @@ func TestWorkerDiskFault(t *testing.T) {
 		w.applyHere("kept", "readiness: {http: {port: 8080}}")
 		w.applyHere("crashes", "restart: {delay: 1h, maxDelay: 1h}")
 		w.applyHere("deleted", `args: [-lines, "-1", -rate, "5"], mounts: [{path: /tmp, emptyDir: {name: tmp}}]`)
-		w.Await("three tasks are ready", func() bool { return len(m.readyTasks()) == 3 })
-		if s := w.statusOf("w"); s.DiskFree < 1<<30 || s.DiskFree > s.Capacity.Disk || s.Capacity.Disk > 2<<30 {
+		w.Await("three tasks are ready", func() bool { return len(m.ReadyTasks()) == 3 })
+		if s := w.manager.NodeStatus("w"); s.DiskFree < 1<<30 || s.DiskFree > s.Capacity.Disk || s.Capacity.Disk > 2<<30 {
 			t.Errorf("%s of %s are free, want most of 2Gi", s.DiskFree, s.Capacity.Disk)
 		}
-		kept := w.tasksOf("kept")[0]
+		kept := w.manager.Tasks("kept")[0]
 
 		w.breakDisk()
 		began := time.Now()
 		w.applyHere("late", "replicas: 1") // mostly before the fault is known, so that its start hangs or fails
-		w.Await("the fault is reported", func() bool { return w.statusOf("w").DiskFault.Reason == w.fault.reason })
+		w.Await("the fault is reported", func() bool { return w.manager.NodeStatus("w").DiskFault.Reason == w.fault.reason })
 		t.Logf("reported after %s", time.Since(began))
 		w.awaitFaultInReadyz()
 		metric := fmt.Sprintf("warren_node_disk_fault{reason=%q} 1", w.fault.reason)
-		if _, body := w.Get("/metrics"); !strings.Contains(body, metric) {
+		if body := w.Get("/metrics").Body; !strings.Contains(body, metric) {
 			t.Errorf("the metrics lack %s", metric)
 		}
 
 		if w.fault.reason == v1.DiskNoInodes { // the reserve may have let it start
 			m.Ctl("delete", "service/late")
-			w.Await("the late task is gone", func() bool { return len(w.tasksOf("late")) == 0 })
+			w.Await("the late task is gone", func() bool { return len(w.manager.Tasks("late")) == 0 })
 			w.applyHere("late", "replicas: 1")
 		}
 		w.Await("a wait names the node", func() bool {
-			_, errs, _ := m.Try("rollout", "status", "service/late", "--timeout", "1s")
-			return strings.Contains(errs, "; node w cannot write to its disk")
+			return strings.Contains(m.Try("rollout", "status", "service/late", "--timeout", "1s").Stderr, "; node w cannot write to its disk")
 		})
 
-		w.must(syscall.Kill(w.tasksOf("crashes")[0].Status.PID, syscall.SIGKILL))
-		w.Await("the crash is reported", func() bool { return len(m.readyTasks()) == 2 })
+		harness.Must(w.T, syscall.Kill(w.manager.Tasks("crashes")[0].Status.PID, syscall.SIGKILL))
+		w.Await("the crash is reported", func() bool { return len(m.ReadyTasks()) == 2 })
 		m.Ctl("delete", "service/crashes", "service/deleted", "service/late")
 		w.Await("the deleted tasks are gone", func() bool { return len(harness.Items[v1.Task](m, "tasks")) == 1 })
-		if got := w.countProcesses(testbed.Task); got != 1 {
+		if got := countProcesses(w.Node, testbed.Task); got != 1 {
 			t.Errorf("%d processes of tasks run, want 1", got)
 		}
-		if now := w.tasksOf("kept")[0].Status; !now.Ready || now.PID != kept.Status.PID {
+		if now := w.manager.Tasks("kept")[0].Status; !now.Ready || now.PID != kept.Status.PID {
 			t.Errorf("status of the task that stays = %+v, want %+v", now, kept.Status)
 		}
 
@@ -173,7 +148,7 @@ func TestWorkerDiskFault(t *testing.T) {
 		w.applyHere("next", "replicas: 1", "--wait")
 		w.Await("nothing is left of the deleted tasks", func() bool {
 			var names []string
-			for _, task := range m.readyTasks() {
+			for _, task := range m.ReadyTasks() {
 				names = append(names, task.Metadata.Name)
 			}
 			left, err := w.FindOrphans(names...)
@@ -196,23 +171,21 @@ func TestCommandsOnFaultyDisk(t *testing.T) {
 				w.breakDisk()
 				for _, args := range stops {
 					began := time.Now()
-					if _, errs, err := w.Run("", w.Binary("warren"), args...); err != nil {
-						t.Fatalf("warren %s: %v\n%s", args, err, errs)
-					}
+					w.Warren(args...).Must()
 					t.Logf("warren %s took %s", args, time.Since(began))
 				}
-				if got := w.countProcesses(testbed.Task); got != 0 {
+				if got := countProcesses(w.Node, testbed.Task); got != 0 {
 					t.Errorf("%d processes of tasks run, want 0", got)
 				}
-				out, _, err := w.Run("", w.Binary("warren"), "check")
-				if err == nil || !strings.Contains(out, w.fault.message) {
-					t.Errorf("warren check: %v, want a failure with %q\n%s", err, w.fault.message, out)
+				r := w.Warren("check")
+				if r.OK() || !strings.Contains(r.Out, w.fault.message) {
+					t.Errorf("warren check: %v, want a failure with %q\n%s", r.Err, w.fault.message, r.Out)
 				}
 				w.Start("run")
 				w.awaitFaultInReadyz()
 				w.mendDisk()
 				w.Await("the task runs again", func() bool {
-					return w.countProcesses(testbed.Task) == 1 && len(w.manager.readyTasks()) == 1
+					return countProcesses(w.Node, testbed.Task) == 1 && len(w.manager.ReadyTasks()) == 1
 				})
 			})
 		})
@@ -223,7 +196,7 @@ func TestCommandsOnFaultyDisk(t *testing.T) {
 func TestServiceOutlivesFaultyDisk(t *testing.T) {
 	t.Parallel()
 	withEachDiskFault(t, func(t *testing.T, w faultyWorker) {
-		m, healthy := w.manager, w.c.machine("h")
+		m, healthy := w.manager, w.Cluster.Add("h")
 		healthy.Join(m)
 		m.AwaitNodes(v1.NodeReady, "h")
 		m.ImportImage(m)
@@ -231,7 +204,7 @@ func TestServiceOutlivesFaultyDisk(t *testing.T) {
 		const web = `{apiVersion: warren.io/v1, kind: Service, metadata: {name: web},
   spec: {image: "warren.io/hello:1", replicas: 3, env: {VERSION: "%d"}}}`
 		m.Apply(fmt.Sprintf(web, 1), "--wait")
-		tasks := m.readyTasks()
+		tasks := m.ReadyTasks()
 		at := slices.IndexFunc(tasks, func(t v1.Task) bool { return t.Spec.Node == "w" })
 		if at < 0 {
 			t.Fatalf("no task is on w: %+v", tasks)
@@ -240,24 +213,24 @@ func TestServiceOutlivesFaultyDisk(t *testing.T) {
 
 		w.breakDisk()
 		began := time.Now()
-		w.must(syscall.Kill(pid, syscall.SIGKILL))
+		harness.Must(w.T, syscall.Kill(pid, syscall.SIGKILL))
 		w.Await("the service is whole again", func() bool {
 			for _, node := range []string{"m", "h"} {
-				if w.statusOf(node).State == v1.NodeDown {
+				if w.manager.NodeStatus(node).State == v1.NodeDown {
 					t.Fatalf("the healthy node %s is Down", node)
 				}
 			}
 			// The inodes of the old process may be enough for a restart in place.
-			ready := slices.DeleteFunc(m.readyTasks(), func(t v1.Task) bool { return t.Status.PID == pid })
+			ready := slices.DeleteFunc(m.ReadyTasks(), func(t v1.Task) bool { return t.Status.PID == pid })
 			return len(ready) == 3
 		})
 		t.Logf("whole again after %s", time.Since(began))
 
 		w.Await("the leader knows the fault", func() bool {
-			return w.statusOf("w").Conditions.Find(v1.ConditionDiskFault).Status == meta.True
+			return w.manager.NodeStatus("w").Conditions.Find(v1.ConditionDiskFault).Status == meta.True
 		})
 		m.Apply(fmt.Sprintf(web, 2), "--wait")
-		for _, task := range m.readyTasks() {
+		for _, task := range m.ReadyTasks() {
 			if task.Spec.Node == "w" && task.Metadata.Deleted.IsZero() {
 				t.Errorf("after the update, %s is on the faulty node", task.Metadata.Name)
 			}

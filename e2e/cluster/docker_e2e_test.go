@@ -12,13 +12,13 @@ import (
 	"net/http"
 	"net/url"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 )
 
 // engine is Debian's Docker on a machine of its own, for which somebody has logged in.
@@ -29,34 +29,18 @@ type engine struct {
 
 func startDocker(d developer) engine {
 	d.T.Helper()
-	if out, err := exec.Command("../../hack/fixtures/docker").CombinedOutput(); err != nil {
-		d.T.Fatalf("hack/fixtures/docker: %v\n%s", err, out)
-	}
+	harness.Local(d.T, "../../hack/fixtures/docker").Must()
 	usr, err := filepath.Abs("../../.build/docker/usr")
 	if err != nil {
 		d.T.Fatal(err)
 	}
 	h, e := d.Host, engine{d, filepath.Join(d.home, "docker.sock")}
-	log, err := os.Create(filepath.Join(d.home, "log"))
-	if err != nil {
-		d.T.Fatal(err)
-	}
-	defer log.Close()
 	cmd := h.Command(context.Background(), "unshare", "--mount", "sh", "-c", `mkdir -p /etc/docker && mount --bind "$HOME/docker" /etc/docker && exec "$@"`, "sh",
 		usr+"/sbin/dockerd", "--data-root", h.DataDir, "--exec-root", h.RunDir, "--pidfile", filepath.Join(d.home, "pid"), "--host", "unix://"+e.socket,
 		"--bridge", "none", "--iptables=false", "--cgroup-parent", "/warren-"+h.Instance)
 	cmd.Env = append(cmd.Env, "HOME="+d.home, "PATH="+usr+"/sbin:"+usr+"/bin:"+os.Getenv("PATH"))
-	cmd.Stdout, cmd.Stderr = log, log
-	if err := cmd.Start(); err != nil {
-		d.T.Fatal(err)
-	}
-	d.T.Cleanup(func() {
-		_ = cmd.Process.Signal(syscall.SIGTERM)
-		_ = cmd.Wait()
-		if text, _ := os.ReadFile(log.Name()); d.T.Failed() {
-			d.T.Logf("docker: %s", text[max(0, len(text)-3000):])
-		}
-	})
+	daemon := harness.Begin(d.T, cmd)
+	d.T.Cleanup(func() { daemon.Stop(syscall.SIGTERM) })
 	d.Await("docker answers", func() bool { _, err := e.call("GET", "/_ping", nil); return err == nil })
 	return e
 }
@@ -101,20 +85,17 @@ func (e engine) call(method, path string, body io.Reader) (string, error) {
 // TestDocker has a Docker engine push to a manager and pull again.
 func TestDocker(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, other := c.machine("m"), c.machine("docker")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
+	c := harness.New(t)
+	m, other := c.Add("m"), c.Add("docker")
+	m.StartCluster()
 	archive := filepath.Join(t.TempDir(), "hello.tar")
-	if out, err := exec.Command("go", "run", "../../hack/hello/pack", "-docker", "-o", archive).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	harness.Local(t, "go", "run", "../../hack/hello/pack", "-docker", "-o", archive).Must()
 	f, err := os.Open(archive)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	d := startDocker(other.developerOf(m, "ci", v1.RoleOperator))
+	d := startDocker(developerOf(other, m, "ci", v1.RoleOperator))
 	name := m.APIAddress() + "/shop/web"
 	must := func(method, path string, body io.Reader) {
 		t.Helper()
@@ -130,5 +111,5 @@ func TestDocker(t *testing.T) {
 	must("POST", "/images/create?tag=1&fromImage="+url.QueryEscape(name), nil)
 	must("GET", "/images/"+name+":1/json", nil)
 	m.Apply(strings.Replace(strings.Replace(web, "replicas: 3", "replicas: 1", 1), "warren.io/hello:1", name+":1", 1))
-	m.awaitTasks(1, "m")
+	m.AwaitTasks(1, "m")
 }

@@ -5,7 +5,6 @@ package cluster
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -13,6 +12,7 @@ import (
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 )
 
 const dockerClientProject = `name: shop
@@ -28,44 +28,17 @@ services:
 
 // laptop is Debian's docker client, with the socket of warrenctl docker-socket.
 type laptop struct {
-	*machine
+	*harness.Node
 	docker string
-}
-
-// begin starts a program that goes on, and returns what reads all that it has printed.
-func (l laptop) begin(program string, args ...string) (printed func() string) {
-	file, err := os.Create(filepath.Join(l.T.TempDir(), "out"))
-	if err != nil {
-		l.T.Fatal(err)
-	}
-	cmd := l.Program(program, args...)
-	cmd.Stdout, cmd.Stderr = file, file
-	if err := cmd.Start(); err != nil {
-		l.T.Fatal(err)
-	}
-	printed = func() string { text, _ := os.ReadFile(file.Name()); return string(text) }
-	l.T.Cleanup(func() {
-		_, _, _ = cmd.Process.Kill(), cmd.Wait(), file.Close()
-		if l.T.Failed() {
-			l.T.Logf("%q printed:\n%s", args, printed())
-		}
-	})
-	return printed
 }
 
 // await runs docker until its output matches a pattern.
 func (l laptop) await(pattern string, args ...string) (out string) {
 	l.T.Helper()
-	errs, hasMatched := "", false
-	defer func() {
-		if !hasMatched {
-			l.T.Logf("docker %q printed:\n%s%s", args, out[:min(len(out), 2000)], errs)
-		}
-	}()
-	l.Await("docker prints "+pattern, func() bool {
-		out, errs, _ = l.Run("", l.docker, args...)
-		hasMatched = regexp.MustCompile(pattern).MatchString(out + errs)
-		return hasMatched
+	l.AwaitSeeing("docker prints "+pattern, func() (string, bool) {
+		r := l.Run("", l.docker, args...)
+		out = r.Out
+		return r.String(), regexp.MustCompile(pattern).MatchString(r.Text())
 	})
 	return out
 }
@@ -81,8 +54,8 @@ func (l laptop) readAll() string {
 	l.await(`shop-default +bridge`, "network", "ls")
 	l.await(`^Warren 2\n`, "info", "--format", "{{.OperatingSystem}} {{.ContainersRunning}}")
 	l.await(`Server: Warren`, "version")
-	if _, errs, err := l.Run("", l.docker, "rm", "--force", "shop-web-1"); err == nil || !strings.Contains(errs, "socket is read-only") {
-		l.T.Errorf("docker rm: %v\n%s", err, errs)
+	if r := l.Run("", l.docker, "rm", "--force", "shop-web-1"); r.OK() || !strings.Contains(r.Stderr, "socket is read-only") {
+		l.T.Errorf("docker rm: %v", r)
 	}
 	return strings.TrimSpace(l.await(`^[0-9a-f]{64}\n$`, "inspect", "--format", "{{.Id}}", "shop-web-1"))
 }
@@ -90,48 +63,45 @@ func (l laptop) readAll() string {
 // TestDockerClient reads a cluster with docker on another machine, through an update and the loss of the leader.
 func TestDockerClient(t *testing.T) {
 	t.Parallel()
-	if out, err := exec.Command("../../hack/fixtures/docker").CombinedOutput(); err != nil {
-		t.Fatalf("hack/fixtures/docker: %v\n%s", err, out)
-	}
-	c := newCluster(t)
-	managers := []*machine{c.machine("m1"), c.machine("m2"), c.machine("m3")}
+	harness.Local(t, "../../hack/fixtures/docker").Must()
+	c := harness.New(t)
+	managers := []*harness.Node{c.Add("m1"), c.Add("m2"), c.Add("m3")}
 	m1, home := managers[0], t.TempDir()
-	m1.StartManager()
-	m1.AwaitNodes(v1.NodeReady, "m1")
-	m1.bePatient()
-	managers[1].JoinAsManager(m1)
-	managers[2].JoinAsManager(m1)
-	c.awaitQuorum(m1, managers...)
+	m1.StartCluster()
+	bePatient(m1)
+	managers[1].JoinAs("manager", m1)
+	managers[2].JoinAs("manager", m1)
+	m1.AwaitQuorum(managers...)
 	m1.AwaitNodes(v1.NodeReady, "m2", "m3")
 	m1.ImportImage(m1)
 	m1.Apply(fmt.Sprintf(dockerClientProject, 1), "--wait")
 
 	docker, err := filepath.Abs("../../.build/docker/usr/bin/docker")
-	c.succeed(err)
-	l, socket := laptop{c.machine("laptop"), docker}, filepath.Join(home, "sockets", "site.sock")
+	harness.Must(c.T, err)
+	l, socket := laptop{c.Add("laptop"), docker}, filepath.Join(home, "sockets", "site.sock")
 	l.Env = []string{"WARREN_CONFIG=" + home + "/config.yaml", "DOCKER_CONFIG=" + home, "DOCKER_HOST=unix://" + socket}
 	token := strings.TrimSpace(m1.Ctl("token", "create", "--role", "viewer", "--user", "anna"))
 	l.Ctl("login", m1.APIAddress(), "--token", token, "--context", "site")
 	l.Env = append(l.Env, "WARREN_CONTEXT=site")
-	printed := l.begin(l.Binary("warrenctl"), "docker-socket")
+	printed := l.Begin("docker-socket").String
 	c.Await("the socket is there", func() bool { return printed() == "export DOCKER_HOST=unix://"+socket+"\n" })
 	if dir, err := os.Stat(filepath.Dir(socket)); err != nil || dir.Mode().Perm() != 0o700 {
 		t.Errorf("the directory of the socket: %v, %v", dir, err)
 	}
-	if _, errs, err := l.Try("docker-socket"); err == nil || !strings.Contains(errs, "another warrenctl docker-socket") {
-		t.Errorf("a second socket: %v\n%s", err, errs)
+	if r := l.Try("docker-socket"); r.OK() || !strings.Contains(r.Stderr, "another warrenctl docker-socket") {
+		t.Errorf("a second socket: %v", r)
 	}
 
 	toBuild := filepath.Join(home, "compose.yaml")
-	c.succeed(os.WriteFile(toBuild, []byte("name: app\nservices: {web: {build: .}}"), 0o600))
-	if _, errs, _ := l.Try("diff", "-f", toBuild, "--build", "--builder", docker); !strings.Contains(errs, "points at Warren's own socket") {
+	harness.Must(c.T, os.WriteFile(toBuild, []byte("name: app\nservices: {web: {build: .}}"), 0o600))
+	if errs := l.Try("diff", "-f", toBuild, "--build", "--builder", docker).Stderr; !strings.Contains(errs, "points at Warren's own socket") {
 		t.Errorf("a build at the socket:\n%s", errs)
 	}
 
-	update := func(at *machine, version int) {
+	update := func(at *harness.Node, version int) {
 		old := l.readAll()
-		events := l.begin(docker, "events", "--since", "1h", "--format", "{{.ID}} {{.Action}}")
-		logs := l.begin(docker, "logs", "--follow", "shop-web-1")
+		events := harness.Begin(l.T, l.Program(docker, "events", "--since", "1h", "--format", "{{.ID}} {{.Action}}")).String
+		logs := harness.Begin(l.T, l.Program(docker, "logs", "--follow", "shop-web-1")).String
 		c.Await("the streams have begun", func() bool { return strings.Contains(events(), old) && logs() != "" })
 		at.Apply(fmt.Sprintf(dockerClientProject, version), "--wait")
 		next := l.readAll()
@@ -142,16 +112,16 @@ func TestDockerClient(t *testing.T) {
 	}
 	update(m1, 2)
 
-	leader, before := c.awaitQuorum(m1, managers...), l.readAll()
-	others := slices.DeleteFunc(slices.Clone(managers), func(m *machine) bool { return m == leader })
+	leader, before := m1.AwaitQuorum(managers...), l.readAll()
+	others := slices.DeleteFunc(slices.Clone(managers), func(m *harness.Node) bool { return m == leader })
 	leader.KillWarren()
-	c.awaitQuorum(others[0], others...)
+	others[0].AwaitQuorum(others...)
 	l.await("^"+before, "inspect", "--format", "{{.Id}}", "shop-web-1")
 	leader.Start("run")
-	c.awaitQuorum(others[0], managers...)
+	others[0].AwaitQuorum(managers...)
 	update(others[0], 3)
 
-	events := l.begin(docker, "events", "--since", "1h")
+	events := harness.Begin(l.T, l.Program(docker, "events", "--since", "1h")).String
 	c.Await("the stream has begun", func() bool { return events() != "" })
 	others[0].Ctl("delete", "user/anna")
 	c.Await("the stream has ended", func() bool { return strings.Contains(events(), "unexpected EOF") })

@@ -27,14 +27,13 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
 )
 
 // mountsOfProgram installs a fixture, and returns the Compose volumes that put its program and libraries into a task.
-func (m *machine) mountsOfProgram(fixture, program string) (volumes string) {
+func mountsOfProgram(m *harness.Node, fixture, program string) (volumes string) {
 	m.T.Helper()
-	if out, err := exec.Command("../../hack/fixtures/" + fixture).CombinedOutput(); err != nil {
-		m.T.Fatalf("hack/fixtures/%s: %v\n%s", fixture, err, out)
-	}
+	harness.Local(m.T, "../../hack/fixtures/"+fixture).Must()
 	program, err := filepath.Abs("../../.build/" + program)
 	if err != nil {
 		m.T.Fatal(err)
@@ -55,7 +54,7 @@ func (m *machine) mountsOfProgram(fixture, program string) (volumes string) {
 }
 
 // importWithRunLink imports the demo image as linked:1, with a link from /var/run to /run, as Debian and Alpine have.
-func (m *machine) importWithRunLink() {
+func importWithRunLink(m *harness.Node) {
 	m.T.Helper()
 	var archive bytes.Buffer
 	w := tar.NewWriter(&archive)
@@ -87,10 +86,6 @@ func composeFile(t *testing.T, format string, args ...any) string {
 	return file
 }
 
-func tasksOfService(tasks []v1.Task, service string) []v1.Task {
-	return slices.DeleteFunc(slices.Clone(tasks), func(t v1.Task) bool { return t.Spec.Service != service })
-}
-
 const shopWithClients = `name: shop
 services:
   web:
@@ -117,85 +112,80 @@ func dockerIn(task v1.Task, args ...string) []string {
 
 func TestDockerSocketInATask(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, w := c.machine("m"), c.machine("w")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	w.Join(m)
-	m.AwaitNodes(v1.NodeReady, "m", "w")
-	m.bePatient()
+	c := harness.New(t)
+	m, w := c.Add("m"), c.Add("w")
+	m.StartCluster(w)
+	bePatient(m)
 	m.ImportImage(m)
-	m.importWithRunLink()
-	volumes := m.mountsOfProgram("docker", "docker/usr/bin/docker")
+	importWithRunLink(m)
+	volumes := mountsOfProgram(m, "docker", "docker/usr/bin/docker")
 	shop := composeFile(t, shopWithClients, volumes, "first")
-	m.checkRefusal("warrenctl cluster set docker-socket=shop-locked", "", "apply", "-f", shop)
+	checkRefusal(m, "warrenctl cluster set docker-socket=shop-locked", "", "apply", "-f", shop)
 	m.Ctl("cluster", "set", "docker-socket=shop-locked", "docker-socket=shop-moved")
 	m.Ctl("apply", "-f", shop)
 	m.Ctl("apply", "-f", composeFile(t, "name: blog\nservices: {web: {image: 'warren.io/hello:1'}}"))
-	tasks := m.awaitTasks(5, "m", "w")
-	clients := append(tasksOfService(tasks, "shop-locked"), tasksOfService(tasks, "shop-moved")...)
-	onWorker := tasksOn(clients, "w")[0]
+	tasks := m.AwaitTasks(5, "m", "w")
+	clients := append(harness.TasksOf(tasks, "shop-locked"), harness.TasksOf(tasks, "shop-moved")...)
+	onWorker := harness.TasksOn(clients, "w")[0]
 
 	for _, task := range clients {
 		if out := m.Ctl(dockerIn(task, "ps")...); !strings.Contains(out, "shop-web-1") || strings.Contains(out, "blog") {
 			t.Errorf("%s sees:\n%s", task.Metadata.Name, out)
 		}
-		m.checkRefusal("No such container", "", dockerIn(task, "logs", "blog-web-1")...)
-		m.checkRefusal("read-only", "", dockerIn(task, "stop", "shop-web-1")...)
-		m.awaitOutput("listening", dockerIn(task, "logs", "shop-web-1")...)
+		checkRefusal(m, "No such container", "", dockerIn(task, "logs", "blog-web-1")...)
+		checkRefusal(m, "read-only", "", dockerIn(task, "stop", "shop-web-1")...)
+		m.AwaitSaying("listening", dockerIn(task, "logs", "shop-web-1")...)
 	}
 
 	long := strings.Repeat("long ", 2000)
 	m.Ctl("apply", "-f", composeFile(t, shopWithClients, volumes, long))
 	var labels map[string]string
-	out := m.awaitOutput(long, dockerIn(onWorker, "inspect", "--format", "{{json .Config.Labels}}", "shop-web-1")...)
-	c.succeed(json.Unmarshal([]byte(out), &labels))
+	out := m.AwaitSaying(regexp.QuoteMeta(long), dockerIn(onWorker, "inspect", "--format", "{{json .Config.Labels}}", "shop-web-1")...)
+	harness.Must(c.T, json.Unmarshal([]byte(out), &labels))
 	if _, hasEmpty := labels["empty"]; !hasEmpty || labels["caddy.@api[0] path"] != "größe" {
 		t.Errorf("the labels are %.40q", labels)
 	}
 
 	for range 2 { // the second warren replaces what the first has mounted
-		c.killWarren(m, w)
+		m.KillWarren()
+		w.KillWarren()
 		m.Start("run")
 		w.Start("run")
 		for _, task := range clients {
-			m.awaitOutput("shop-web-1", dockerIn(task, "ps")...)
+			m.AwaitSaying("shop-web-1", dockerIn(task, "ps")...)
 		}
 	}
-	c.checkUntouched("after new labels and restarts of warren", tasks, m.awaitTasks(5, "m", "w"))
+	c.CheckUntouched("after new labels and restarts of warren", tasks, m.AwaitTasks(5, "m", "w"))
 
 	m.Ctl("cluster", "set", "docker-socket=shop-locked:all")
-	m.awaitOutput("blog-web-1", dockerIn(onWorker, "ps")...)
-	m.awaitOutput("listening", dockerIn(onWorker, "logs", "blog-web-1")...)
-	onWorker = m.testLimitedOperatorGainsNothing(onWorker)
+	m.AwaitSaying("blog-web-1", dockerIn(onWorker, "ps")...)
+	m.AwaitSaying("listening", dockerIn(onWorker, "logs", "blog-web-1")...)
+	onWorker = testLimitedOperatorGainsNothing(m, onWorker)
 
 	m.Ctl("cluster", "set", "docker-socket=shop-locked")
-	follow, seen, ended := w.Command(t.Context(), artifacts.Warrenctl, dockerIn(onWorker, "logs", "-f", "shop-web-1")...), &text{}, make(chan error, 1)
-	follow.Stdout, follow.Stderr = seen, seen
-	c.succeed(follow.Start())
-	go func() { ended <- follow.Wait() }()
-	c.Await("the stream has begun", func() bool { return strings.Contains(seen.String(), "listening") })
-	if len(ended) > 0 {
-		t.Fatalf("the stream has ended by itself: %s", seen)
+	follow := w.Begin(dockerIn(onWorker, "logs", "-f", "shop-web-1")...)
+	follow.AwaitLine("listening")
+	if follow.HasEnded() {
+		t.Fatal("the stream has ended by itself")
 	}
 	m.Ctl("cluster", "unset", "docker-socket=shop-locked")
-	c.Await("the stream has ended", func() bool { return len(ended) > 0 })
-	m.checkRefusal("cluster set docker-socket=shop-locked", "", dockerIn(onWorker, "ps")...)
-	m.awaitOutput("cannot use its Docker socket", "why", "service/shop-locked")
+	follow.Wait()
+	checkRefusal(m, "cluster set docker-socket=shop-locked", "", dockerIn(onWorker, "ps")...)
+	m.AwaitSaying("cannot use its Docker socket", "why", "service/shop-locked")
 
-	c.killWarren(m)
-	if out, _, err := w.Try(dockerIn(onWorker, "ps")...); err == nil {
-		t.Errorf("without a manager, the socket answers:\n%s", out)
+	m.KillWarren()
+	if r := w.Try(dockerIn(onWorker, "ps")...); r.OK() {
+		t.Errorf("without a manager, the socket answers:\n%s", r.Out)
 	}
 }
 
 // testLimitedOperatorGainsNothing has an operator of the project shop try a service that sees all projects.
 // It returns the task that has replaced the given one, since the invitation confines the project.
-func (m *machine) testLimitedOperatorGainsNothing(task v1.Task) v1.Task {
+func testLimitedOperatorGainsNothing(m *harness.Node, task v1.Task) v1.Task {
 	o := newOffice(m)
 	o.Ctl(o.login("sam", o.token("--role", "operator", "--project", "shop"))...)
 	m.Await("the task is replaced", func() bool {
-		all := tasksOn(tasksOfService(m.readyTasks(), task.Spec.Service), task.Spec.Node)
+		all := harness.TasksOn(harness.TasksOf(m.ReadyTasks(), task.Spec.Service), task.Spec.Node)
 		isDone := len(all) == 1 && slices.Contains(all[0].Spec.Capabilities.Drop, "NET_RAW")
 		if isDone {
 			task = all[0]
@@ -205,11 +195,11 @@ func (m *machine) testLimitedOperatorGainsNothing(task v1.Task) v1.Task {
 	const project = `{apiVersion: warren.io/v1, kind: Project, metadata: {name: shop},
   spec: {grants: {allow: [%s], hostPaths: [/], images: [linked]}}}`
 	m.Apply(fmt.Sprintf(project, ""))
-	o.checkRefusal("DockerSocket", "", o.as("sam", dockerIn(task, "ps")...)...)
+	checkRefusal(o.Node, "DockerSocket", "", o.as("sam", dockerIn(task, "ps")...)...)
 	m.Apply(fmt.Sprintf(project, v1.GrantDockerSocket))
-	o.checkRefusal("may not see all projects", "", o.as("sam", dockerIn(task, "ps")...)...)
+	checkRefusal(o.Node, "may not see all projects", "", o.as("sam", dockerIn(task, "ps")...)...)
 	m.Ctl("cluster", "set", "docker-socket="+task.Spec.Service)
-	if out := m.awaitOutput("shop-web-1", o.as("sam", dockerIn(task, "ps")...)...); strings.Contains(out, "blog") {
+	if out := m.AwaitSaying("shop-web-1", o.as("sam", dockerIn(task, "ps")...)...); strings.Contains(out, "blog") {
 		m.T.Errorf("the operator sees:\n%s", out)
 	}
 	return task
@@ -244,7 +234,7 @@ services:
 `
 
 // throughTraefik returns the environment of the task that answers for a site.
-func (m *machine) throughTraefik(ctx context.Context, site string) (string, error) {
+func throughTraefik(ctx context.Context, m *harness.Node, site string) (string, error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+site+".test/env", nil)
 	if err != nil {
 		return "", err
@@ -267,31 +257,30 @@ func (m *machine) throughTraefik(ctx context.Context, site string) (string, erro
 
 func TestTraefikInATask(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m1, m2, m3, w := c.machine("m1"), c.machine("m2"), c.machine("m3"), c.machine("w")
-	m1.StartManager()
-	m1.AwaitNodes(v1.NodeReady, "m1")
-	m2.JoinAsManager(m1)
-	m3.JoinAsManager(m1)
+	c := harness.New(t)
+	m1, m2, m3, w := c.Add("m1"), c.Add("m2"), c.Add("m3"), c.Add("w")
+	m1.StartCluster()
+	m2.JoinAs("manager", m1)
+	m3.JoinAs("manager", m1)
 	w.Join(m1)
-	leader := c.awaitQuorum(m1, m1, m2, m3)
+	leader := m1.AwaitQuorum(m1, m2, m3)
 	m1.AwaitNodes(v1.NodeReady, "m1", "m2", "m3", "w")
-	m1.bePatient()
+	bePatient(m1)
 	m1.ImportImage(m1)
 	m1.Ctl("cluster", "set", "docker-socket=edge-traefik:all")
-	m1.Ctl("apply", "--wait", "-f", composeFile(t, edgeWithTraefik, m1.mountsOfProgram("traefik", "traefik/bin/traefik")))
-	traefik := m1.awaitTasks(1, "w")
+	m1.Ctl("apply", "--wait", "-f", composeFile(t, edgeWithTraefik, mountsOfProgram(m1, "traefik", "traefik/bin/traefik")))
+	traefik := m1.AwaitTasks(1, "w")
 	t.Cleanup(func() {
 		if t.Failed() {
-			out, errs, _ := w.Try("logs", traefik[0].Metadata.Name)
-			t.Logf("Traefik: %s%s", out, errs)
+			r := w.Try("logs", traefik[0].Metadata.Name)
+			t.Logf("Traefik: %s%s", r.Out, r.Stderr)
 		}
 	})
-	deploy := func(at *machine, site string, version int) {
+	deploy := func(at *harness.Node, site string, version int) {
 		t.Helper()
 		at.Ctl("apply", "--wait", "-f", composeFile(t, siteBehindTraefik, site, version))
 		c.Await(fmt.Sprint("Traefik serves version ", version, " of ", site), func() bool {
-			env, _ := w.throughTraefik(t.Context(), site)
+			env, _ := throughTraefik(t.Context(), w, site)
 			return strings.Contains(env, fmt.Sprint("VERSION=", version))
 		})
 	}
@@ -304,7 +293,7 @@ func TestTraefikInATask(t *testing.T) {
 	go func() {
 		defer close(stopped)
 		for tick := time.Tick(20 * time.Millisecond); load.Err() == nil; <-tick {
-			if _, err := w.throughTraefik(load, "shop"); err != nil && load.Err() == nil {
+			if _, err := throughTraefik(load, w, "shop"); err != nil && load.Err() == nil {
 				t.Errorf("%s: request %d: %v", time.Now().Format(time.StampMilli), served.Load(), err)
 			}
 			served.Add(1)
@@ -319,26 +308,28 @@ func TestTraefikInATask(t *testing.T) {
 	deploy(m1, "shop", 2)
 	keepServing("after an update")
 
-	others := slices.DeleteFunc([]*machine{m1, m2, m3}, func(m *machine) bool { return m == leader })
-	c.killWarren(leader)
+	others := slices.DeleteFunc([]*harness.Node{m1, m2, m3}, func(m *harness.Node) bool { return m == leader })
+	leader.KillWarren()
 	keepServing("without the leader")
-	c.awaitQuorum(others[0], others...)
+	others[0].AwaitQuorum(others...)
 	deploy(others[0], "blog", 1)
 
-	c.killWarren(w)
+	w.KillWarren()
 	keepServing("without its node's warren")
 	w.Start("run")
 	deploy(others[0], "wiki", 1)
 	deploy(others[0], "shop", 3)
 	keepServing("after another update")
 
-	c.killWarren(others...)
+	for _, x := range others {
+		x.KillWarren()
+	}
 	keepServing("without any manager")
 	for _, m := range others {
 		m.Start("run")
 	}
-	c.awaitQuorum(others[0], others...)
+	others[0].AwaitQuorum(others...)
 	keepServing("after the managers have returned")
-	c.checkUntouched("in the end", traefik, others[0].readyTasks())
+	c.CheckUntouched("in the end", traefik, others[0].ReadyTasks())
 	t.Logf("%d requests", served.Load())
 }

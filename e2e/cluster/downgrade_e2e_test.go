@@ -5,26 +5,14 @@ package cluster
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/e2e/release"
 )
-
-func releasedBinDir(t *testing.T, version string) string {
-	t.Helper()
-	dir, err := exec.Command("../../hack/released/build", version).Output()
-	if err != nil {
-		t.Fatalf("build release %s: %v", version, err)
-	}
-	return strings.TrimSpace(string(dir))
-}
 
 func yamlObject(kind, name, spec string) string {
 	return fmt.Sprintf("---\napiVersion: warren.io/v1\nkind: %s\nmetadata: {name: %s}\nspec: {%s}\n", kind, name, spec)
@@ -32,20 +20,14 @@ func yamlObject(kind, name, spec string) string {
 
 var pinnedRows = strings.Replace(rows, "metadata: {name: db}\n---", "metadata: {name: db}\nspec: {node: a}\n---", 1)
 
-// currentCtl runs this build's warrenctl, whatever release the node has, and returns all that it prints.
-func (m *machine) currentCtl(stdin string, args ...string) (string, error) {
-	out, errs, err := m.Run(stdin, filepath.Join(filepath.Dir(artifacts.Warren), "warrenctl"), args...)
-	return out + errs, err
-}
-
-func (m *machine) checkRefusal(want, stdin string, args ...string) {
+func checkRefusal(m *harness.Node, want, stdin string, args ...string) {
 	m.T.Helper()
-	if said, err := m.currentCtl(stdin, args...); err == nil || !strings.Contains(said, want) {
-		m.T.Errorf("%s: %q %s= %v, %s; want a refusal with %q", m.Name, args, stdin, err, said, want)
+	if r := m.Feed(stdin, args...); r.OK() || !strings.Contains(r.Text(), want) {
+		m.T.Errorf("want a refusal of %q with %q from %v", stdin, want, r)
 	}
 }
 
-func (m *machine) checkBacksUp() {
+func checkBacksUp(m *harness.Node) {
 	m.T.Helper()
 	phrase := filepath.Join(m.T.TempDir(), "phrase")
 	if err := os.WriteFile(phrase, []byte("correct horse battery\n"), 0o600); err != nil {
@@ -62,8 +44,8 @@ func downgradeCommands(t *testing.T) (before, after []string) {
 		t.Fatal(err)
 	}
 	head, tail, found := strings.Cut(string(page), "\n## Downgrade the nodes\n")
-	if !found || !strings.Contains(head, "\n## Prepare for "+release.Last) {
-		t.Fatalf("the help does not prepare for %s and then downgrade the nodes", release.Last)
+	if !found || !strings.Contains(head, "\n## Prepare for "+meta.LastRelease) {
+		t.Fatalf("the help does not prepare for %s and then downgrade the nodes", meta.LastRelease)
 	}
 	commandsIn := func(text string) (commands []string) {
 		for line := range strings.Lines(text) {
@@ -76,22 +58,19 @@ func downgradeCommands(t *testing.T) (before, after []string) {
 	return commandsIn(head), commandsIn(tail)
 }
 
-func (m *machine) runCommands(commands []string) {
+// runCommands uses this build's warrenctl, whatever release the node has.
+func runCommands(m *harness.Node, commands []string) {
 	m.T.Helper()
 	for _, command := range commands {
-		if said, err := m.currentCtl("", strings.Fields(command)...); err != nil {
-			m.T.Fatalf("warrenctl %s: %v\n%s", command, err, said)
-		}
+		m.Run("", m.Cluster.Binary("warrenctl"), strings.Fields(command)...).Must()
 	}
 }
 
 // switchRelease restarts the only manager with the programs in a directory.
-func (m *machine) switchRelease(binDir, version string) {
+func switchRelease(m *harness.Node, binDir, version string) {
 	m.T.Helper()
-	if out, err := m.Warren("stop").CombinedOutput(); err != nil {
-		m.T.Fatalf("warren stop: %v\n%s", err, out)
-	}
-	<-m.Exited
+	m.Warren("stop").Must()
+	m.AwaitExit()
 	m.BinDir = binDir
 	m.Start("run")
 	m.Await("the node runs "+version, func() bool {
@@ -104,12 +83,12 @@ func (m *machine) switchRelease(binDir, version string) {
 func TestDocumentedDowngrade(t *testing.T) {
 	t.Parallel()
 	before, after := downgradeCommands(t)
-	c, kiosk := newCluster(t), t.TempDir()
+	c, kiosk := harness.New(t), t.TempDir()
 	manifest := strings.Replace(rows, "update: {", "update: {monitor: 10s, ", 1)
 	if err := os.WriteFile(filepath.Join(kiosk, "db.yaml"), []byte(manifest), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	m := c.machine("m")
+	m := c.Add("m")
 	m.StartManager("--manifests", kiosk)
 	m.ImportImage(m)
 	m.Ctl("apply", "-f", composeFile(t, `name: shop
@@ -119,21 +98,21 @@ volumes: {log: {}}`))
 	m.Apply(yamlObject("Upgrade", "warren", "version: 0.9.0") +
 		yamlObject("BackupTarget", "m", "url: 'node://m', passphrase: {secret: m, key: phrase}") +
 		yamlObject("Secret", "m", "stringData: {phrase: correct horse battery}"))
-	tasks := m.awaitTasks(2, "m")
+	tasks := m.AwaitTasks(2, "m")
 	for _, kind := range []string{"sets", "backupseries"} {
 		c.Await("there are "+kind, func() bool { return len(harness.Items[struct{}](m, kind)) > 0 })
 	}
 
-	m.runCommands(before)
-	m.switchRelease(releasedBinDir(t, release.Last), release.Last)
-	c.checkUntouched("the downgrade", tasks, m.awaitTasks(len(tasks), "m"))
-	m.runCommands(after)
+	runCommands(m, before)
+	switchRelease(m, harness.LastRelease(t), meta.LastRelease)
+	c.CheckUntouched("the downgrade", tasks, m.AwaitTasks(len(tasks), "m"))
+	runCommands(m, after)
 	c.Await("the rollout of the set has ended", func() bool {
 		sets := harness.Items[v1.Set](m, "sets")
 		return len(sets) == 1 && sets[0].Status.Good.Same(sets[0].Status.Applied)
 	})
-	m.checkBacksUp()
+	checkBacksUp(m)
 
-	m.switchRelease("", meta.Release)
-	c.checkUntouched("the next upgrade", tasks, m.awaitTasks(len(tasks), "m"))
+	switchRelease(m, "", meta.Release)
+	c.CheckUntouched("the next upgrade", tasks, m.AwaitTasks(len(tasks), "m"))
 }

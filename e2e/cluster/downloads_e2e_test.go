@@ -36,7 +36,7 @@ spec:
 // TestDownloadFirst has two workers fetch a commit from a slow private registry, ahead of its window and only once.
 func TestDownloadFirst(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
+	c := harness.New(t)
 	outside, err := c.Network.AddHost("outside")
 	if err != nil {
 		t.Fatal(err)
@@ -55,12 +55,11 @@ func TestDownloadFirst(t *testing.T) {
 	go func() { _ = server.Serve(l) }()
 	t.Cleanup(func() { _ = server.Close() })
 
-	m, address := c.machine("m"), l.Addr().String()
+	m, address := c.Add("m"), l.Addr().String()
 	repo := gittest.Serve(t, listen(m.Do, "127.0.0.1"))
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
+	m.StartCluster()
 	for _, name := range []string{"a", "b"} {
-		worker := c.machine(name)
+		worker := c.Add(name)
 		worker.Flags = []string{"--registry-mirror", address + "=http://" + address}
 		worker.Join(m)
 	}
@@ -94,7 +93,7 @@ func TestDownloadFirst(t *testing.T) {
 
 	push("1")
 	m.Ctl("gitops", "sync", "site")
-	m.Await("both workers receive it", func() bool { return m.receiving() == 2 })
+	m.Await("both workers receive it", func() bool { return receiving(m) == 2 })
 	m.Await("there is progress", func() bool {
 		return regexp.MustCompile(`downloading [1-9]0 %`).MatchString(m.Ctl("gitops", "status"))
 	})
@@ -105,7 +104,7 @@ func TestDownloadFirst(t *testing.T) {
 
 	_ = server.Close() // the switch needs no registry
 	follow(-time.Hour, time.Hour)
-	m.awaitTasks(2, "a", "b")
+	m.AwaitTasks(2, "a", "b")
 	m.Await("the orders are withdrawn", func() bool {
 		return !slices.ContainsFunc(harness.Items[v1.Node](m, "nodes"), func(n v1.Node) bool {
 			return len(n.Status.ImageOrders)+len(n.Status.ImageReports) > 0

@@ -6,15 +6,14 @@ import (
 	"fmt"
 	"math/rand"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/sshd"
-	"warren.io/warren/e2e/testbed"
 	"warren.io/warren/runtime/git/gittest"
 )
 
@@ -33,27 +32,25 @@ spec:
 // whatever moment. Without the server the last commit stays.
 func TestGitOpsCluster(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	a, b, m := c.machine("a"), c.machine("b"), c.machine("m")
+	c := harness.New(t)
+	a, b, m := c.Add("a"), c.Add("b"), c.Add("m")
 	server, err := c.Network.AddHost("git")
 	if err != nil {
 		t.Fatal(err)
 	}
 	a.Start("run", "--node-name", "a", "--listen", "0.0.0.0:7070")
 	a.AwaitNodes(v1.NodeReady, "a")
-	b.JoinAsManager(a)
-	m.JoinAsManager(a)
-	c.awaitQuorum(a, a, b, m)
+	b.JoinAs("manager", a)
+	m.JoinAs("manager", a)
+	a.AwaitQuorum(a, b, m)
 	a.AwaitNodes(v1.NodeReady, "a", "b", "m")
-	for _, x := range c.machines {
+	for _, x := range c.Nodes {
 		x.ImportImage(a)
 	}
 	repo := gittest.Serve(t, nil)
 	ssh := sshd.Start(t, server, filepath.Join(repo.Work, ".git"))
 	key := filepath.Join(t.TempDir(), "anna")
-	if out, err := exec.Command("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "anna", "-f", key).CombinedOutput(); err != nil {
-		t.Fatalf("%v %s", err, out)
-	}
+	harness.Local(t, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "anna", "-f", key).Must()
 	public, err := os.ReadFile(key + ".pub")
 	if err != nil {
 		t.Fatal(err)
@@ -69,11 +66,11 @@ func TestGitOpsCluster(t *testing.T) {
 	a.Ctl("create", "secret", "login", "--from-file", "ssh-privatekey="+ssh.Identity, "--from-file", known)
 	push(0, "-S")
 	a.Apply("apiVersion: warren.io/v1\nkind: GitSource\nmetadata: {name: site}\nspec: {url: '" + ssh.URL + "', credentials: login, interval: 5s, verify: ['" + strings.TrimSpace(string(public)) + "']}\n")
-	runs := func(at *machine, round int) {
+	runs := func(at *harness.Node, round int) {
 		t.Helper()
 		c.Await(fmt.Sprintf("round %d runs on all nodes", round), func() bool {
 			count := 0
-			for _, task := range at.readyTasks() {
+			for _, task := range at.ReadyTasks() {
 				if len(task.Spec.Env) == 1 && task.Spec.Env[0].Value == fmt.Sprint(round) {
 					count++
 				}
@@ -89,12 +86,10 @@ func TestGitOpsCluster(t *testing.T) {
 	round := 1
 	for ; round <= 3; round++ {
 		push(round, "-S")
-		leader := c.awaitQuorum(a, a, b, m)
+		leader := a.AwaitQuorum(a, b, m)
 		leader.Ctl("gitops", "sync", "site")
 		time.Sleep(time.Duration(chance.Intn(400)) * time.Millisecond) // at any stage
-		if err := leader.Kill(testbed.Warren); err != nil {
-			t.Fatal(err)
-		}
+		leader.KillWarren()
 		leader.Start("run", "--listen", "0.0.0.0:7070")
 		runs(leader, round)
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -50,9 +49,7 @@ func greeterImage(t *testing.T) string {
 		}
 	}
 	layerFile, archive := filepath.Join(t.TempDir(), "layer.tar"), filepath.Join(t.TempDir(), "image.tar")
-	if out, err := exec.Command(debianPython, "-IS", "-c", packPython, layerFile, greeterProgram).CombinedOutput(); err != nil {
-		t.Fatalf("pack Python: %v\n%s", err, out)
-	}
+	harness.Local(t, debianPython, "-IS", "-c", packPython, layerFile, greeterProgram).Must()
 	layer, err := tarball.LayerFromFile(layerFile)
 	check(err)
 	image, err := mutate.AppendLayers(artifacts.HelloImage(t), layer)
@@ -64,7 +61,7 @@ func greeterImage(t *testing.T) string {
 }
 
 // greet applies a Greeting over HTTP, and waits until the controller reports that its text is served.
-func (c *cluster) greet(at *machine, text string) {
+func greet(c *harness.Cluster, at *harness.Node, text string) {
 	c.T.Helper()
 	const format = `{"apiVersion":"custom.warren.io/v1","kind":"Greeting","metadata":{"name":"door"},` +
 		`"spec":{"image":"warren.io/hello:1","text":%q}}`
@@ -78,7 +75,7 @@ func (c *cluster) greet(at *machine, text string) {
 			return isCurrent && g.Status.Conditions.Find("Ready").Status == meta.True
 		})
 	})
-	if _, service := at.Get("/v1/services/door"); !strings.Contains(service, text) || !strings.Contains(service, "Greeting.door") {
+	if service := at.Get("/v1/services/door").Body; !strings.Contains(service, text) || !strings.Contains(service, "Greeting.door") {
 		c.T.Fatalf("the Service lacks the text or its owner: %s", service)
 	}
 }
@@ -90,15 +87,14 @@ func TestControllerInPython(t *testing.T) {
 	if lines := strings.Count(string(program), "\n"); err != nil || lines >= 100 {
 		t.Fatalf("the example has %d lines: %v", lines, err)
 	}
-	image, c := greeterImage(t), newCluster(t)
-	managers, worker := []*machine{c.machine("m1"), c.machine("m2"), c.machine("m3")}, c.machine("a")
+	image, c := greeterImage(t), harness.New(t)
+	managers, worker := []*harness.Node{c.Add("m1"), c.Add("m2"), c.Add("m3")}, c.Add("a")
 	at := managers[0]
-	at.StartManager()
-	at.AwaitNodes(v1.NodeReady, "m1")
-	managers[1].JoinAsManager(at)
-	managers[2].JoinAsManager(at)
+	at.StartCluster()
+	managers[1].JoinAs("manager", at)
+	managers[2].JoinAs("manager", at)
 	worker.Join(at)
-	c.awaitQuorum(at, managers...)
+	at.AwaitQuorum(managers...)
 	at.AwaitNodes(v1.NodeReady, "m2", "m3", "a")
 	for _, m := range managers {
 		at.Ctl("node", "cordon", m.Name)
@@ -108,18 +104,18 @@ func TestControllerInPython(t *testing.T) {
 	at.Ctl("cluster", "set", "api-write=greeter:Greeting,Service")
 	at.Ctl("apply", "-f", greeterManifest)
 	logs := func() string {
-		out, errs, _ := at.Try("logs", "service/greeter")
-		return out + errs
+		r := at.Try("logs", "service/greeter")
+		return r.Text()
 	}
 	defer func() { t.Logf("the controller's log:\n%s", logs()) }()
-	c.greet(at, "Welcome")
+	greet(c, at, "Welcome")
 	c.Await("the audit log names the service", func() bool {
 		return strings.Contains(at.Ctl("audit", "--for", "service/door"), "service/greeter")
 	})
 
-	leader := c.awaitQuorum(at, managers...)
+	leader := at.AwaitQuorum(managers...)
 	follower := without(managers, leader)[0]
-	for node, want := range map[*machine]int{follower: http.StatusCreated, worker: http.StatusForbidden} {
+	for node, want := range map[*harness.Node]int{follower: http.StatusCreated, worker: http.StatusForbidden} {
 		config := fmt.Sprintf(`{"metadata":{"name":%q},"spec":{"data":{"a":"b"}}}`, node.Name)
 		for _, query := range []string{"?dryRun=All", ""} {
 			answer, err := node.HTTP().Post("http://warren/v1/configs"+query, "application/json", strings.NewReader(config))
@@ -130,21 +126,21 @@ func TestControllerInPython(t *testing.T) {
 	}
 
 	t.Log("the leader is lost")
-	before := tasksOf(harness.Items[v1.Task](at, "tasks"), "greeter")
-	c.killWarren(leader)
+	before := harness.TasksOf(harness.Items[v1.Task](at, "tasks"), "greeter")
+	leader.KillWarren()
 	at = follower
-	c.greet(at, "Willkommen")
-	c.checkUntouched("after the election", before, tasksOf(harness.Items[v1.Task](at, "tasks"), "greeter"))
+	greet(c, at, "Willkommen")
+	c.CheckUntouched("after the election", before, harness.TasksOf(harness.Items[v1.Task](at, "tasks"), "greeter"))
 
 	t.Log("the grant for the kind is revoked, and given again")
 	at.Ctl("cluster", "unset", "api-write=greeter:Greeting")
 	c.Await("the controller is told", func() bool { return strings.Contains(logs(), "may not read the kind Greeting") })
 	at.Ctl("cluster", "set", "api-write=greeter:Greeting,Service")
-	c.greet(at, "Bienvenue")
+	greet(c, at, "Bienvenue")
 
 	at.Ctl("delete", "greeting/door")
 	c.Await("the Service has gone with its owner", func() bool {
-		code, _ := at.Get("/v1/services/door")
+		code := at.Get("/v1/services/door").Code
 		return code == http.StatusNotFound
 	})
 }

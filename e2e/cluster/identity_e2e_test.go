@@ -18,10 +18,8 @@ import (
 	"warren.io/warren/runtime/store/memstore"
 )
 
-func (m *machine) hasLogged(text string) bool { return strings.Contains(m.Log(), text) }
-
 // countTasks returns the number of tasks that really run on the machine.
-func (m *machine) countTasks() int {
+func countTasks(m *harness.Node) int {
 	m.T.Helper()
 	ps, err := m.Processes()
 	if err != nil {
@@ -40,72 +38,56 @@ func (m *machine) countTasks() int {
 // name and is not disturbed.
 func TestNameOfARemovedWorker(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, a, b := c.machine("m"), c.machine("a"), c.machine("b")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	a.Join(m)
-	m.AwaitNodes(v1.NodeReady, "a")
-	c.testImages(m, a)
+	c := harness.New(t)
+	m, a, b := c.Add("m"), c.Add("a"), c.Add("b")
+	m.StartCluster(a)
+	testImages(c, m, a)
 	m.Apply(strings.Replace(web, "replicas: 3", "replicas: 2", 1))
-	m.awaitTasks(2, "m", "a")
+	m.AwaitTasks(2, "m", "a")
 	m.Ctl("node", "rm", "a", "--force")
-	c.Await("the removed worker hears that it is not wanted", func() bool { return a.hasLogged("was removed from this cluster") })
-	c.Await("the removed worker stops what it ran", func() bool { return a.countTasks() == 0 })
-	c.Await("the manager says so", func() bool { return m.hasLogged("node removed or joined again") })
-	m.awaitTasks(2, "m")
+	c.Await("the removed worker hears that it is not wanted", func() bool { return a.HasLogged("was removed from this cluster") })
+	c.Await("the removed worker stops what it ran", func() bool { return countTasks(a) == 0 })
+	c.Await("the manager says so", func() bool { return m.HasLogged("node removed or joined again") })
+	m.AwaitTasks(2, "m")
 	token := strings.TrimSpace(m.Ctl("token", "create", "--role", "worker"))
 	b.Start("join", m.APIAddress(), "--token", token, "--node-name", "a")
 	m.AwaitNodes(v1.NodeReady, "a")
-	c.Await("containers of the new machine are up", func() bool {
-		_, _, err := m.Try("image", "import", artifacts.HelloTar, "--node", "a")
-		return err == nil
-	})
+	m.AwaitCtl("image", "import", artifacts.HelloTar, "--node", "a")
 	m.Ctl("scale", "service/web", "--replicas", "4")
-	before := m.awaitTasks(4, "m", "a")
-	if n := len(tasksOn(before, "a")); n != b.countTasks() || a.countTasks() != 0 {
-		t.Errorf("%d tasks are on node a; the new machine runs %d, the old one %d", n, b.countTasks(), a.countTasks())
+	before := m.AwaitTasks(4, "m", "a")
+	if n := len(harness.TasksOn(before, "a")); n != countTasks(b) || countTasks(a) != 0 {
+		t.Errorf("%d tasks are on node a; the new machine runs %d, the old one %d", n, countTasks(b), countTasks(a))
 	}
-	if err := a.Kill(testbed.Warren); err != nil { // it starts again with its valid certificate
-		t.Fatal(err)
-	}
+	a.KillWarren() // it starts again with its valid certificate
 	if err := os.Truncate(a.LogFile, 0); err != nil {
 		t.Fatal(err)
 	}
 	a.Start("run")
-	c.Await("the old machine is told again", func() bool { return a.hasLogged("was removed from this cluster") })
-	c.checkUntouched("the old machine is back", before, m.awaitTasks(4, "m", "a"))
+	c.Await("the old machine is told again", func() bool { return a.HasLogged("was removed from this cluster") })
+	c.CheckUntouched("the old machine is back", before, m.AwaitTasks(4, "m", "a"))
 }
 
 // TestSwitchedOffForLong checks that a worker returns with an expired certificate, renews it by itself and continues.
 func TestSwitchedOffForLong(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, a := c.machine("m"), c.machine("a")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	a.Join(m)
-	m.AwaitNodes(v1.NodeReady, "a")
-	c.testImages(m, a)
-	m.bePatient()
+	c := harness.New(t)
+	m, a := c.Add("m"), c.Add("a")
+	m.StartCluster(a)
+	testImages(c, m, a)
+	bePatient(m)
 	m.Apply(strings.Replace(web, "replicas: 3", "replicas: 2", 1))
-	before := m.awaitTasks(2, "m", "a")
-	if err := a.Kill(testbed.Warren); err != nil {
-		t.Fatal(err)
-	}
-	m.expireCertificate(a)
+	before := m.AwaitTasks(2, "m", "a")
+	a.KillWarren()
+	expireCertificate(m, a)
 	a.Start("run")
-	c.Await("the worker renews its certificate", func() bool { return a.hasLogged("certificate renewed") })
+	c.Await("the worker renews its certificate", func() bool { return a.HasLogged("certificate renewed") })
 	m.AwaitNodes(v1.NodeReady, "a")
-	c.Await("the worker is asked by the manager", func() bool {
-		_, _, err := m.Try("image", "list", "--node", "a")
-		return err == nil
-	})
-	c.checkUntouched("the worker was off until its certificate had run out", before, m.awaitTasks(2, "m", "a"))
+	m.AwaitCtl("image", "list", "--node", "a")
+	c.CheckUntouched("the worker was off until its certificate had run out", before, m.AwaitTasks(2, "m", "a"))
 }
 
 // expireCertificate gives a worker the certificate that it would have after 90 days off.
-func (m *machine) expireCertificate(a *machine) {
+func expireCertificate(m, a *harness.Node) {
 	t := m.T
 	t.Helper()
 	node, err := pki.OpenNode(filepath.Join(a.DataDir, "keys"))

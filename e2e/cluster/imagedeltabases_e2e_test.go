@@ -17,6 +17,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
 )
 
 func globalApp(version int) string {
@@ -26,10 +27,10 @@ func globalApp(version int) string {
 // TestSeededSiteGetsDeltas updates two nodes that got their first version from docker save, last to a layer in zstd.
 func TestSeededSiteGetsDeltas(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	count, at := c.registry()
+	c := harness.New(t)
+	count, at := addRegistry(c)
 	mirror := []string{"--registry-mirror", "site.example=http://" + at}
-	m, a := c.machine("m"), c.machine("a")
+	m, a := c.Add("m"), c.Add("a")
 	m.StartManager(mirror...)
 	m.AwaitNodes(v1.NodeReady, "m")
 	a.Flags = mirror
@@ -54,8 +55,8 @@ func TestSeededSiteGetsDeltas(t *testing.T) {
 		m.Ctl("image", "delta", "--plain-http", "--from", fmt.Sprint(version-1), fmt.Sprint(at, "/app:", version))
 		before := count.Sent("")
 		m.Apply(globalApp(version))
-		m.awaitImage(image, 2)
-		m.awaitCompleteImage(image, "m", "a")
+		awaitImage(m, image, 2)
+		awaitCompleteImage(m, image, "m", "a")
 		if sent := count.Sent("") - before; sent > appChange*11/10 {
 			t.Errorf("version %d: the registry sent %d bytes to two nodes, for a change of %d", version, sent, appChange)
 		}
@@ -67,9 +68,9 @@ func TestSeededSiteGetsDeltas(t *testing.T) {
 
 func TestWholeDownloadIsExplained(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	count, at := c.registry()
-	m := c.machine("m")
+	c := harness.New(t)
+	count, at := addRegistry(c)
+	m := c.Add("m")
 	m.StartManager("--registry-mirror", "site.example=http://"+at)
 	m.AwaitNodes(v1.NodeReady, "m")
 	awaitEvent := func(version int, cause string) {
@@ -82,7 +83,7 @@ func TestWholeDownloadIsExplained(t *testing.T) {
 	}
 	first, _ := pushVersion(t, count, 1)
 	m.Apply(globalApp(1))
-	m.awaitImage(first, 1)
+	awaitImage(m, first, 1)
 
 	pushVersion(t, count, 2)
 	m.Apply(globalApp(2), "--wait")

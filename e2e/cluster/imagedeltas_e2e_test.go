@@ -23,6 +23,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/host/containerd/registry/registrytest"
 )
 
@@ -68,10 +69,10 @@ func pushVersion(t *testing.T, to http.Handler, number byte, options ...tarball.
 	return imageDigest.String(), layerDigest.String()
 }
 
-func (m *machine) awaitImage(digest string, count int) {
+func awaitImage(m *harness.Node, digest string, count int) {
 	m.T.Helper()
 	m.Await("the tasks run "+digest, func() bool {
-		tasks := m.readyTasks()
+		tasks := m.ReadyTasks()
 		return len(tasks) == count && !slices.ContainsFunc(tasks, func(t v1.Task) bool { return t.Status.ImageDigest != digest })
 	})
 }
@@ -79,10 +80,10 @@ func (m *machine) awaitImage(digest string, count int) {
 // TestDeltas updates two nodes with the deltas that a pipeline has published, through a power cut.
 func TestDeltas(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	count, at := c.registry()
+	c := harness.New(t)
+	count, at := addRegistry(c)
 	mirror := []string{"--registry-mirror", "site.example=http://" + at}
-	m, a := c.machine("m"), c.machine("a")
+	m, a := c.Add("m"), c.Add("a")
 	m.StartManager(mirror...)
 	m.AwaitNodes(v1.NodeReady, "m")
 	a.Flags = mirror
@@ -91,7 +92,7 @@ func TestDeltas(t *testing.T) {
 	first, _ := pushVersion(t, count, 1)
 	service := strings.Replace(strings.Replace(web, "replicas: 3", "mode: Global", 1), "warren.io/hello:1", "site.example/app:1", 1)
 	m.Apply(service)
-	m.awaitImage(first, 2)
+	awaitImage(m, first, 2)
 
 	second, _ := pushVersion(t, count, 2)
 	if out := m.Ctl("image", "delta", "--plain-http", at+"/app:2"); !strings.Contains(out, "1.5Mi instead of 12.0Mi") {
@@ -99,14 +100,14 @@ func TestDeltas(t *testing.T) {
 	}
 	before := count.Sent("")
 	m.Apply(strings.Replace(service, "app:1", "app:2", 1))
-	m.awaitImage(second, 2)
+	awaitImage(m, second, 2)
 	if sent := count.Sent("") - before; sent > appChange*11/10 {
 		t.Errorf("the registry sent %d bytes to two nodes, for a change of %d", sent, appChange)
 	}
 	m.Await("an event says what was saved", func() bool { return strings.Contains(m.Ctl("events"), "downloaded 1.5Mi, saved 10.5Mi") })
 	before = count.Sent("")
 	m.Ctl("rollout", "undo", "service/web")
-	m.awaitImage(first, 2)
+	awaitImage(m, first, 2)
 	if sent := count.Sent("") - before; sent > 0 {
 		t.Errorf("the undo has downloaded %d bytes", sent)
 	}
@@ -119,36 +120,34 @@ func TestDeltas(t *testing.T) {
 	count.Set(registrytest.Rules{Hold: map[string]int64{delta: held}})
 	pulled := make(chan string, 1)
 	go func() {
-		out, errs, _ := m.Try("image", "pull", "--node", "a", "site.example/app:3")
-		pulled <- out + errs
+		r := m.Try("image", "pull", "--node", "a", "site.example/app:3")
+		pulled <- r.Text()
 	}()
 	m.Await("the node has stored a part of the delta", func() bool {
 		if len(pulled) > 0 {
 			t.Fatalf("image pull has ended: %s", <-pulled)
 		}
-		return a.hasFile(func(file string, size int64) bool { return strings.Contains(file, "/ingest/") && size == held })
+		return hasFile(a, func(file string, size int64) bool { return strings.Contains(file, "/ingest/") && size == held })
 	})
-	if err := a.Reboot(); err != nil {
-		t.Fatal(err)
-	}
+	a.CutPower()
 	<-pulled
 	count.Set(registrytest.Rules{})
 	a.Start(append([]string{"run"}, mirror...)...)
 	var notes string
 	m.Await("the node pulls again", func() bool {
-		var err error
-		_, notes, err = m.Try("image", "pull", "--node", "a", "site.example/app:3")
-		return err == nil
+		r := m.Try("image", "pull", "--node", "a", "site.example/app:3")
+		notes = r.Stderr
+		return r.OK()
 	})
 	if sent := count.Sent(delta); count.Sent(layer) != before || sent > appChange*11/10 || !strings.Contains(notes, "saved 10.5Mi") {
 		t.Errorf("the registry sent %d bytes of the delta and %d of the layer; image pull says %q", sent, count.Sent(layer)-before, notes)
 	}
-	if a.hasFile(func(file string, _ int64) bool { return "sha256:"+filepath.Base(file) == delta }) {
+	if hasFile(a, func(file string, _ int64) bool { return "sha256:"+filepath.Base(file) == delta }) {
 		t.Error("the delta still takes up space")
 	}
 	// The export has the very layer that the registry has.
 	var archive bytes.Buffer
-	if err := a.dial().Host.ExportImages(t.Context(), &archive, []string{"site.example/app:3"}, nil); err != nil {
+	if err := a.Store().Host.ExportImages(t.Context(), &archive, []string{"site.example/app:3"}, nil); err != nil {
 		t.Fatal(err)
 	}
 	if archive.Len() < appSize || !bytes.Contains(archive.Bytes(), []byte("blobs/"+strings.Replace(layer, ":", "/", 1))) {
@@ -156,7 +155,7 @@ func TestDeltas(t *testing.T) {
 	}
 }
 
-func (m *machine) hasFile(matches func(file string, size int64) bool) (found bool) {
+func hasFile(m *harness.Node, matches func(file string, size int64) bool) (found bool) {
 	_ = filepath.Walk(m.DataDir, func(file string, info fs.FileInfo, err error) error { // files come and go
 		found = found || err == nil && matches(file, info.Size())
 		return nil
@@ -184,14 +183,14 @@ func TestDeltaBeatsAManagerElsewhere(t *testing.T) {
 	m := s.manager
 	first, _ := pushVersion(t, s.registry, 1)
 	s.run("app", "site.example/app:1", "replicas: 2", 2)
-	m.awaitImage(first, 2)
+	awaitImage(m, first, 2)
 	second, _ := pushVersion(t, s.registry, 2)
 	_, at, _ := strings.Cut(s.workers[0].Flags[1], "http://")
 	m.Ctl("image", "delta", "--plain-http", at+"/app:2")
 	m.Ctl("image", "pull", "--node", "m", "site.example/app:2")
 	before, _ := s.linkBytes()
 	s.run("app", "site.example/app:2", "replicas: 2", 2)
-	m.awaitImage(second, 2)
+	awaitImage(m, second, 2)
 	if after, _ := s.linkBytes(); after-before > appChange*3/2 {
 		t.Errorf("%d bytes came in over the link, for a change of %d", after-before, appChange)
 	}

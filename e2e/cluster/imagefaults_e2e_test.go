@@ -26,8 +26,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 	"go.etcd.io/bbolt"
 
-	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/host"
 )
@@ -40,23 +40,19 @@ func TestTransferIsCutOff(t *testing.T) {
 	t.Parallel()
 	seed, rounds := number("SEED", 1), number("ROUNDS", 3)
 	random := rand.New(rand.NewPCG(uint64(seed), 0))
-	c := newCluster(t)
-	m, a, b := c.machine("m"), c.machine("a"), c.machine("b")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	a.Join(m)
-	b.Join(m)
-	m.AwaitNodes(v1.NodeReady, "a", "b")
+	c := harness.New(t)
+	m, a, b := c.Add("m"), c.Add("a"), c.Add("b")
+	m.StartCluster(a, b)
 	archive, size := largeImage(t, random, 96<<20)
-	a.Await("the image is on a", func() bool { _, _, err := a.Try("image", "import", archive); return err == nil })
+	a.AwaitCtl("image", "import", archive)
 	m.Await("managers know it", func() bool { return strings.Contains(m.Ctl("get", "node", "a", "-o", "yaml"), large) })
-	faults := []func(){func() { a.restart(nil) }, func() { b.restart(nil) }, func() { b.cutFor(time.Duration(random.IntN(3000)) * time.Millisecond) }}
+	faults := []func(){func() { restartWith(a, nil) }, func() { restartWith(b, nil) }, func() { cutFor(b, time.Duration(random.IntN(3000))*time.Millisecond) }}
 	slow := "add table inet slow; add chain inet slow out { type filter hook output priority 0; }; " +
 		"add rule inet slow out meta l4proto udp limit rate over 20 mbytes/second burst 1 mbytes drop"
-	if _, errs, err := a.Run("", "nft", slow); err != nil { // or all of it has passed before anything happens
-		t.Fatal(err, errs)
+	if r := a.Run("", "nft", slow); !r.OK() { // or all of it has passed before anything happens
+		t.Fatal(r)
 	}
-	before := b.received()
+	before := received(b)
 	moves, arrived, fired := make(chan struct{}), make(chan struct{}), make(chan int)
 	go func() {
 		defer close(fired)
@@ -73,7 +69,7 @@ func TestTransferIsCutOff(t *testing.T) {
 		fired <- rounds
 	}()
 	m.Await("the image is on b", func() bool {
-		err := m.pullLarge(t, b, moves)
+		err := pullLarge(t, m, b, moves)
 		t.Logf("seed %d: %v", seed, err)
 		return err == nil
 	})
@@ -81,18 +77,18 @@ func TestTransferIsCutOff(t *testing.T) {
 	if n := <-fired; n < rounds {
 		t.Errorf("the image arrived after %d of %d faults", n, rounds)
 	}
-	got := b.received() - before
+	got := received(b) - before
 	t.Logf("b received %d bytes for an image of %d", got, size)
 	if got < size || got > size+size/5+int64(rounds)*(4<<20) {
 		t.Error("that is not once")
 	}
-	b.checkBlobs(t)
+	checkBlobs(t, b)
 	b.Await("what was begun before a kill is collected", func() bool {
 		left, _ := filepath.Glob(filepath.Join(b.DataDir, "containerd/io.containerd.content.v1.content/ingest/*"))
 		return len(left) == 0
 	})
-	b.c.killWarren(b)
-	b.checkNothingLeft(t)
+	b.KillWarren()
+	checkNothingLeft(t, b)
 }
 
 func number(variable string, otherwise int) int {
@@ -130,10 +126,10 @@ func largeImage(t *testing.T, random *rand.Rand, size int) (file string, layer i
 }
 
 // pullLarge has a node fetch the image, and tells when some of the layer has come.
-func (m *machine) pullLarge(t *testing.T, to *machine, moves chan<- struct{}) error {
+func pullLarge(t *testing.T, m, to *harness.Node, moves chan<- struct{}) error {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	_, err := m.dial().Host.PullImage(client.WithNode(ctx, to.Name), host.PullRequest{Image: large}, func(p host.Pull) error {
+	_, err := m.Store().Host.PullImage(client.WithNode(ctx, to.Name), host.PullRequest{Image: large}, func(p host.Pull) error {
 		if p.Done > 4<<20 {
 			select {
 			case moves <- struct{}{}:
@@ -145,7 +141,7 @@ func (m *machine) pullLarge(t *testing.T, to *machine, moves chan<- struct{}) er
 	return err
 }
 
-func (m *machine) cutFor(d time.Duration) {
+func cutFor(m *harness.Node, d time.Duration) {
 	if err := m.Cut(); err != nil {
 		m.T.Error(err)
 	}
@@ -156,12 +152,9 @@ func (m *machine) cutFor(d time.Duration) {
 }
 
 // received returns how many bytes have come over the machine's cable.
-func (m *machine) received() (sum int64) {
+func received(m *harness.Node) (sum int64) {
 	m.T.Helper()
-	out, _, err := m.Run("", "cat", "/proc/net/dev")
-	if err != nil {
-		m.T.Fatal(err)
-	}
+	out := m.Run("", "cat", "/proc/net/dev").Must().Out
 	for line := range strings.Lines(out) {
 		if link, counts, ok := strings.Cut(strings.TrimSpace(line), ":"); ok && strings.HasPrefix(link, "eth") {
 			n, _ := strconv.ParseInt(strings.Fields(counts)[0], 10, 64)
@@ -172,10 +165,10 @@ func (m *machine) received() (sum int64) {
 }
 
 // checkBlobs compares everything in the image with its digest.
-func (m *machine) checkBlobs(t *testing.T) {
+func checkBlobs(t *testing.T, m *harness.Node) {
 	t.Helper()
 	in, out := io.Pipe()
-	go func() { _ = out.CloseWithError(m.dial().Host.ExportImages(t.Context(), out, []string{large}, nil)) }()
+	go func() { _ = out.CloseWithError(m.Store().Host.ExportImages(t.Context(), out, []string{large}, nil)) }()
 	blobs := 0
 	for r := tar.NewReader(in); ; {
 		h, err := r.Next()
@@ -201,7 +194,7 @@ func (m *machine) checkBlobs(t *testing.T) {
 }
 
 // checkNothingLeft looks for content that no image has, and for leases of pulls.
-func (m *machine) checkNothingLeft(t *testing.T) {
+func checkNothingLeft(t *testing.T, m *harness.Node) {
 	t.Helper()
 	databases := 0
 	err := filepath.WalkDir(m.DataDir, func(file string, d fs.DirEntry, err error) error {

@@ -14,11 +14,11 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-containerregistry/pkg/name"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/host/containerd/registry/registrytest"
 )
 
@@ -38,10 +38,8 @@ func startDistribution(t *testing.T) distribution {
 	socket := filepath.Join(d.dir, "s")
 	config := fmt.Sprintf("{version: 0.1, storage: {filesystem: {rootdirectory: %q}, delete: {enabled: true}}, http: {net: unix, addr: %q}}",
 		d.dir, socket)
-	d.must(os.WriteFile(filepath.Join(d.dir, "config"), []byte(config), 0o600))
-	server := exec.CommandContext(t.Context(), distributionProgram, "serve", filepath.Join(d.dir, "config"))
-	d.must(server.Start())
-	t.Cleanup(func() { _ = server.Wait() })
+	harness.Must(d.T, os.WriteFile(filepath.Join(d.dir, "config"), []byte(config), 0o600))
+	harness.Begin(t, exec.Command(distributionProgram, "serve", filepath.Join(d.dir, "config")))
 	d.Handler = &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = "http", "registry" },
 		Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -51,22 +49,11 @@ func startDistribution(t *testing.T) distribution {
 	return d
 }
 
-func (d distribution) must(err error) {
-	d.Helper()
-	if err != nil {
-		d.Fatal(err)
-	}
-}
-
 func (d distribution) run(program string, args ...string) string {
 	d.Helper()
 	command := exec.CommandContext(d.Context(), program, args...)
 	command.Env = append(os.Environ(), "DOCKER_CONFIG="+d.dir)
-	out, err := command.CombinedOutput()
-	if err != nil {
-		d.Fatalf("%s %q: %v\n%s", program, args, err, out)
-	}
-	return string(out)
+	return harness.Run(d.T, command).Must().Text()
 }
 
 // collect deletes the manifests without a tag, as Quay does by itself, and returns how many there were.
@@ -81,31 +68,26 @@ func (d distribution) promote(address string, number byte) {
 	d.Helper()
 	image, _ := pushVersion(d.T, d, number)
 	ref, err := name.NewDigest(address + "/app@" + image)
-	d.must(err)
+	harness.Must(d.T, err)
 	manifest, err := remote.Get(ref)
-	d.must(err)
-	d.must(remote.Delete(ref))
-	d.must(remote.Tag(ref.Tag("prod"), manifest))
+	harness.Must(d.T, err)
+	harness.Must(d.T, remote.Delete(ref))
+	harness.Must(d.T, remote.Tag(ref.Tag("prod"), manifest))
 }
 
 // TestDeltasInARegistryThatForgets has a node follow a moving tag.
 func TestDeltasInARegistryThatForgets(t *testing.T) {
 	t.Parallel()
-	c, d := newCluster(t), startDistribution(t)
+	c, d := harness.New(t), startDistribution(t)
 	local := httptest.NewServer(d)
 	defer local.Close()
 	address := strings.TrimPrefix(local.URL, "http://")
-	outside, err := c.Network.AddHost("registry")
-	d.must(err)
-	var l net.Listener
-	d.must(outside.Do(func() (err error) { l, err = net.Listen("tcp4", outside.Address.Addr().String()+":5000"); return err }))
+	outside := c.AddOutsider("registry")
 	count := registrytest.New(d)
-	server := &http.Server{Handler: count, ReadHeaderTimeout: 5 * time.Second}
-	go func() { _ = server.Serve(l) }()
-	defer server.Close()
+	served := outside.Serve(outside.Address.Addr().String()+":5000", count)
 
-	m := c.machine("m")
-	m.StartManager("--registry-mirror", "site.example=http://"+l.Addr().String())
+	m := c.Add("m")
+	m.StartManager("--registry-mirror", "site.example=http://"+served)
 	m.Await("the registry listens", func() bool { _, err := os.Stat(filepath.Join(d.dir, "s")); return err == nil })
 	d.promote(address, 1)
 	d.run(m.Binary("warrenctl"), "image", "delta", address+"/app:prod")

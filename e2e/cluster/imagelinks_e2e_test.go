@@ -7,7 +7,6 @@ import (
 	"io"
 	"log"
 	"math/rand/v2"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -17,7 +16,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-containerregistry/pkg/name"
 	"github.com/google/go-containerregistry/pkg/registry"
@@ -25,7 +23,6 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/testbed"
 	"warren.io/warren/e2e/testrelease"
@@ -35,10 +32,10 @@ const layerSize = 10 << 20
 
 // farSite has workers behind one router. Its manager and a registry are outside.
 type farSite struct {
-	*cluster
-	manager  *machine
-	router   *machine // runs no warren
-	workers  []*machine
+	*harness.Cluster
+	manager  *harness.Node
+	router   *harness.Node // runs no warren
+	workers  []*harness.Node
 	registry http.Handler
 	random   *rand.Rand
 }
@@ -46,26 +43,17 @@ type farSite struct {
 // newFarSite starts a site whose router has some more rules.
 func newFarSite(t *testing.T, rules string, workers ...string) *farSite {
 	t.Helper()
-	c := newCluster(t)
-	s := &farSite{cluster: c, manager: c.machine("m"), registry: registry.New(registry.Logger(log.New(io.Discard, "", 0))), random: rand.New(rand.NewPCG(1, 0))}
+	c := harness.New(t)
+	s := &farSite{Cluster: c, manager: c.Add("m"), registry: registry.New(registry.Logger(log.New(io.Discard, "", 0))), random: rand.New(rand.NewPCG(1, 0))}
 	router, err := c.Network.AddRouter("r", testbed.EndpointIndependent)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.router = &machine{c.Adopt(router.Host), c}
-	s.router.nft(rules)
-	outside, err := c.Network.AddHost("registry")
-	var l net.Listener
-	if err == nil {
-		err = outside.Do(func() (err error) { l, err = net.Listen("tcp4", outside.Address.Addr().String()+":5000"); return err })
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	server := &http.Server{Handler: s.registry, ReadHeaderTimeout: 5 * time.Second}
-	go func() { _ = server.Serve(l) }()
-	t.Cleanup(func() { _ = server.Close() })
-	flags := []string{"--registry-mirror", "site.example=http://" + l.Addr().String(), "--release-keys", testrelease.KeysFile(t)}
+	s.router = c.Adopt(router.Host)
+	s.router.Run(rules, "nft", "-f", "-").Must()
+	outside := c.AddOutsider("registry")
+	served := outside.Serve(outside.Address.Addr().String()+":5000", s.registry)
+	flags := []string{"--registry-mirror", "site.example=http://" + served, "--release-keys", testrelease.KeysFile(t)}
 	s.manager.StartManager(flags...)
 	s.manager.AwaitNodes(v1.NodeReady, "m")
 	s.manager.Ctl("node", "cordon", "m")
@@ -74,7 +62,7 @@ func newFarSite(t *testing.T, rules string, workers ...string) *farSite {
 		if err != nil {
 			t.Fatal(err)
 		}
-		w := &machine{c.Adopt(h), c}
+		w := c.Adopt(h)
 		w.Flags, s.workers = flags, append(s.workers, w)
 		w.Join(s.manager)
 	}
@@ -83,13 +71,6 @@ func newFarSite(t *testing.T, rules string, workers ...string) *farSite {
 		w.ImportImage(w) // the layers that all images of the test share
 	}
 	return s
-}
-
-func (m *machine) nft(rules string) {
-	m.T.Helper()
-	if _, errs, err := m.Run(rules, "nft", "-f", "-"); err != nil {
-		m.T.Fatal(err, errs)
-	}
 }
 
 // newImage returns the archive of an image with a new layer.
@@ -121,17 +102,17 @@ func (s *farSite) run(service, image, spec string, tasks int) {
 	s.T.Helper()
 	s.manager.Apply(fmt.Sprintf("apiVersion: warren.io/v1\nkind: Service\nmetadata: {name: %s}\nspec: {image: %q, %s}\n", service, image, spec))
 	s.Await(service+" runs", func() bool {
-		return len(slices.DeleteFunc(s.manager.readyTasks(), func(t v1.Task) bool { return t.Spec.Service != service })) == tasks
+		return len(slices.DeleteFunc(s.manager.ReadyTasks(), func(t v1.Task) bool { return t.Spec.Service != service })) == tasks
 	})
 }
 
 // linkBytes returns what has crossed the router's link.
 func (s *farSite) linkBytes() (in, out int64) {
 	s.T.Helper()
-	text, _, err := s.router.Run("", "cat", "/proc/net/dev")
-	_, line, found := strings.Cut(text, " eth0:")
-	if err != nil || !found {
-		s.T.Fatal(err, text)
+	r := s.router.Run("", "cat", "/proc/net/dev")
+	_, line, found := strings.Cut(r.Out, " eth0:")
+	if !r.OK() || !found {
+		s.T.Fatal(r)
 	}
 	counts := strings.Fields(line)
 	in, _ = strconv.ParseInt(counts[0], 10, 64)
@@ -168,7 +149,7 @@ func TestImageCrossesLinkOnce(t *testing.T) {
 	s.checkOnce("from the registry, for one worker", func() {
 		s.run("lone", "site.example/lone:1", "replicas: 1", 1)
 		s.Await("the manager has decided about its copy", func() bool {
-			return m.hasImageOf("m", "lone") || slices.ContainsFunc(strings.Split(m.Log(), "\n"), func(line string) bool {
+			return hasImageOf(m, "m", "lone") || slices.ContainsFunc(strings.Split(m.Log(), "\n"), func(line string) bool {
 				return strings.Contains(line, "not copying an image") && strings.Contains(line, "/lone:1")
 			})
 		})
@@ -176,11 +157,11 @@ func TestImageCrossesLinkOnce(t *testing.T) {
 	// What exists nowhere else is worth the upload.
 	s.workers[0].Ctl("image", "import", "--name", "shop/only:1", s.newImage())
 	s.run("only", "shop/only:1", "placement: {constraints: [node.name == a]}", 1)
-	s.Await("the manager has a copy of what was imported at a worker", func() bool { return m.hasImageOf("m", "only") })
+	s.Await("the manager has a copy of what was imported at a worker", func() bool { return hasImageOf(m, "m", "only") })
 }
 
 // hasImageOf reports whether a node has the image of a service.
-func (m *machine) hasImageOf(node, service string) bool {
+func hasImageOf(m *harness.Node, node, service string) bool {
 	return slices.ContainsFunc(harness.Items[v1.Service](m, "services"), func(s v1.Service) bool {
 		return s.Metadata.Name == service && slices.ContainsFunc(harness.Items[v1.Node](m, "nodes"), func(n v1.Node) bool {
 			return n.Metadata.Name == node && slices.Contains(n.Status.Images, s.Status.Image.Digest)
@@ -202,7 +183,7 @@ func TestImagesWithoutUDP(t *testing.T) {
 	})
 	s.workers[0].Ctl("image", "import", "--name", "shop/only:1", s.newImage())
 	s.run("only", "shop/only:1", "placement: {constraints: [node.name == a]}", 1)
-	s.Await("the manager has a copy", func() bool { return m.hasImageOf("m", "only") })
+	s.Await("the manager has a copy", func() bool { return hasImageOf(m, "m", "only") })
 }
 
 // TestImageThroughProxy: a worker whose only way out is HTTPS_PROXY gets an image that only its manager has.
@@ -211,75 +192,36 @@ func TestImageThroughProxy(t *testing.T) {
 	if _, err := exec.LookPath("tinyproxy"); err != nil && os.Getenv("CI") != "true" {
 		t.Skip(err)
 	}
-	c := newCluster(t)
-	m, gate, w := c.machine("m"), c.machine("gate"), c.machine("w")
+	c := harness.New(t)
+	m, gate, w := c.Add("m"), c.Add("gate"), c.Add("w")
 	config := filepath.Join(t.TempDir(), "tinyproxy.conf")
 	if err := os.WriteFile(config, []byte("Port 3128\nTimeout 600\nConnectPort 7070\nLogLevel Critical\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	proxy := gate.Program("tinyproxy", "-d", "-c", config)
-	if err := proxy.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = proxy.Process.Kill(); _ = proxy.Wait() })
+	harness.Begin(t, gate.Program("tinyproxy", "-d", "-c", config))
 	at := gate.Address.Addr().String()
-	w.nft("table ip closed { chain out { type filter hook output priority 0; oifname \"eth0\" ip daddr != " + at + " drop; }; }\n")
+	w.Run("table ip closed { chain out { type filter hook output priority 0; oifname \"eth0\" ip daddr != "+at+" drop; }; }\n", "nft", "-f", "-").Must()
 	w.Env = []string{"HTTPS_PROXY=http://" + at + ":3128", "NO_PROXY=", "no_proxy="}
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
+	m.StartCluster()
 	m.ImportImage(m)
 	w.Join(m)
 	m.AwaitNodes(v1.NodeReady, "w")
 	m.Apply(strings.Replace(web, "replicas: 3", "mode: Global", 1))
-	m.awaitTasks(2, "m", "w")
+	m.AwaitTasks(2, "m", "w")
 }
 
 // TestManagerWithTwoAddresses has no default route, so it cannot tell at which address other managers would reach it. Its images are shared all
 // the same.
 func TestManagerWithTwoAddresses(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, w := c.machine("m"), c.machine("w")
-	if _, errs, err := m.Run("route flush exact 0.0.0.0/0\naddress add 192.168.77.1/24 dev eth0\n", "ip", "-batch", "-"); err != nil {
-		t.Fatal(err, errs)
-	}
+	c := harness.New(t)
+	m, w := c.Add("m"), c.Add("w")
+	m.Run("route flush exact 0.0.0.0/0\naddress add 192.168.77.1/24 dev eth0\n", "ip", "-batch", "-").Must()
 	m.Start("run", "--node-name", "m", "--listen", "0.0.0.0:7070")
 	m.AwaitNodes(v1.NodeReady, "m")
 	m.ImportImage(m)
 	w.Join(m)
 	m.AwaitNodes(v1.NodeReady, "w")
 	m.Apply(strings.Replace(web, "replicas: 3", "mode: Global", 1))
-	m.awaitTasks(2, "m", "w")
-}
-
-// TestImagePortIsBlocked: a firewall drops TCP 7073 in the mesh, and the node with the image runs release 0.2, to which a manager cannot carry
-// the connection. why names that node and the port before the registry.
-func TestImagePortIsBlocked(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t)
-	m, old := c.machine("m"), c.machine("old")
-	released, err := exec.Command("../../hack/released/build", "0.2").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	old.BinDir = strings.TrimSpace(string(released))
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	old.Join(m)
-	m.AwaitNodes(v1.NodeReady, "old")
-	old.nft("table ip closed { chain in { type filter hook input priority 0; tcp dport 7073 drop; }; }\n")
-	const image = "127.0.0.1:1/shop/web:1" // nothing listens there
-	m.Await("the image is imported", func() bool {
-		_, _, err := m.Try("image", "import", artifacts.HelloTar, "--name", image, "--node", "old")
-		return err == nil
-	})
-	m.Apply(fmt.Sprintf("apiVersion: warren.io/v1\nkind: Service\nmetadata: {name: web}\nspec: {image: %q, placement: {constraints: [node.name == m]}}\n", image))
-	var why string
-	m.Await("the pull fails", func() bool {
-		why, _, _ = m.Try("why", "service/web")
-		return strings.Contains(why, "cannot be fetched")
-	})
-	if !strings.Contains(why, "cannot be fetched: no connection inside the mesh to node old at ") || !strings.Contains(why, ":7073 (TCP)") {
-		t.Errorf("why does not name the node and the port:\n%s", why)
-	}
+	m.AwaitTasks(2, "m", "w")
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"log"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -27,15 +26,9 @@ import (
 // TestLoginFromTheCluster runs a Compose project from a private registry on a worker that has no file with a login.
 func TestLoginFromTheCluster(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	outside, err := c.Network.AddHost("outside")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var l net.Listener
-	if err := outside.Do(func() (err error) { l, err = net.Listen("tcp4", outside.Address.Addr().String()+":0"); return err }); err != nil {
-		t.Fatal(err)
-	}
+	c := harness.New(t)
+	outside := c.AddOutsider("outside")
+	l := outside.Listen(outside.Address.Addr().String() + ":0")
 	private := registrytest.New(registry.New(registry.Logger(log.New(io.Discard, "", 0))))
 	pushHello(t, private)
 	var password, accepted atomic.Value // accepted is the address of the last client that has logged in
@@ -51,11 +44,8 @@ func TestLoginFromTheCluster(t *testing.T) {
 	go func() { _ = server.Serve(l) }()
 	t.Cleanup(func() { _ = server.Close() })
 
-	m, w, address := c.machine("m"), c.machine("w"), l.Addr().String()
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	w.Join(m)
-	m.AwaitNodes(v1.NodeReady, "w")
+	m, w, address := c.Add("m"), c.Add("w"), l.Addr().String()
+	m.StartCluster(w)
 	setPassword := func(to string) {
 		password.Store(to)
 		m.Apply("apiVersion: warren.io/v1\nkind: Secret\nmetadata: {name: shop-login}\nspec: {stringData: {username: anna, password: " + to + "}}\n")
@@ -88,10 +78,7 @@ func TestLoginFromTheCluster(t *testing.T) {
 
 	setPassword("second-pa55word")
 	for _, node := range []string{"w", "m"} {
-		m.Await(node+" pulls with the new password", func() bool {
-			_, _, err := m.Try("image", "pull", "--node", node, address+"/hello:1")
-			return err == nil
-		})
+		m.AwaitCtl("image", "pull", "--node", node, address+"/hello:1")
 	}
 	if after := harness.Items[v1.Task](m, "tasks"); len(after) != 1 || after[0].Status.PID != before[0].Status.PID {
 		t.Errorf("tasks after a new password = %+v, want the same", after)
@@ -99,7 +86,7 @@ func TestLoginFromTheCluster(t *testing.T) {
 	if shown := m.Log() + w.Log() + m.Ctl("get", "all", "-o", "yaml") + m.Ctl("events"); strings.Contains(shown, "pa55word") {
 		t.Error("a password is in a log or an object")
 	}
-	for _, node := range []*machine{m, w} {
+	for _, node := range []*harness.Node{m, w} {
 		if files, _ := exec.Command("grep", "-rlF", "--exclude-dir=containerd", "-D", "skip", "pa55word", node.DataDir).Output(); len(files) > 0 {
 			t.Errorf("a password is in %s", files)
 		}

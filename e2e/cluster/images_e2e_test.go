@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"log"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -31,45 +30,36 @@ import (
 // TestImageOnOneNode: there is no registry, and an image that was imported on one node runs on all. It outlives that node.
 func TestImageOnOneNode(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, a, b, d := c.machine("m"), c.machine("a"), c.machine("b"), c.machine("d")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	a.Join(m)
-	b.Join(m)
-	m.AwaitNodes(v1.NodeReady, "a", "b")
-	m.Await("the image is imported", func() bool {
-		_, _, err := m.Try("image", "import", artifacts.HelloTar, "--node", "a")
-		return err == nil
-	})
-	m.Await("the cluster knows who has the image", func() bool { return m.hasImage("a") })
-	b.pullImage(m)
+	c := harness.New(t)
+	m, a, b, d := c.Add("m"), c.Add("a"), c.Add("b"), c.Add("d")
+	m.StartCluster(a, b)
+	m.AwaitCtl("image", "import", artifacts.HelloTar, "--node", "a")
+	m.Await("the cluster knows who has the image", func() bool { return hasImage(m, "a") })
+	pullImage(b, m)
 	m.Apply(strings.Replace(web, "replicas: 3", "mode: Global", 1))
-	m.awaitTasks(3, "m", "a", "b")
-	if err := a.Reboot(); err != nil {
-		t.Fatal(err)
-	}
+	m.AwaitTasks(3, "m", "a", "b")
+	a.CutPower()
 	d.Join(m)
 	m.AwaitNodes(v1.NodeReady, "d")
-	m.Await("the new node has the image from the others", func() bool { return len(tasksOn(m.readyTasks(), "d")) == 1 })
+	m.Await("the new node has the image from the others", func() bool { return len(harness.TasksOn(m.ReadyTasks(), "d")) == 1 })
 }
 
 // pullImage has a worker fetch an image that none of its tasks names: people may ask for that through a manager, but not the worker itself.
-func (m *machine) pullImage(manager *machine) {
+func pullImage(m, manager *harness.Node) {
 	m.T.Helper()
 	image := host.PullRequest{Image: "warren.io/hello:1"}
-	if got, err := m.dial().Host.PullImage(m.T.Context(), image, func(host.Pull) error { return nil }); err == nil {
+	if got, err := m.Store().Host.PullImage(m.T.Context(), image, func(host.Pull) error { return nil }); err == nil {
 		m.T.Errorf("the worker alone got %+v", got)
 	}
 	var last host.Pull
-	got, err := manager.dial().Host.PullImage(client.WithNode(m.T.Context(), m.Name), image, func(p host.Pull) error { last = p; return nil })
+	got, err := manager.Store().Host.PullImage(client.WithNode(m.T.Context(), m.Name), image, func(p host.Pull) error { last = p; return nil })
 	if err != nil || got.Name != "warren.io/hello:1" || got.Status != "" || last.Total < got.Size {
 		m.T.Errorf("through a manager: %+v, at last %+v; %v", got, last, err)
 	}
 }
 
 // hasImage reports whether a node has the image of web, as far as the cluster knows.
-func (m *machine) hasImage(node string) bool {
+func hasImage(m *harness.Node, node string) bool {
 	return slices.ContainsFunc(harness.Items[v1.Node](m, "nodes"), func(n v1.Node) bool {
 		return n.Metadata.Name == node && slices.Contains(n.Status.Images, "warren.io/hello:1")
 	})
@@ -78,10 +68,9 @@ func (m *machine) hasImage(node string) bool {
 // TestImageOutlivesNode: only one worker has the image of a service that runs there. The manager gets a copy, and the worker is lost.
 func TestImageOutlivesNode(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, a, d := c.machine("m"), c.machine("a"), c.machine("d")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
+	c := harness.New(t)
+	m, a, d := c.Add("m"), c.Add("a"), c.Add("d")
+	m.StartCluster()
 	m.Ctl("node", "cordon", "m")
 	a.Join(m)
 	m.AwaitNodes(v1.NodeReady, "a")
@@ -90,30 +79,27 @@ func TestImageOutlivesNode(t *testing.T) {
 		t.Errorf("recorded: %s", copies)
 	}
 	m.Apply(strings.Replace(web, "replicas: 3", "replicas: 1", 1))
-	m.awaitTasks(1, "a")
+	m.AwaitTasks(1, "a")
 	m.Await("the manager has a copy", func() bool {
 		return slices.ContainsFunc(harness.Items[v1.Node](m, "nodes"), func(n v1.Node) bool { return n.Metadata.Name == "m" && len(n.Status.Images) > 0 })
 	})
-	if err := a.Reboot(); err != nil {
-		t.Fatal(err)
-	}
+	a.CutPower()
 	d.Join(m)
-	m.Await("the service runs on the new node", func() bool { return len(tasksOn(m.readyTasks(), "d")) == 1 })
+	m.Await("the service runs on the new node", func() bool { return len(harness.TasksOn(m.ReadyTasks(), "d")) == 1 })
 }
 
 // TestImageCopies: all managers get what was imported on one node, and learn that it was removed, also if they were off.
 func TestImageCopies(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m1, m2, m3 := c.machine("m1"), c.machine("m2"), c.machine("m3")
-	m1.StartManager()
-	m1.AwaitNodes(v1.NodeReady, "m1")
-	m2.JoinAsManager(m1)
-	m3.JoinAsManager(m1)
+	c := harness.New(t)
+	m1, m2, m3 := c.Add("m1"), c.Add("m2"), c.Add("m3")
+	m1.StartCluster()
+	m2.JoinAs("manager", m1)
+	m3.JoinAs("manager", m1)
 	m1.AwaitNodes(v1.NodeReady, "m1", "m2", "m3")
-	c.awaitQuorum(m1, m1, m2, m3)
+	m1.AwaitQuorum(m1, m2, m3)
 	m2.ImportImage(m2)
-	m1.Await("all managers have the image", func() bool { return m1.hasImage("m1") && m1.hasImage("m2") && m1.hasImage("m3") })
+	m1.Await("all managers have the image", func() bool { return hasImage(m1, "m1") && hasImage(m1, "m2") && hasImage(m1, "m3") })
 	m2.Ctl("image", "pin", "warren.io/hello:1")
 	m1.Await("the pin is recorded", func() bool {
 		return strings.TrimSpace(m1.Ctl("get", "imagecopies", "-o", "jsonpath={.items[*].spec.pinned}")) == "true"
@@ -122,12 +108,9 @@ func TestImageCopies(t *testing.T) {
 	m2.Ctl("image", "rm", "warren.io/hello:1")
 	m1.Ctl("image", "rm", "warren.io/hello:1")
 	m3.Start("run", "--listen", "0.0.0.0:7070")
-	m1.Await("the manager that was off has heard of it", func() bool {
-		_, _, err := m3.Try("image", "rm", "warren.io/hello:1")
-		return err == nil
-	})
-	c.awaitQuorum(m1, m1, m2, m3)
-	m1.Await("the image is gone", func() bool { return !m1.hasImage("m1") && !m1.hasImage("m2") && !m1.hasImage("m3") })
+	m3.AwaitCtl("image", "rm", "warren.io/hello:1")
+	m1.AwaitQuorum(m1, m2, m3)
+	m1.Await("the image is gone", func() bool { return !hasImage(m1, "m1") && !hasImage(m1, "m2") && !hasImage(m1, "m3") })
 	m3.Await("nothing is recorded", func() bool { return m3.Ctl("get", "imagecopies", "-o", "name") == "" })
 }
 
@@ -136,9 +119,9 @@ func TestSiteFetchesOnce(t *testing.T) {
 	t.Parallel()
 	s := newSlowSite(t)
 	m := s.all[0]
-	m.Await("all nodes receive it at the same time", func() bool { return m.receiving() == 5 })
+	m.Await("all nodes receive it at the same time", func() bool { return receiving(m) == 5 })
 	s.rest.Open()
-	m.awaitTasks(5, "m", "a", "b", "d", "e")
+	m.AwaitTasks(5, "m", "a", "b", "d", "e")
 	s.checkSent(t, 0)
 }
 
@@ -147,7 +130,7 @@ func TestFetcherIsLost(t *testing.T) {
 	t.Parallel()
 	s := newSlowSite(t, "a", "b", "d", "e")
 	m := s.all[0]
-	m.Await("all nodes receive it", func() bool { return m.receiving() == 4 })
+	m.Await("all nodes receive it", func() bool { return receiving(m) == 4 })
 	tasks := harness.Items[v1.Task](m, "tasks")
 	first := slices.MinFunc(tasks, func(a, b v1.Task) int { return cmp.Compare(a.Metadata.UID, b.Metadata.UID) })
 	for _, x := range s.all {
@@ -156,13 +139,13 @@ func TestFetcherIsLost(t *testing.T) {
 		}
 	}
 	s.rest.Open()
-	m.Await("the image is on the others", func() bool { return len(m.readyTasks()) >= 3 })
+	m.Await("the image is on the others", func() bool { return len(m.ReadyTasks()) >= 3 })
 	s.checkSent(t, 1<<20) // containerd had not written it yet
 }
 
 // slowSite has five nodes that start a service behind a link of 2 Mbit/s.
 type slowSite struct {
-	all      []*machine // the first is the manager
+	all      []*harness.Node // the first is the manager
 	registry *registrytest.Registry
 	rest     *gate // of the image, after the first MiB
 	size     int64 // of the image
@@ -171,23 +154,14 @@ type slowSite struct {
 // newSlowSite starts the service on some nodes, or on all.
 func newSlowSite(t *testing.T, on ...string) *slowSite {
 	t.Helper()
-	c := newCluster(t)
-	outside, err := c.Network.AddHost("registry")
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := harness.New(t)
+	outside := c.AddOutsider("registry")
 	s := &slowSite{registry: registrytest.New(registry.New(registry.Logger(log.New(io.Discard, "", 0))))}
 	s.size = pushHello(t, s.registry)
-	var l net.Listener
-	if err := outside.Do(func() (err error) { l, err = net.Listen("tcp4", outside.Address.Addr().String()+":5000"); return err }); err != nil {
-		t.Fatal(err)
-	}
 	s.rest = newGate(s.registry, 1<<20)
-	server := &http.Server{Handler: s.rest, ReadHeaderTimeout: 5 * time.Second}
-	go func() { _ = server.Serve(l) }()
-	t.Cleanup(func() { _ = server.Close() })
-	mirror := []string{"--registry-mirror", "site.example=http://" + l.Addr().String()}
-	s.all = []*machine{c.machine("m"), c.machine("a"), c.machine("b"), c.machine("d"), c.machine("e")}
+	served := outside.Serve(outside.Address.Addr().String()+":5000", s.rest)
+	mirror := []string{"--registry-mirror", "site.example=http://" + served}
+	s.all = []*harness.Node{c.Add("m"), c.Add("a"), c.Add("b"), c.Add("d"), c.Add("e")}
 	m := s.all[0]
 	m.StartManager(mirror...)
 	m.AwaitNodes(v1.NodeReady, "m")
@@ -215,13 +189,13 @@ func (s *slowSite) checkSent(t *testing.T, lost int64) {
 }
 
 // receiving returns how many nodes have a part of an image.
-func (m *machine) receiving() (nodes int) {
+func receiving(m *harness.Node) (nodes int) {
 	var list struct {
 		Items []struct {
 			Nodes []struct{ Pull *host.Pull }
 		}
 	}
-	if out, _, err := m.Try("get", "images", "-o", "json"); err != nil || json.Unmarshal([]byte(out), &list) != nil {
+	if r := m.Try("get", "images", "-o", "json"); !r.OK() || json.Unmarshal([]byte(r.Out), &list) != nil {
 		return 0
 	}
 	for _, i := range list.Items {

@@ -76,7 +76,7 @@ func newSeededApp(t *testing.T, registry http.Handler) seededApp {
 	return app
 }
 
-func (m *machine) awaitCompleteImage(digest string, nodes ...string) {
+func awaitCompleteImage(m *harness.Node, digest string, nodes ...string) {
 	m.T.Helper()
 	m.Await("the image is complete on "+strings.Join(nodes, ", "), func() bool {
 		return !slices.ContainsFunc(harness.Items[v1.Node](m, "nodes"), func(n v1.Node) bool {
@@ -85,8 +85,8 @@ func (m *machine) awaitCompleteImage(digest string, nodes ...string) {
 	})
 }
 
-func (m *machine) hasBlob(digest string) bool {
-	return m.hasFile(func(file string, _ int64) bool { return "sha256:"+filepath.Base(file) == digest })
+func hasBlob(m *harness.Node, digest string) bool {
+	return hasFile(m, func(file string, _ int64) bool { return "sha256:"+filepath.Base(file) == digest })
 }
 
 // TestSeededSiteSkipsItsBase counts the bytes at the router of a site whose manager is elsewhere. Node d has no seed.
@@ -100,19 +100,19 @@ func TestSeededSiteSkipsItsBase(t *testing.T) {
 
 	inBefore, outBefore := s.linkBytes()
 	s.run("app", "site.example/app:2", "mode: Global", 2)
-	m.awaitImage(app.digest, 2)
+	awaitImage(m, app.digest, 2)
 	m.Ctl("node", "uncordon", "d")
-	m.awaitImage(app.digest, 3)
+	awaitImage(m, app.digest, 3)
 	m.Ctl("image", "pull", "--node", "a", "site.example/app:2")
 	m.Ctl("image", "pin", "--node", "a", "site.example/app:2") // so that the manager keeps a copy
-	m.awaitCompleteImage(app.digest, "m", "a", "b", "d")
+	awaitCompleteImage(m, app.digest, "m", "a", "b", "d")
 	in, out := s.linkBytes()
 	t.Logf("%d bytes in and %d out, with all other traffic of the nodes", in-inBefore, out-outBefore)
 	if in-inBefore+out-outBefore > seededBase/20 {
 		t.Errorf("the base has %d bytes, and must not cross the link", seededBase)
 	}
 	for _, node := range append(s.workers, m) {
-		if node.hasBlob(app.base) {
+		if hasBlob(node, app.base) {
 			t.Errorf("%s has the base twice", node.DataDir)
 		}
 	}

@@ -5,13 +5,11 @@ package cluster
 import (
 	"io"
 	"log"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-containerregistry/pkg/name"
 	"github.com/google/go-containerregistry/pkg/registry"
@@ -29,20 +27,11 @@ import (
 func TestOnlyWorkerReachesRegistry(t *testing.T) {
 	t.Parallel()
 	const image = "127.0.0.1:5000/hello:1"
-	c := newCluster(t)
-	m, a := c.machine("m"), c.machine("a")
+	c := harness.New(t)
+	m, a := c.Add("m"), c.Add("a")
 	content := registry.New(registry.Logger(log.New(io.Discard, "", 0)))
-	var l net.Listener
-	if err := a.Do(func() (err error) { l, err = net.Listen("tcp4", "127.0.0.1:5000"); return err }); err != nil {
-		t.Fatal(err)
-	}
-	server := &http.Server{Handler: content, ReadHeaderTimeout: 5 * time.Second}
-	go func() { _ = server.Serve(l) }()
-	t.Cleanup(func() { _ = server.Close() })
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	a.Join(m)
-	m.AwaitNodes(v1.NodeReady, "a")
+	a.Serve("127.0.0.1:5000", content)
+	m.StartCluster(a)
 	runs := func(digest string) func() bool {
 		return func() bool {
 			all := harness.Items[v1.Task](m, "tasks")

@@ -5,7 +5,6 @@ package cluster
 import (
 	"io"
 	"log"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"runtime"
@@ -31,12 +30,9 @@ func TestCopyOfAChosenVariant(t *testing.T) {
 	if runtime.GOARCH != "amd64" {
 		t.Skip("the variants are those of amd64")
 	}
-	c := newCluster(t)
-	m, w := c.machine("m"), c.machine("w")
-	var l net.Listener
-	if err := w.Do(func() (err error) { l, err = net.Listen("tcp4", "127.0.0.1:0"); return err }); err != nil {
-		t.Fatal(err)
-	}
+	c := harness.New(t)
+	m, w := c.Add("m"), c.Add("w")
+	l := w.Listen("127.0.0.1:0")
 	server := &http.Server{Handler: registry.New(registry.Logger(log.New(io.Discard, "", 0))), ReadHeaderTimeout: 5 * time.Second}
 	go func() { _ = server.Serve(l) }()
 	t.Cleanup(func() { _ = server.Close() })
@@ -65,10 +61,7 @@ func TestCopyOfAChosenVariant(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	w.Join(m)
-	m.AwaitNodes(v1.NodeReady, "w")
+	m.StartCluster(w)
 	m.Apply("apiVersion: warren.io/v1\nkind: Service\nmetadata: {name: web}\n"+
 		"spec: {image: '"+l.Addr().String()+"/hello:1', platform: linux/386, placement: {constraints: [node.name == w]}}\n", "--wait")
 	m.Await("both nodes have the image", func() bool {

@@ -12,14 +12,15 @@ import (
 	"golang.org/x/sys/unix"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 )
 
 // TestPushesOnAFullDisk has a CI job push more than the disk of a manager holds, and then delete images with skopeo.
 func TestPushesOnAFullDisk(t *testing.T) {
 	t.Parallel()
 	installClients(t)
-	c := newCluster(t)
-	m := c.machine("m")
+	c := harness.New(t)
+	m := c.Add("m")
 	if err := os.MkdirAll(m.DataDir, 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -27,9 +28,8 @@ func TestPushesOnAFullDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = unix.Unmount(m.DataDir, unix.MNT_DETACH) })
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	ci, viewer, at := m.developer("ci", v1.RoleOperator), m.developer("anna", v1.RoleViewer), "docker://"+m.APIAddress()+"/shop/web"
+	m.StartCluster()
+	ci, viewer, at := newDeveloper(m, "ci", v1.RoleOperator), newDeveloper(m, "anna", v1.RoleViewer), "docker://"+m.APIAddress()+"/shop/web"
 	random := rand.New(rand.NewPCG(1, 0))
 	push := func(version int) {
 		archive, _ := largeImage(t, random, 40<<20)
@@ -38,7 +38,7 @@ func TestPushesOnAFullDisk(t *testing.T) {
 	tags := func() string { return strings.Join(strings.Fields(ci.must("skopeo", "list-tags", at)), "") }
 	push(1)
 	m.Apply("apiVersion: warren.io/v1\nkind: Service\nmetadata: {name: web}\nspec: {image: shop/web:1}\n")
-	m.awaitTasks(1, "m")
+	m.AwaitTasks(1, "m")
 
 	var disk unix.Statfs_t
 	err := unix.Statfs(m.DataDir, &disk)

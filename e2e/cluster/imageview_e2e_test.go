@@ -7,8 +7,6 @@ import (
 	"io"
 	"log"
 	"math/rand"
-	"net"
-	"net/http"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -54,7 +52,7 @@ func (i imageState) on() string {
 }
 
 // imageStates returns the images with a name.
-func (m *machine) imageStates(name string) []imageState {
+func imageStates(m *harness.Node, name string) []imageState {
 	m.T.Helper()
 	var list struct{ Items []imageState }
 	if text := m.Ctl("get", "images", "-o", "json"); json.Unmarshal([]byte(text), &list) != nil {
@@ -66,27 +64,18 @@ func (m *machine) imageStates(name string) []imageState {
 // TestImagesAreSeen: whoever asks is told which nodes have an image, and what a task waits for.
 func TestImagesAreSeen(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	outside, err := c.Network.AddHost("registry")
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := harness.New(t)
+	outside := c.AddOutsider("registry")
 	slow := registrytest.New(registry.New(registry.Logger(log.New(io.Discard, "", 0))))
 	pushHello(t, slow)
 	slow.Set(registrytest.Rules{Slow: 250 * time.Millisecond})
-	var l net.Listener
-	if err := outside.Do(func() (err error) { l, err = net.Listen("tcp4", outside.Address.Addr().String()+":5000"); return err }); err != nil {
-		t.Fatal(err)
-	}
 	rest := newGate(slow, 1<<20)
-	server := &http.Server{Handler: rest, ReadHeaderTimeout: 5 * time.Second}
-	go func() { _ = server.Serve(l) }()
-	t.Cleanup(func() { _ = server.Close() })
-	mirror := []string{"--registry-mirror", "site.example=http://" + l.Addr().String()}
-	m, a, b := c.machine("m"), c.machine("a"), c.machine("b")
+	served := outside.Serve(outside.Address.Addr().String()+":5000", rest)
+	mirror := []string{"--registry-mirror", "site.example=http://" + served}
+	m, a, b := c.Add("m"), c.Add("a"), c.Add("b")
 	m.StartManager(mirror...)
 	m.AwaitNodes(v1.NodeReady, "m")
-	for _, x := range []*machine{a, b} {
+	for _, x := range []*harness.Node{a, b} {
 		x.Flags = mirror
 		x.Join(m)
 	}
@@ -106,12 +95,12 @@ func TestImagesAreSeen(t *testing.T) {
 	})
 
 	m.Await("all nodes are seen while they pull", func() bool {
-		found := m.imageStates(image)
+		found := imageStates(m, image)
 		return len(found) == 1 && found[0].Pull != nil && len(found[0].Nodes) == 3 && slices.Equal(found[0].Services, []string{"web"})
 	})
 	rest.Open()
-	m.awaitTasks(3, "m", "a", "b")
-	if found := m.imageStates(image); len(found) != 1 || found[0].on() != "a b m" || found[0].Pull != nil || found[0].Source != host.FromRegistry {
+	m.AwaitTasks(3, "m", "a", "b")
+	if found := imageStates(m, image); len(found) != 1 || found[0].on() != "a b m" || found[0].Pull != nil || found[0].Source != host.FromRegistry {
 		t.Errorf("%+v", found)
 	}
 
@@ -121,13 +110,13 @@ func TestImagesAreSeen(t *testing.T) {
 		return strings.Contains(m.Ctl("why", "task/lost-1-1"), "no other node has it either")
 	})
 	m.Await("all nodes have the imported image", func() bool {
-		found := m.imageStates("warren.io/hello:1")
+		found := imageStates(m, "warren.io/hello:1")
 		return len(found) == 1 && found[0].on() == "a b m" && slices.Equal(found[0].Services, []string{"shop", "web"}) // the content is the same
 	})
 	b.KillWarren()
-	out, errs, err := m.Try("get", "images")
-	if err != nil || !strings.Contains(errs, "no answer from b") || !strings.Contains(out, "a, m, b unreachable") {
-		t.Errorf("%v\n%s%s", err, out, errs)
+	r := m.Try("get", "images")
+	if !r.OK() || !strings.Contains(r.Stderr, "no answer from b") || !strings.Contains(r.Out, "a, m, b unreachable") {
+		t.Errorf("%v", r)
 	}
 }
 
@@ -161,11 +150,10 @@ func imageArchive(t *testing.T, name string, layers, size int) string {
 // TestImportToAll: an archive that is sent once reaches all nodes, and those that did not get it are named.
 func TestImportToAll(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	all := []*machine{c.machine("m"), c.machine("a"), c.machine("b"), c.machine("d"), c.machine("e")}
+	c := harness.New(t)
+	all := []*harness.Node{c.Add("m"), c.Add("a"), c.Add("b"), c.Add("d"), c.Add("e")}
 	m := all[0]
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
+	m.StartCluster()
 	for _, x := range all[1:] {
 		x.Join(m)
 	}
@@ -184,12 +172,12 @@ func TestImportToAll(t *testing.T) {
 			t.Errorf("%s is missing:\n%s", x, said)
 		}
 	}
-	if found := m.imageStates("big.example/every:1"); len(found) != 1 || found[0].on() != "a b d e m" || found[0].Source != host.FromArchive {
+	if found := imageStates(m, "big.example/every:1"); len(found) != 1 || found[0].on() != "a b d e m" || found[0].Source != host.FromArchive {
 		t.Errorf("%+v", found)
 	}
 	all[4].KillWarren()
-	_, errs, err := m.Try("image", "import", "--all", artifacts.HelloTar)
-	if err == nil || !strings.Contains(errs, "1 of 5 nodes did not get all images: e\n") {
-		t.Errorf("%v\n%s", err, errs)
+	r := m.Try("image", "import", "--all", artifacts.HelloTar)
+	if r.OK() || !strings.Contains(r.Stderr, "1 of 5 nodes did not get all images: e\n") {
+		t.Errorf("%v", r)
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"bytes"
 	"io"
 	"log"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -37,16 +36,15 @@ import (
 func TestImageWatch(t *testing.T) {
 	t.Parallel()
 	s := newWatchedSite(t)
-	managers := []*machine{s.machine("m1"), s.machine("m2"), s.machine("m3")}
-	m1, worker := managers[0], s.machine("a")
+	managers := []*harness.Node{s.Add("m1"), s.Add("m2"), s.Add("m3")}
+	m1, worker := managers[0], s.Add("a")
 	worker.Flags = []string{"--registry-mirror", s.registry + "=http://" + s.registry}
 	s.at = m1
-	s.at.StartManager()
-	s.at.AwaitNodes(v1.NodeReady, "m1")
-	managers[1].JoinAsManager(s.at)
-	managers[2].JoinAsManager(s.at)
+	s.at.StartCluster()
+	managers[1].JoinAs("manager", s.at)
+	managers[2].JoinAs("manager", s.at)
 	worker.Join(s.at)
-	s.awaitQuorum(s.at, managers...)
+	s.at.AwaitQuorum(managers...)
 	s.at.AwaitNodes(v1.NodeReady, "m2", "m3", "a")
 	for _, m := range managers {
 		s.at.Ctl("node", "cordon", m.Name)
@@ -70,21 +68,21 @@ func TestImageWatch(t *testing.T) {
 
 	s.addOwnedService()
 	file, phrase := filepath.Join(t.TempDir(), "backup"), filepath.Join(t.TempDir(), "passphrase")
-	s.check(os.WriteFile(phrase, []byte("correct horse\n"), 0o600))
+	harness.Must(s.T, os.WriteFile(phrase, []byte("correct horse\n"), 0o600))
 	s.at.Ctl("backup", "create", "-o", file, "--passphrase-file", phrase)
 
 	t.Log("the leader is lost")
-	leader := s.awaitQuorum(s.at, managers...)
-	s.killWarren(leader)
+	leader := s.at.AwaitQuorum(managers...)
+	leader.KillWarren()
 	managers = without(managers, leader)
 	s.at = managers[0]
 	s.awaitWeb(s.moveTag("third"), "UpToDate")
 
 	t.Log("the backup is restored, while the controller keeps running")
-	s.killWarren(managers...)
-	if out, err := m1.Warren("recover", "--from", file, "--passphrase-file", phrase, "--force").CombinedOutput(); err != nil {
-		t.Fatalf("recover: %v %s", err, out)
+	for _, x := range managers {
+		x.KillWarren()
 	}
+	m1.Warren("recover", "--from", file, "--passphrase-file", phrase, "--force").Must()
 	m1.Start("run")
 	s.at = m1
 	s.at.AwaitNodes(v1.NodeReady, "m1")
@@ -93,10 +91,10 @@ func TestImageWatch(t *testing.T) {
 
 	t.Log("the object is deleted while its controller is down")
 	s.at.Ctl("delete", "service/imagewatch")
-	s.Await("the controller has stopped", func() bool { return len(s.tasksOf("imagewatch")) == 0 })
+	s.Await("the controller has stopped", func() bool { return len(s.at.Tasks("imagewatch")) == 0 })
 	s.at.Ctl("delete", "imagewatch/web")
 	s.Await("nothing is left", func() bool {
-		api := s.at.dial()
+		api := s.at.Store()
 		defer api.Close()
 		all, _, err := api.List(t.Context())
 		return err == nil && !slices.ContainsFunc(all, func(o meta.Object) bool {
@@ -110,23 +108,21 @@ var webWatch = meta.CustomKey("ImageWatch", "web")
 
 // watchedSite is a cluster with a registry that has the controller's image.
 type watchedSite struct {
-	*cluster
-	at       *machine // the manager to ask
-	registry string   // its address for the cluster
-	pushTo   string   // and for the test
+	*harness.Cluster
+	at       *harness.Node // the manager to ask
+	registry string        // its address for the cluster
+	pushTo   string        // and for the test
 	polls    atomic.Int64
 }
 
 func newWatchedSite(t *testing.T) *watchedSite {
-	s := &watchedSite{cluster: newCluster(t)}
+	s := &watchedSite{Cluster: harness.New(t)}
 	content := registry.New(registry.Logger(log.New(io.Discard, "", 0)))
 	local := httptest.NewServer(content)
 	t.Cleanup(local.Close)
-	host, err := s.Network.AddHost("registry")
-	s.check(err)
+	host := s.AddOutsider("registry")
 	s.registry, s.pushTo = host.Address.Addr().String()+":5000", local.Listener.Addr().String()
-	var l net.Listener
-	s.check(host.Do(func() (err error) { l, err = net.Listen("tcp4", s.registry); return err }))
+	l := host.Listen(s.registry)
 	server := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodHead && r.URL.Path == "/v2/web/manifests/stable" {
 			s.polls.Add(1)
@@ -138,39 +134,32 @@ func newWatchedSite(t *testing.T) *watchedSite {
 
 	dir := t.TempDir()
 	artifacts.GoInExample(t, "imagewatch", "build", "-ldflags=-s", "-o", filepath.Join(dir, "imagewatch"))
-	s.check(os.Chmod(filepath.Join(dir, "imagewatch"), 0o755))
+	harness.Must(s.T, os.Chmod(filepath.Join(dir, "imagewatch"), 0o755))
 	var layer bytes.Buffer
 	archive := tar.NewWriter(&layer)
-	s.check(archive.AddFS(os.DirFS(dir)))
-	s.check(archive.Close())
+	harness.Must(s.T, archive.AddFS(os.DirFS(dir)))
+	harness.Must(s.T, archive.Close())
 	image, err := mutate.AppendLayers(artifacts.HelloImage(t), static.NewLayer(layer.Bytes(), types.OCIUncompressedLayer))
-	s.check(err)
+	harness.Must(s.T, err)
 	s.push("imagewatch:1", image, ggcr.Config{Entrypoint: []string{"/imagewatch"}, User: "65532"})
 	return s
 }
 
-func (s *watchedSite) check(err error) {
-	s.T.Helper()
-	if err != nil {
-		s.T.Fatal(err)
-	}
-}
-
 func (s *watchedSite) push(tag string, image ggcr.Image, config ggcr.Config) (digest string) {
 	image, err := mutate.Config(image, config)
-	s.check(err)
+	harness.Must(s.T, err)
 	ref, err := name.NewTag(s.pushTo + "/" + tag)
-	s.check(err)
-	s.check(remote.Write(ref, image))
+	harness.Must(s.T, err)
+	harness.Must(s.T, remote.Write(ref, image))
 	hash, err := image.Digest()
-	s.check(err)
+	harness.Must(s.T, err)
 	return hash.String()
 }
 
 func (s *watchedSite) moveTag(version string) (digest string) {
 	image := artifacts.HelloImage(s.T)
 	file, err := image.ConfigFile()
-	s.check(err)
+	harness.Must(s.T, err)
 	file.Config.Labels = map[string]string{"version": version}
 	return s.push("web:stable", image, file.Config)
 }
@@ -178,21 +167,17 @@ func (s *watchedSite) moveTag(version string) (digest string) {
 // manifest returns a file of the example, with the images of the test's registry.
 func (s *watchedSite) manifest(file string) string {
 	text, err := os.ReadFile("../../hack/examples/imagewatch/" + file)
-	s.check(err)
+	harness.Must(s.T, err)
 	return strings.NewReplacer("example.com", s.registry, "nginx", s.registry+"/web", "10m", "1s\n  insecure: true").
 		Replace(string(text))
 }
 
 func (s *watchedSite) watch() (*v1.CustomResource, error) {
-	api := s.at.dial()
+	api := s.at.Store()
 	defer api.Close()
 	o, err := api.Get(s.T.Context(), webWatch)
 	watch, _ := o.(*v1.CustomResource)
 	return watch, err
-}
-
-func (s *watchedSite) tasksOf(service string) []v1.Task {
-	return slices.DeleteFunc(harness.Items[v1.Task](s.at, "tasks"), func(t v1.Task) bool { return t.Spec.Service != service })
 }
 
 // awaitWeb waits until only one image runs, and the condition of the ImageWatch has a reason.
@@ -200,7 +185,7 @@ func (s *watchedSite) awaitWeb(digest, reason string) {
 	s.T.Helper()
 	var last meta.Condition
 	s.Await("web runs "+digest+" and is "+reason, func() bool {
-		tasks := s.tasksOf("web")
+		tasks := s.at.Tasks("web")
 		watch, err := s.watch()
 		if err != nil {
 			return false
@@ -218,7 +203,7 @@ func (s *watchedSite) checkWritesNothing() {
 	s.T.Helper()
 	written := func() (int64, string) {
 		watch, err := s.watch()
-		s.check(err)
+		harness.Must(s.T, err)
 		return watch.Metadata.Revision, s.at.Ctl("get", "service/web", "-o", "jsonpath={.metadata.generation}")
 	}
 	revision, generation := written()
@@ -232,14 +217,14 @@ func (s *watchedSite) checkWritesNothing() {
 // addOwnedService gives the ImageWatch something to leave behind, since the example creates nothing.
 func (s *watchedSite) addOwnedService() {
 	watch, err := s.watch()
-	s.check(err)
+	harness.Must(s.T, err)
 	service := meta.New[v1.Service]("owned")
 	service.Metadata.Owner, service.Spec.Image = meta.OwnerOf(watch), s.registry+"/web:stable"
-	api := s.at.dial()
+	api := s.at.Store()
 	defer api.Close()
 	_, err = api.Commit(store.WithController(s.T.Context(), "imagewatch"), store.CreateOp(service))
-	s.check(err)
+	harness.Must(s.T, err)
 	s.Await("the owned service runs", func() bool {
-		return slices.ContainsFunc(s.tasksOf("owned"), func(t v1.Task) bool { return t.Status.Ready })
+		return slices.ContainsFunc(s.at.Tasks("owned"), func(t v1.Task) bool { return t.Status.Ready })
 	})
 }

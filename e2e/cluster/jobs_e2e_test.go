@@ -35,8 +35,8 @@ spec: {stringData: {password: swordfish}}
 // TestJobs runs jobs on a worker, and reads their results after it was switched off.
 func TestJobs(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, w := c.machine("m"), c.machine("w")
+	c := harness.New(t)
+	m, w := c.Add("m"), c.Add("w")
 	m.Start("run", "--node-name", "m", "--listen", "0.0.0.0:7070")
 	m.AwaitNodes(v1.NodeReady, "m")
 	w.Join(m)
@@ -47,15 +47,15 @@ func TestJobs(t *testing.T) {
 	m.Ctl("wait", "service/reach", "--for", "condition=Available")
 	want := func(code int, stdin, args string, texts ...string) string {
 		t.Helper()
-		out, errs, err := m.Run(stdin, m.Binary("warrenctl"), strings.Fields(args)...)
+		r := m.Feed(stdin, strings.Fields(args)...)
 		got := 0
-		if exit := new(exec.ExitError); errors.As(err, &exit) {
+		if exit := new(exec.ExitError); errors.As(r.Err, &exit) {
 			got = exit.ExitCode()
 		}
-		if got != code || slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(out+errs, text) }) {
-			t.Fatalf("warrenctl %s: exit code %d, want %d and %q\n%s%s", args, got, code, texts, out, errs)
+		if got != code || slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(r.Text(), text) }) {
+			t.Fatalf("warrenctl %s: exit code %d, want %d and %q\n%s%s", args, got, code, texts, r.Out, r.Stderr)
 		}
-		return out
+		return r.Out
 	}
 
 	good := jobOn("w", "reach", `networks: [back], args: [-connect, "reach:8080", -lines, "1", -exit, "0"], completions: 3, parallelism: 2, backoffLimit: 0`) +
@@ -86,23 +86,20 @@ func TestJobs(t *testing.T) {
 	m.Apply(jobOn("w", "late", `args: [-lines, "1"], activeDeadlineSeconds: 1`))
 	want(3, "", "wait job/late --for condition=Complete", "did not finish within 1s")
 	want(0, "", "logs job/late", "line 1")
-	if _, body := m.Get("/metrics"); !strings.Contains(body, `warren_job_failed{job_name="late",reason="DeadlineExceeded"} 1`) {
+	if body := m.Get("/metrics").Body; !strings.Contains(body, `warren_job_failed{job_name="late",reason="DeadlineExceeded"} 1`) {
 		t.Error("the metrics do not name the failed job")
 	}
 	m.Await("only the running task has a link", func() bool {
-		out, _, _ := w.Run("", "ip", "-o", "link", "show", "type", "veth")
+		out := w.Run("", "ip", "-o", "link", "show", "type", "veth").Out
 		return strings.Count(out, " master ") == 1
 	})
 
-	if err := w.Reboot(); err != nil {
-		t.Fatal(err)
-	}
+	w.CutPower()
 	w.Start("run")
 	want(3, "", "wait job/cut --for condition=Complete", "cut.1 lost")
 	want(0, good, "apply -f - --wait", "job/reach unchanged")
 	m.Await("the worker serves the logs again", func() bool {
-		out, _, _ := m.Try("logs", "job/reach")
-		return strings.Count(out, "line 1") == 3
+		return strings.Count(m.Try("logs", "job/reach").Out, "line 1") == 3
 	})
 	for _, task := range harness.Items[v1.Task](m, "tasks") {
 		if task.Spec.Job != "" && (!task.Status.Phase.Terminal() || task.Status.Restarts > 0) {

@@ -3,7 +3,6 @@
 package cluster
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"net"
@@ -12,23 +11,21 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/e2e/testbed"
 )
 
 // TestRefusedJoins checks that every refused join says what to do, and leaves nothing on the machine or at the manager.
 func TestRefusedJoins(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, w, other := c.machine("m"), c.machine("w"), c.machine("o")
+	c := harness.New(t)
+	m, w, other := c.Add("m"), c.Add("w"), c.Add("o")
 	m.StartManager()
 	other.StartManager()
 	m.AwaitNodes(v1.NodeReady, "m")
 	other.AwaitNodes(v1.NodeReady, "o")
-	token := func(at *machine, flags ...string) string {
+	token := func(at *harness.Node, flags ...string) string {
 		return strings.TrimSpace(at.Ctl(append([]string{"token", "create", "--role", "worker"}, flags...)...))
 	}
 	revoked := token(m)
@@ -46,7 +43,7 @@ func TestRefusedJoins(t *testing.T) {
 		"taken":             {m.APIAddress(), good, "m", `the node name "m" is taken`, "--node-name"},
 		"a bad name":        {m.APIAddress(), good, "-", "--node-name", ""},
 	} {
-		errs := w.refusedJoin(x.address, x.token, x.name)
+		errs := refusedJoin(w, x.address, x.token, x.name)
 		if !strings.Contains(errs, x.says) || !strings.Contains(errs, x.next) || x.next != "" && !strings.Contains(errs, "\ntry: ") {
 			t.Errorf("%s: %s", what, errs)
 		}
@@ -54,55 +51,53 @@ func TestRefusedJoins(t *testing.T) {
 			t.Errorf("%s: left in %s: %v", what, w.DataDir, left)
 		}
 	}
-	if names := m.nodeNames(); !slices.Equal(names, []string{"m"}) {
+	if names := nodeNames(m); !slices.Equal(names, []string{"m"}) {
 		t.Errorf("nodes after refused joins: %v", names)
 	}
 	if out := m.Ctl("token", "list"); !strings.Contains(out, "0/2") {
 		t.Errorf("a refused join used up a token:\n%s", out)
 	}
-	w.testUsedToken(m)
+	testUsedToken(w, m)
 }
 
 // testUsedToken checks that a used token admits no other machine, and that the machine does not become another node.
-func (w *machine) testUsedToken(m *machine) {
+func testUsedToken(w, m *harness.Node) {
 	t := w.T
 	once := strings.TrimSpace(m.Ctl("token", "create", "--role", "worker"))
 	w.Start("join", m.APIAddress(), "--token", once, "--node-name", "w")
 	m.AwaitNodes(v1.NodeReady, "w")
-	if errs := w.refusedJoin(m.APIAddress(), once, "x"); !strings.Contains(errs, "there is already a node in") || !strings.Contains(errs, "try: warren run") {
+	if errs := refusedJoin(w, m.APIAddress(), once, "x"); !strings.Contains(errs, "there is already a node in") || !strings.Contains(errs, "try: warren run") {
 		t.Errorf("joining twice: %s", errs)
 	}
-	second := w.c.machine("s")
-	if errs := second.refusedJoin(m.APIAddress(), once, "s"); !strings.Contains(errs, "has already been used") {
+	second := w.Cluster.Add("s")
+	if errs := refusedJoin(second, m.APIAddress(), once, "s"); !strings.Contains(errs, "has already been used") {
 		t.Errorf("a token used twice: %s", errs)
 	}
 	if out := m.Ctl("token", "list"); !strings.Contains(out, "Used") {
 		t.Errorf("tokens:\n%s", out)
 	}
-	if err := w.Kill(testbed.Warren); err != nil {
-		t.Fatal(err)
-	}
-	w.testInterruptedJoin(m, once)
-	if got := m.nodeNames(); !slices.Equal(got, []string{"m", "w"}) {
+	w.KillWarren()
+	testInterruptedJoin(w, m, once)
+	if got := nodeNames(m); !slices.Equal(got, []string{"m", "w"}) {
 		t.Errorf("nodes: %v", got)
 	}
 }
 
 // testInterruptedJoin kills a join after the manager has admitted the machine and before that was saved. The same command completes it.
-func (w *machine) testInterruptedJoin(m *machine, token string) {
+func testInterruptedJoin(w, m *harness.Node, token string) {
 	t := w.T
-	key, err := os.ReadFile(w.keyFile("node.key"))
+	key, err := os.ReadFile(keyFile(w, "node.key"))
 	if err == nil {
 		err = w.Reboot()
 	}
-	if err := errors.Join(err, os.RemoveAll(w.DataDir), os.MkdirAll(filepath.Dir(w.keyFile("node.key")), 0o700), os.WriteFile(w.keyFile("node.key"), key, 0o600)); err != nil {
+	if err := errors.Join(err, os.RemoveAll(w.DataDir), os.MkdirAll(filepath.Dir(keyFile(w, "node.key")), 0o700), os.WriteFile(keyFile(w, "node.key"), key, 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	w.Start("join", m.APIAddress(), "--token", token, "--node-name", "w")
 	w.Await("the machine is in", func() bool { return strings.Count(w.Log(), "msg=joined") == 2 })
 }
 
-func (m *machine) nodeNames() (names []string) {
+func nodeNames(m *harness.Node) (names []string) {
 	for _, n := range harness.Items[v1.Node](m, "nodes") {
 		names = append(names, n.Metadata.Name)
 	}
@@ -112,45 +107,30 @@ func (m *machine) nodeNames() (names []string) {
 // TestJoinOnly joins without running the node, as an installer does before it starts the service.
 func TestJoinOnly(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, w := c.machine("m"), c.machine("w")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
+	c := harness.New(t)
+	m, w := c.Add("m"), c.Add("w")
+	m.StartCluster()
 	token := strings.TrimSpace(m.Ctl("token", "create", "--role", "worker"))
-	out, errs, err := w.Run("", w.Binary("warren"), "join", m.APIAddress(), "--token", token, "--node-name", "w", "--no-run")
-	if err != nil || !strings.Contains(out, "joined") {
-		t.Fatalf("%v\n%s%s", err, out, errs)
+	r := w.Warren("join", m.APIAddress(), "--token", token, "--node-name", "w", "--no-run")
+	if !r.OK() || !strings.Contains(r.Out, "joined") {
+		t.Fatalf("%v", r)
 	}
 	w.Start("run")
 	m.AwaitNodes(v1.NodeReady, "m", "w")
 }
 
-// refusedJoin runs a join that fails and returns its output.
-func (m *machine) refusedJoin(address, token, name string) string {
+// refusedJoin runs a join that must fail, and returns its errors.
+func refusedJoin(m *harness.Node, address, token, name string) string {
 	m.T.Helper()
-	cmd := m.Warren("join", address, "--token", token, "--node-name", name)
-	var errs bytes.Buffer
-	cmd.Stderr = &errs
-	ended := make(chan error, 1)
-	if err := cmd.Start(); err != nil {
-		m.T.Fatal(err)
+	r := m.Warren("join", address, "--token", token, "--node-name", name)
+	if r.Code <= 0 {
+		m.T.Errorf("the join is not refused: %v", r)
 	}
-	go func() { ended <- cmd.Wait() }()
-	select {
-	case err := <-ended:
-		if err == nil {
-			m.T.Errorf("the join succeeds: %s", errs.String())
-		}
-	case <-time.After(harness.Timeout):
-		_ = cmd.Process.Kill()
-		<-ended
-		m.T.Errorf("the join does not end: %s", errs.String())
-	}
-	return errs.String()
+	return r.Stderr
 }
 
 // listenSilently listens on the host and sends no sensible answer.
-func listenSilently(t *testing.T, m *machine) string {
+func listenSilently(t *testing.T, m *harness.Node) string {
 	t.Helper()
 	var l net.Listener
 	err := m.Do(func() (err error) {

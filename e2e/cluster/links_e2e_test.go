@@ -11,15 +11,15 @@ import (
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 )
 
 // TestOnlyManagerMoves gives the only manager new addresses: while its worker runs, while that is off, and together with it.
 func TestOnlyManagerMoves(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, w := c.machine("m"), c.machine("w")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
+	c := harness.New(t)
+	m, w := c.Add("m"), c.Add("w")
+	m.StartCluster()
 	w.Join(m)
 	found := func(when string) {
 		t.Helper()
@@ -30,8 +30,7 @@ func TestOnlyManagerMoves(t *testing.T) {
 		})
 		m.AwaitNodes(v1.NodeReady, "m", "w")
 		c.Await(when+", the manager calls the worker, which reaches it through the mesh", func() bool {
-			out, _, _ := m.Try("describe", "node/w")
-			return strings.Contains(out, m.Address.Addr().String()+":7072")
+			return strings.Contains(m.Try("describe", "node/w").Out, m.Address.Addr().String()+":7072")
 		})
 	}
 	do := func(steps ...func() error) {
@@ -60,35 +59,28 @@ func TestThroughProxy(t *testing.T) {
 		}
 		t.Skip(err)
 	}
-	c := newCluster(t)
-	m, gate, w, near := c.machine("m"), c.machine("gate"), c.machine("w"), c.machine("near")
+	c := harness.New(t)
+	m, gate, w, near := c.Add("m"), c.Add("gate"), c.Add("w"), c.Add("near")
 	config := filepath.Join(t.TempDir(), "tinyproxy.conf")
 	if err := os.WriteFile(config, []byte("Port 3128\nTimeout 600\nConnectPort 7070\nBasicAuth anna pa55word\nLogLevel Critical\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	proxy := gate.Program("tinyproxy", "-d", "-c", config)
-	if err := proxy.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = proxy.Process.Kill(); _ = proxy.Wait() })
+	harness.Begin(t, gate.Program("tinyproxy", "-d", "-c", config))
 	at := gate.Address.Addr().String()
 	closed := "add table ip closed; add chain ip closed in { type filter hook input priority 0; }; add rule ip closed in iifname eth0 ip saddr != " + at + " drop; " +
 		"add chain ip closed out { type filter hook output priority 0; }; add rule ip closed out oifname eth0 ip daddr != " + at + " drop"
-	if out, err := w.Program("nft", closed).CombinedOutput(); err != nil {
-		t.Fatalf("%v %s", err, out)
-	}
+	w.Run("", "nft", closed).Must()
 	through := func(password string) []string {
 		return []string{"HTTPS_PROXY=http://anna:" + password + "@" + at + ":3128", "NO_PROXY=", "no_proxy="}
 	}
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
+	m.StartCluster()
 
 	w.Env, near.Env = through("pa55wrong"), through("pa55wrong")
 	near.Join(m)
 	token := strings.TrimSpace(m.Ctl("token", "create", "--role", "worker"))
-	out, err := w.Warren("join", m.APIAddress(), "--token", token, "--node-name", "w").CombinedOutput()
-	if err == nil || !strings.Contains(string(out), "check USER:PASSWORD@ in HTTPS_PROXY") || strings.Contains(string(out), "pa55") {
-		t.Errorf("join with a wrong password: %v\n%s", err, out)
+	r := w.Warren("join", m.APIAddress(), "--token", token, "--node-name", "w")
+	if r.OK() || !strings.Contains(r.Text(), "check USER:PASSWORD@ in HTTPS_PROXY") || strings.Contains(r.Text(), "pa55") {
+		t.Errorf("join with a wrong password: %v", r)
 	}
 	w.Env = through("pa55word")
 	w.Join(m)
@@ -99,10 +91,10 @@ func TestThroughProxy(t *testing.T) {
 	m.Ctl("create", "volume", "db")
 	m.Ctl("volume", "move", "db", "--to", "w")
 	m.Apply(rows)
-	m.awaitTasks(1, "w")
+	m.AwaitTasks(1, "w")
 	for _, to := range []string{"m", "w"} {
 		m.Ctl("volume", "move", "db", "--to", to)
-		m.awaitTasks(1, to)
+		m.AwaitTasks(1, to)
 	}
 	context := []string{"--config", filepath.Join(t.TempDir(), "config.yaml"), "--context", "far"}
 	w.Ctl(append(context, "login", m.APIAddress(), "--token", strings.TrimSpace(m.Ctl("token", "create", "--user", "anna", "--role", "viewer")))...)

@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/rsyslog"
 )
 
@@ -53,25 +53,21 @@ spec: {image: "warren.io/hello:1", args: [-lines, "5000", -width, "1000", -exit,
 // TestLogsLeaveTheSite ships from a worker to rsyslog and by OTLP, through an outage, a flood and a kill -9.
 func TestLogsLeaveTheSite(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, a, office := c.machine("m"), c.machine("a"), c.machine("office")
+	c := harness.New(t)
+	m, a, office := c.Add("m"), c.Add("a"), c.Add("office")
 	syslog := rsyslog.New(t, office.Host.Command, `module(load="imtcp") input(type="imtcp" port="514")`)
 	exports := serveOTLP(t, office)
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	a.Join(m)
-	m.AwaitNodes(v1.NodeReady, "a")
+	m.StartCluster(a)
 	m.ImportImage(m)
 	m.Ctl("node", "cordon", "m")
-	shows := backedUpSite{cluster: c, m: m}.awaitOutput
 
 	m.Apply(fmt.Sprintf(logTargets, office.Address.Addr()) + "---\n" + talkers)
 	m.Ctl("wait", "job/flood", "--for", "condition=Complete")
 	m.Ctl("delete", "job/flood")
-	shows(`node a: cannot send, so lines wait: .*connection refused`, "why", "logtarget/office")
+	m.AwaitOutput(`node a: cannot send, so lines wait: .*connection refused`, "why", "logtarget/office")
 	syslog.Start()
-	shows(`node a.* job/flood uses the most; .* dropped for the budget`, "describe", "logtarget/office")
-	shows(`collector +Shipping +2/2 +[1-9]`, "get", "logtargets")
+	m.AwaitOutput(`node a.* job/flood uses the most; .* dropped for the budget`, "describe", "logtarget/office")
+	m.AwaitOutput(`collector +Shipping +2/2 +[1-9]`, "get", "logtargets")
 
 	// received returns up to which number all lines of a container have arrived.
 	received := func(container string) (last int) {
@@ -84,7 +80,7 @@ func TestLogsLeaveTheSite(t *testing.T) {
 		return last
 	}
 	c.Await("each line of the job has arrived or is counted", func() bool {
-		_, page := a.Get("/metrics")
+		page := a.Get("/metrics").Body
 		dropped := 5000 - received(`flood\|flood[^|]*`)
 		return strings.Contains(page, fmt.Sprintf("{outcome=\"over_budget\",target=\"office\"} %d\n", dropped))
 	})
@@ -104,7 +100,7 @@ func TestLogsLeaveTheSite(t *testing.T) {
 }
 
 // serveOTLP counts the requests that have the token and lines of the till.
-func serveOTLP(t *testing.T, on *machine) *atomic.Int64 {
+func serveOTLP(t *testing.T, on *harness.Node) *atomic.Int64 {
 	var count atomic.Int64
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		unzipped, err := gzip.NewReader(r.Body)

@@ -35,42 +35,38 @@ spec: {image: "warren.io/hello:1", replicas: 3, nodeLoss: {action: Keep}}
 // back.
 func TestLoss(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, a, b := c.machine("m"), c.machine("a"), c.machine("b")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	a.Join(m)
-	b.Join(m)
-	m.AwaitNodes(v1.NodeReady, "a", "b")
-	c.importFirst(m, b)
-	c.testImages(m, a, b)
-	m.setLiveness("500ms", "5s", "7s") // a busy machine must not lose the others
+	c := harness.New(t)
+	m, a, b := c.Add("m"), c.Add("a"), c.Add("b")
+	m.StartCluster(a, b)
+	importFirst(c, m, b)
+	testImages(c, m, a, b)
+	setLiveness(m, "500ms", "5s", "7s") // a busy machine must not lose the others
 	m.Apply(losing)
-	m.awaitTasks(9, "m", "a", "b")
+	m.AwaitTasks(9, "m", "a", "b")
 
-	c.lose("is cut off", m, b, b.Cut, b.Heal)
-	c.lose("is not heard", m, b, b.DropOutgoing, b.Heal)
-	c.lose("does not hear", m, b, b.DropIncoming, b.Heal)
-	c.lose("is killed", m, b, func() error { return b.Kill(testbed.Warren) }, func() error { b.Start("run"); return nil })
-	c.lose("stands still", m, b, func() error { return b.Pause(testbed.Warren) }, func() error { return b.Resume() })
-	c.lose("has no power", m, b, b.Reboot, func() error { b.Start("run"); return nil })
-	c.testNodeRemoved(m, b)
+	lose(c, "is cut off", m, b, b.Cut, b.Heal)
+	lose(c, "is not heard", m, b, b.DropOutgoing, b.Heal)
+	lose(c, "does not hear", m, b, b.DropIncoming, b.Heal)
+	lose(c, "is killed", m, b, func() error { return b.Kill(testbed.Warren) }, func() error { b.Start("run"); return nil })
+	lose(c, "stands still", m, b, func() error { return b.Pause(testbed.Warren) }, func() error { return b.Resume() })
+	lose(c, "has no power", m, b, b.Reboot, func() error { b.Start("run"); return nil })
+	testNodeRemoved(c, m, b)
 }
 
 // importFirst imports the image to one node only. Without a registry the first task of a service starts there.
-func (c *cluster) importFirst(m, at *machine) {
+func importFirst(c *harness.Cluster, m, at *harness.Node) {
 	c.T.Helper()
 	at.ImportImage(m)
 	m.Ctl("wait", "node/"+at.Name, "--for", "jsonpath={.status.images[1]}=warren.io/hello:1")
 	m.Apply(strings.Replace(web, "replicas: 3", "replicas: 1", 1))
-	if first := m.awaitTasks(1, at.Name)[0]; len(v1.TriedNodes(&first)) > 0 {
+	if first := m.AwaitTasks(1, at.Name)[0]; len(v1.TriedNodes(&first)) > 0 {
 		c.T.Errorf("%s was tried before %s, which has the image", v1.TriedNodes(&first), at.Name)
 	}
 	m.Ctl("delete", "service/web", "--wait")
 }
 
 // setLiveness changes the liveness times.
-func (m *machine) setLiveness(heartbeat, suspect, down string) {
+func setLiveness(m *harness.Node, heartbeat, suspect, down string) {
 	m.T.Helper()
 	var spec []string
 	for line := range strings.Lines(m.Ctl("get", "cluster", "warren", "-o", "yaml")) {
@@ -84,26 +80,21 @@ func (m *machine) setLiveness(heartbeat, suspect, down string) {
 }
 
 // bePatient has managers wait so long for a silent node that its restart on a busy machine never counts as a loss.
-func (m *machine) bePatient() { m.T.Helper(); m.setLiveness("3s", "6s", "5m") }
-
-// tasksOf returns the tasks of a service.
-func tasksOf(tasks []v1.Task, service string) []v1.Task {
-	return slices.DeleteFunc(slices.Clone(tasks), func(t v1.Task) bool { return t.Spec.Service != service })
-}
+func bePatient(m *harness.Node) { m.T.Helper(); setLiveness(m, "3s", "6s", "5m") }
 
 // rebalance gives each node one task of each service again; tasks that are kept have never moved.
-func (c *cluster) rebalance(m *machine) []v1.Task {
+func rebalance(c *harness.Cluster, m *harness.Node) []v1.Task {
 	c.T.Helper()
-	kept := tasksOf(m.readyTasks(), "keep")
+	kept := harness.TasksOf(m.ReadyTasks(), "keep")
 	m.Apply(strings.Replace(losing, "replicas: 3", "replicas: 0", 2))
 	c.Await("only what is kept runs", func() bool { return len(harness.Items[v1.Task](m, "tasks")) == 3 })
 	m.Apply(losing)
-	all := m.awaitTasks(9, "m", "a", "b")
-	c.checkUntouched("others are scaled", kept, all)
+	all := m.AwaitTasks(9, "m", "a", "b")
+	c.CheckUntouched("others are scaled", kept, all)
 	for _, s := range []string{"now", "later", "keep"} {
 		for _, n := range []string{"m", "a", "b"} {
-			if len(tasksOn(tasksOf(all, s), n)) != 1 {
-				c.T.Fatalf("%s has %d tasks on %s", s, len(tasksOn(tasksOf(all, s), n)), n)
+			if len(harness.TasksOn(harness.TasksOf(all, s), n)) != 1 {
+				c.T.Fatalf("%s has %d tasks on %s", s, len(harness.TasksOn(harness.TasksOf(all, s), n)), n)
 			}
 		}
 	}
@@ -111,9 +102,9 @@ func (c *cluster) rebalance(m *machine) []v1.Task {
 }
 
 // lose takes a worker away until its tasks are replaced, and brings it back.
-func (c *cluster) lose(how string, m, b *machine, fault, undo func() error) {
+func lose(c *harness.Cluster, how string, m, b *harness.Node, fault, undo func() error) {
 	c.T.Helper()
-	before := c.rebalance(m)
+	before := rebalance(c, m)
 	began := time.Now()
 	if err := fault(); err != nil {
 		c.T.Fatal(err)
@@ -121,19 +112,19 @@ func (c *cluster) lose(how string, m, b *machine, fault, undo func() error) {
 	m.AwaitNodes(v1.NodeDown, b.Name)
 	down := time.Since(began)
 	elsewhere := func(s string) bool {
-		return len(tasksOf(m.readyTasks(), s))-len(tasksOn(tasksOf(m.readyTasks(), s), b.Name)) == 3
+		return len(harness.TasksOf(m.ReadyTasks(), s))-len(harness.TasksOn(harness.TasksOf(m.ReadyTasks(), s), b.Name)) == 3
 	}
 	c.Await("the task that does not wait runs elsewhere", func() bool { return elsewhere("now") })
 	now := time.Since(began)
 	c.Await("the task that waits for a while runs elsewhere", func() bool { return elsewhere("later") })
 	later := time.Since(began)
-	replaced := m.readyTasks()
-	if waited := newest(tasksOf(replaced, "later")).Sub(m.downSince(b.Name)); waited < 2*time.Second {
+	replaced := m.ReadyTasks()
+	if waited := newest(harness.TasksOf(replaced, "later")).Sub(m.NodeStatus(b.Name).Conditions.Find(v1.ConditionReady).TransitionTime); waited < 2*time.Second {
 		c.T.Errorf("b %s: a task with 3 s of patience was replaced %s after its node was down", how, waited)
 	}
-	if kept := tasksOn(harness.Items[v1.Task](m, "tasks"), b.Name); len(tasksOf(kept, "keep")) != 1 {
+	if kept := harness.TasksOn(harness.Items[v1.Task](m, "tasks"), b.Name); len(harness.TasksOf(kept, "keep")) != 1 {
 		c.T.Errorf("b %s: the task that is kept there is not: %v", how, kept)
-	} else if out := m.Ctl("get", "task", tasksOf(kept, "keep")[0].Metadata.Name); !strings.Contains(out, "Unknown") {
+	} else if out := m.Ctl("get", "task", harness.TasksOf(kept, "keep")[0].Metadata.Name); !strings.Contains(out, "Unknown") {
 		c.T.Errorf("b %s: of the task that is kept there it is said:\n%s", how, out)
 	}
 	began = time.Now()
@@ -141,24 +132,14 @@ func (c *cluster) lose(how string, m, b *machine, fault, undo func() error) {
 		c.T.Fatal(err)
 	}
 	m.AwaitNodes(v1.NodeReady, b.Name)
-	after := m.awaitTasks(9, "m", "a", "b")
-	c.checkUntouched("b "+how+": others", append(tasksOn(before, "m"), tasksOn(before, "a")...), after)
-	c.checkUntouched("b "+how+": replacements", append(tasksOn(replaced, "m"), tasksOn(replaced, "a")...), after)
-	if own := tasksOn(before, b.Name); how != "has no power" {
-		c.checkUntouched("b "+how+": what was kept", tasksOf(own, "keep"), after)
+	after := m.AwaitTasks(9, "m", "a", "b")
+	c.CheckUntouched("b "+how+": others", append(harness.TasksOn(before, "m"), harness.TasksOn(before, "a")...), after)
+	c.CheckUntouched("b "+how+": replacements", append(harness.TasksOn(replaced, "m"), harness.TasksOn(replaced, "a")...), after)
+	if own := harness.TasksOn(before, b.Name); how != "has no power" {
+		c.CheckUntouched("b "+how+": what was kept", harness.TasksOf(own, "keep"), after)
 	}
-	c.checkRunsOnce(how, after)
+	checkRunsOnce(c, how, after)
 	c.T.Logf("b %s: down after %s, replaced after %s and %s, settled %s after it was back", how, round(down), round(now), round(later), round(time.Since(began)))
-}
-
-// downSince returns when the state of a node has last changed.
-func (m *machine) downSince(node string) (at time.Time) {
-	for _, n := range harness.Items[v1.Node](m, "nodes") {
-		if n.Metadata.Name == node {
-			at = n.Status.Conditions.Find(v1.ConditionReady).TransitionTime
-		}
-	}
-	return at
 }
 
 // newest returns when the last of the tasks was created.
@@ -169,7 +150,7 @@ func newest(tasks []v1.Task) time.Time {
 func round(d time.Duration) time.Duration { return d.Round(10 * time.Millisecond) }
 
 // checkRunsOnce checks on the machines that each task runs where it should, and nothing else does.
-func (c *cluster) checkRunsOnce(how string, tasks []v1.Task) {
+func checkRunsOnce(c *harness.Cluster, how string, tasks []v1.Task) {
 	c.T.Helper()
 	var want []string
 	for _, t := range tasks {
@@ -179,7 +160,7 @@ func (c *cluster) checkRunsOnce(how string, tasks []v1.Task) {
 	var got []string
 	c.Await("b "+how+": the surplus is stopped", func() bool {
 		got = nil
-		for _, m := range c.machines {
+		for _, m := range c.Nodes {
 			all, err := m.Processes()
 			if err != nil {
 				c.T.Fatal(err)
@@ -196,16 +177,14 @@ func (c *cluster) checkRunsOnce(how string, tasks []v1.Task) {
 }
 
 // testNodeRemoved removes a dead node, which also replaces the tasks that waited for it.
-func (c *cluster) testNodeRemoved(m, b *machine) {
-	before := c.rebalance(m)
+func testNodeRemoved(c *harness.Cluster, m, b *harness.Node) {
+	before := rebalance(c, m)
 	if err := b.Kill(); err != nil {
 		c.T.Fatal(err)
 	}
 	m.AwaitNodes(v1.NodeDown, b.Name)
-	if _, errs, err := m.Try("node", "rm", b.Name); err != nil {
-		c.T.Fatalf("remove a node that is down: %s", errs)
-	}
-	after := m.awaitTasks(9, "m", "a")
-	c.checkUntouched("b is removed", append(tasksOn(before, "m"), tasksOn(before, "a")...), after)
-	c.checkRunsOnce("is removed", after)
+	m.Try("node", "rm", b.Name).Must()
+	after := m.AwaitTasks(9, "m", "a")
+	c.CheckUntouched("b is removed", append(harness.TasksOn(before, "m"), harness.TasksOn(before, "a")...), after)
+	checkRunsOnce(c, "is removed", after)
 }

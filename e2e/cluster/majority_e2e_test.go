@@ -12,7 +12,6 @@ import (
 	"fmt"
 	"io"
 	"log"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -50,8 +49,8 @@ const (
 
 // minority is a cluster of three managers, of which m1 reaches the user's laptop but not the other two.
 type minority struct {
-	*cluster
-	m1, m2, m3, laptop *machine
+	*harness.Cluster
+	m1, m2, m3, laptop *harness.Node
 	dir                string // with the files of the commands
 	token              string // for another login
 }
@@ -61,18 +60,18 @@ type minority struct {
 func TestMinorityReportsNoSuccess(t *testing.T) {
 	t.Parallel()
 	c := newMinority(t)
-	followers := map[string]*output{
-		"config/late":            c.begin(c.laptop, "get", "configs", "--watch", "-o", "name"),
-		"config/a condition met": c.begin(c.laptop, "wait", "config/a", "--for", "jsonpath={.spec.data.version}=2"),
+	followers := map[string]*harness.Process{
+		"config/late":            c.laptop.Begin("get", "configs", "--watch", "-o", "name"),
+		"config/a condition met": c.laptop.Begin("wait", "config/a", "--for", "jsonpath={.spec.data.version}=2"),
 	}
 	c.Await("the laptop watches", func() bool { return strings.Contains(followers["config/late"].String(), "config/a") })
-	local := c.begin(c.m1, "get", "configs", "--watch", "-o", "name")
+	local := c.m1.Begin("get", "configs", "--watch", "-o", "name")
 	awaitEnds := c.watchByAPI()
-	before := c.m1.readyTasks()
+	before := c.m1.ReadyTasks()
 
 	c.route("add")
-	c.Await("m1 knows that it is alone", func() bool { _, body := c.m1.Get("/readyz"); return strings.Contains(body, noQuorum) })
-	c.awaitQuorum(c.m2, c.m2, c.m3)
+	c.Await("m1 knows that it is alone", func() bool { return strings.Contains(c.m1.Get("/readyz").Body, noQuorum) })
+	c.m2.AwaitQuorum(c.m2, c.m3)
 	c.m2.Apply(fmt.Sprintf(shopConfig, "a", 2) + fmt.Sprintf(shopConfig, "late", 1))
 
 	var tries tries
@@ -92,7 +91,7 @@ func TestMinorityReportsNoSuccess(t *testing.T) {
 		c.Await("the laptop has moved on, and prints "+want, func() bool { return strings.Contains(out.String(), want) })
 	}
 	// The context names m1 first, for which one of the two objects looks unchanged.
-	c.must(c.run(c.laptop, "apply", "-f", "half.yaml"))
+	harness.Must(c.T, c.run(c.laptop, "apply", "-f", "half.yaml"))
 	if got := c.m2.Ctl("get", "config/a", "config/b", "-o", "jsonpath={.items[*].spec.data.version}"); strings.TrimSpace(got) != "1 2" {
 		t.Errorf("the versions of a and b are %q, want 1 and 2", got)
 	}
@@ -100,30 +99,29 @@ func TestMinorityReportsNoSuccess(t *testing.T) {
 	c.Await("the watch on m1 says why it is silent", func() bool { return strings.Contains(local.String(), noQuorum+"; waiting") })
 	c.route("del")
 	c.Await("the watch on m1 goes on", func() bool { return strings.Contains(local.String(), "config/late") })
-	c.checkUntouched("m1 was cut off", before, c.m1.awaitTasks(1, "m1"))
+	c.CheckUntouched("m1 was cut off", before, c.m1.AwaitTasks(1, "m1"))
 }
 
 func newMinority(t *testing.T) *minority {
-	c := &minority{cluster: newCluster(t), dir: t.TempDir()}
-	c.m1, c.m2, c.m3, c.laptop = c.machine("m1"), c.machine("m2"), c.machine("m3"), c.machine("laptop")
+	c := &minority{Cluster: harness.New(t), dir: t.TempDir()}
+	c.m1, c.m2, c.m3, c.laptop = c.Add("m1"), c.Add("m2"), c.Add("m3"), c.Add("laptop")
 	c.laptop.Env = []string{"WARREN_SERVER=", "WARREN_CONFIG=" + filepath.Join(c.dir, "contexts.yaml")}
 	c.m1.Env = []string{"EDITOR=true"}
-	c.m1.StartManager()
-	c.m1.AwaitNodes(v1.NodeReady, "m1")
+	c.m1.StartCluster()
 	c.m1.ImportImage(c.m1)
-	c.m2.JoinAsManager(c.m1)
-	c.m3.JoinAsManager(c.m1)
-	c.awaitQuorum(c.m1, c.m1, c.m2, c.m3)
+	c.m2.JoinAs("manager", c.m1)
+	c.m3.JoinAs("manager", c.m1)
+	c.m1.AwaitQuorum(c.m1, c.m2, c.m3)
 	c.m1.AwaitNodes(v1.NodeReady, "m1", "m2", "m3")
-	c.m1.bePatient()
+	bePatient(c.m1)
 
 	public, private, err := ed25519.GenerateKey(nil)
-	c.must(err)
+	harness.Must(c.T, err)
 	key, err := ssh.MarshalPrivateKey(private, "")
-	c.must(err)
+	harness.Must(c.T, err)
 	signer, err := ssh.NewPublicKey(public)
-	c.must(err)
-	c.must(os.Mkdir(filepath.Join(c.dir, "files"), 0o755))
+	harness.Must(c.T, err)
+	harness.Must(c.T, os.Mkdir(filepath.Join(c.dir, "files"), 0o755))
 	for name, content := range map[string]string{
 		"old.yaml":     shopWeb + fmt.Sprintf(shopConfig, "a", 1),
 		"half.yaml":    fmt.Sprintf(shopConfig, "a", 1) + fmt.Sprintf(shopConfig, "b", 2),
@@ -131,21 +129,21 @@ func newMinority(t *testing.T) *minority {
 		"key":          string(pem.EncodeToMemory(key)),
 		"passphrase":   "a long passphrase for a test\n",
 	} {
-		c.must(os.WriteFile(filepath.Join(c.dir, name), []byte(content), 0o600))
+		harness.Must(c.T, os.WriteFile(filepath.Join(c.dir, name), []byte(content), 0o600))
 	}
 	c.m1.Apply(fmt.Sprintf(shopConfig, "b", 1) + fmt.Sprintf(`{apiVersion: warren.io/v1, kind: Volume, metadata: {name: data}, spec: {node: m1}}
 ---
 {apiVersion: warren.io/v1, kind: Bundle, metadata: {name: site}, spec: {verify: [%q]}}`,
 		strings.TrimSpace(string(ssh.MarshalAuthorizedKey(signer)))))
-	c.must(c.run(c.m1, "apply", "-f", "old.yaml", "--set", "shop"))
-	c.must(c.run(c.m1, "bundle", "create", "-f", "files", "--key", "key", "-o", "site.bundle"))
+	harness.Must(c.T, c.run(c.m1, "apply", "-f", "old.yaml", "--set", "shop"))
+	harness.Must(c.T, c.run(c.m1, "bundle", "create", "-f", "files", "--key", "key", "-o", "site.bundle"))
 	c.m1.Ctl("node", "cordon", "m3")
 	newToken := func(user string) string {
 		return strings.TrimSpace(c.m1.Ctl("token", "create", "--role", "operator", "--user", user))
 	}
 	c.laptop.Ctl("login", c.m1.APIAddress(), "--token", newToken("anna"))
 	c.token = newToken("ben")
-	c.m1.awaitTasks(1, "m1")
+	c.m1.AwaitTasks(1, "m1")
 	c.m1.Ctl("volume", "snapshot", "data", "snapshot")
 	c.serveRegistry()
 	return c
@@ -155,79 +153,39 @@ func newMinority(t *testing.T) *minority {
 func (c *minority) serveRegistry() {
 	content := registry.New(registry.Logger(log.New(io.Discard, "", 0)))
 	pushAs(c.T, content, artifacts.HelloImage(c.T))
-	var l net.Listener
-	c.must(c.m1.Do(func() (err error) { l, err = net.Listen("tcp4", "127.0.0.1:5000"); return err }))
-	server := &http.Server{Handler: content, ReadHeaderTimeout: harness.Timeout}
-	go func() { _ = server.Serve(l) }()
-	c.T.Cleanup(func() { _ = server.Close() })
-}
-
-func (c *minority) must(err error) {
-	c.T.Helper()
-	if err != nil {
-		c.T.Fatal(err)
-	}
+	c.m1.Serve("127.0.0.1:5000", content)
 }
 
 // route adds or deletes the routes that part m1 from the other managers.
 func (c *minority) route(verb string) {
-	for _, other := range []*machine{c.m2, c.m3} {
-		if _, errs, err := c.m1.Run("", "ip", "route", verb, "blackhole", other.Address.Addr().String()); err != nil {
-			c.T.Fatal(err, errs)
-		}
+	for _, other := range []*harness.Node{c.m2, c.m3} {
+		c.m1.Run("", "ip", "route", verb, "blackhole", other.Address.Addr().String()).Must()
 	}
 }
 
-func (c *minority) command(on *machine, args ...string) *exec.Cmd {
+func (c *minority) command(on *harness.Node, args ...string) *exec.Cmd {
 	cmd := on.Program(on.Binary("warrenctl"), args...)
 	cmd.Dir = c.dir
 	return cmd
 }
 
 // run runs warrenctl. Its error has the output.
-func (c *minority) run(on *machine, args ...string) error {
+func (c *minority) run(on *harness.Node, args ...string) error {
 	if out, err := c.command(on, args...).CombinedOutput(); err != nil {
 		return fmt.Errorf("%w: %s", err, out)
 	}
 	return nil
 }
 
-// output is what a running command has printed so far.
-type output struct{ file string }
-
-func (o *output) String() string {
-	text, _ := os.ReadFile(o.file)
-	return string(text)
-}
-
-// begin runs warrenctl until the test ends.
-func (c *minority) begin(on *machine, args ...string) *output {
-	f, err := os.CreateTemp(c.dir, "output")
-	c.must(err)
-	defer f.Close()
-	cmd := c.command(on, args...)
-	cmd.Stdout, cmd.Stderr = f, f
-	c.must(cmd.Start())
-	out := &output{f.Name()}
-	c.T.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
-		if c.T.Failed() {
-			c.T.Logf("%s: warrenctl %s:\n%s", on.Name, strings.Join(args, " "), out)
-		}
-	})
-	return out
-}
-
 // watchByAPI opens a watch at m1 over gRPC and one over HTTP. Its result checks that both end with the reason.
 func (c *minority) watchByAPI() (awaitEnds func()) {
 	ctx, cancel := context.WithTimeout(c.T.Context(), 2*harness.Timeout)
-	s := c.m1.dial()
-	batches := s.Only(v1.ConfigKind.Name).Watch(ctx, c.m1.revision())
+	s := c.m1.Store()
+	batches := s.Only(v1.ConfigKind.Name).Watch(ctx, c.m1.Revision())
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://warren/v1/configs?watch=true", nil)
-	c.must(err)
+	harness.Must(c.T, err)
 	lines, err := c.m1.HTTP().Transport.RoundTrip(request) //nolint:bodyclose // the result closes it
-	c.must(err)
+	harness.Must(c.T, err)
 	return func() {
 		defer cancel()
 		defer s.Close()
@@ -289,7 +247,7 @@ func refused(err error) error {
 
 func (c *minority) tryVerbs(tries *tries) {
 	table, err := os.ReadFile("testdata/majority.txt")
-	c.must(err)
+	harness.Must(c.T, err)
 	values := strings.NewReplacer("$SERVER", c.m1.APIAddress(), "$TOKEN", c.token, "$HELLO", artifacts.HelloTar)
 	for line := range strings.Lines(string(table)) {
 		if args := strings.Fields(values.Replace(line)); len(args) > 0 && args[0] != "#" && args[0] != "except" {
@@ -306,8 +264,8 @@ func (c *minority) tryRoutes(tries *tries) {
 	var document struct {
 		Paths map[string]map[string]json.RawMessage `json:"paths"`
 	}
-	_, text := c.m1.Get("/v1/openapi.json")
-	c.must(json.Unmarshal([]byte(text), &document))
+	text := c.m1.Get("/v1/openapi.json").Body
+	harness.Must(c.T, json.Unmarshal([]byte(text), &document))
 	if document.Paths["/v1/apply"] == nil {
 		c.T.Fatalf("the OpenAPI document has no route to apply: %.200s", text)
 	}
@@ -320,7 +278,7 @@ func (c *minority) tryRoutes(tries *tries) {
 		kind, _, _ := strings.Cut(strings.TrimPrefix(path, "/v1/"), "/")
 		if found := harness.Items[json.RawMessage](c.m1, kind); len(found) > 0 {
 			var o struct{ Metadata struct{ Name string } }
-			c.must(json.Unmarshal(found[0], &o))
+			harness.Must(c.T, json.Unmarshal(found[0], &o))
 			name, stored = o.Metadata.Name, string(found[0])
 		}
 		url := parameter.ReplaceAllString(path, name)
@@ -356,7 +314,7 @@ func (c *minority) tryRoutes(tries *tries) {
 	// These are not in the document.
 	try(http.MethodPost, "/hooks/git/site", "application/json", `{}`)
 	manifest, err := artifacts.HelloImage(c.T).RawManifest()
-	c.must(err)
+	harness.Must(c.T, err)
 	try(http.MethodPut, "/v2/shop/manifests/1", "application/vnd.oci.image.manifest.v1+json", string(manifest))
 	try(http.MethodDelete, "/v2/shop/manifests/1", "", "")
 }
@@ -413,10 +371,10 @@ var otherCalls = map[string]string{
 
 // tryCalls calls the methods that write objects as a program does that does not ask for a majority.
 func (c *minority) tryCalls(tries *tries) {
-	s, ctx := c.m1.dial(), c.T.Context()
+	s, ctx := c.m1.Store(), c.T.Context()
 	c.T.Cleanup(func() { _ = s.Close() })
 	a, err := s.Get(ctx, meta.Key{Kind: v1.ConfigKind.Name, Name: "a"})
-	c.must(err)
+	harness.Must(c.T, err)
 	late := meta.Key{Kind: v1.ConfigKind.Name, Name: "late"}
 	for name, ops := range map[string][]store.Op{
 		"nothing":           nil,

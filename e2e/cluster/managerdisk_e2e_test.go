@@ -19,34 +19,21 @@ import (
 
 const stalledMessage = "the disk of manager m1 does not respond"
 
-func (c *cluster) succeed(err error) {
-	c.T.Helper()
-	if err != nil {
-		c.T.Fatal(err)
-	}
-}
-
 // managerOnDisk starts a manager with a disk of its own, and a worker that is connected to it.
-func (c *cluster) managerOnDisk() (m, w *machine, disk *testbed.Disk) {
-	m, w = c.machine("m1"), c.machine("w")
+func managerOnDisk(c *harness.Cluster) (m, w *harness.Node, disk *testbed.Disk) {
+	m, w = c.Add("m1"), c.Add("w")
 	disk, err := m.AddDisk()
-	c.succeed(err)
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m1")
-	w.Join(m)
-	m.AwaitNodes(v1.NodeReady, "w")
-	c.T.Cleanup(func() { c.succeed(disk.Thaw()) })
+	harness.Must(c.T, err)
+	m.StartCluster(w)
+	c.T.Cleanup(func() { harness.Must(c.T, disk.Thaw()) })
 	return m, w, disk
 }
 
 // awaitFollowing changes a node at a manager, and waits until the node knows.
-func (m *machine) awaitFollowing(at *machine) {
+func awaitFollowing(m, at *harness.Node) {
 	m.T.Helper()
 	mark := fmt.Sprint(time.Now().UnixNano())
-	m.Await(at.Name+" accepts a change", func() bool {
-		_, _, err := at.Try("label", "node/"+m.Name, "mark"+mark+"=yes")
-		return err == nil
-	})
+	at.AwaitCtl("label", "node/"+m.Name, "mark"+mark+"=yes")
 	m.Await(m.Name+" follows the store", func() bool {
 		return slices.ContainsFunc(harness.Items[v1.Node](m, "nodes"), func(n v1.Node) bool {
 			return n.Metadata.Labels["mark"+mark] != ""
@@ -56,7 +43,7 @@ func (m *machine) awaitFollowing(at *machine) {
 
 // watchDowns returns a function that waits until nodes are ready, and fails if one has been down since this call. On a
 // busy machine that may have happened before, while the node joined.
-func (c *cluster) watchDowns(at *machine) (checkNeverDown func(...*machine)) {
+func watchDowns(c *harness.Cluster, at *harness.Node) (checkNeverDown func(...*harness.Node)) {
 	count := func() map[string]string {
 		all := map[string]string{}
 		for _, match := range downEvent.FindAllStringSubmatch(at.Ctl("events"), -1) {
@@ -65,7 +52,7 @@ func (c *cluster) watchDowns(at *machine) (checkNeverDown func(...*machine)) {
 		return all
 	}
 	before := count()
-	return func(nodes ...*machine) {
+	return func(nodes ...*harness.Node) {
 		c.T.Helper()
 		for _, n := range nodes {
 			at.AwaitNodes(v1.NodeReady, n.Name)
@@ -79,55 +66,54 @@ func (c *cluster) watchDowns(at *machine) (checkNeverDown func(...*machine)) {
 var downEvent = regexp.MustCompile(`node/(\S+) +Down +(\d+)`)
 
 // leaderOnDisk starts three managers. The first one leads, and has a disk of its own and a worker.
-func (c *cluster) leaderOnDisk() (m1, m2, m3, w *machine, disk *testbed.Disk) {
-	m1, w, disk = c.managerOnDisk()
-	m2, m3 = c.machine("m2"), c.machine("m3")
-	m2.JoinAsManager(m1)
-	m3.JoinAsManager(m1)
-	c.awaitQuorum(m1, m1, m2, m3)
+func leaderOnDisk(c *harness.Cluster) (m1, m2, m3, w *harness.Node, disk *testbed.Disk) {
+	m1, w, disk = managerOnDisk(c)
+	m2, m3 = c.Add("m2"), c.Add("m3")
+	m2.JoinAs("manager", m1)
+	m3.JoinAs("manager", m1)
+	m1.AwaitQuorum(m1, m2, m3)
 	m1.AwaitNodes(v1.NodeReady, "m2", "m3")
 	c.Await("the worker knows all managers", func() bool {
-		return w.hasLogged(m2.APIAddress()) && w.hasLogged(m3.APIAddress())
+		return w.HasLogged(m2.APIAddress()) && w.HasLogged(m3.APIAddress())
 	})
 	return m1, m2, m3, w, disk
 }
 
 // testSickLeader damages the disk of the leader of three managers. Only that one goes down, and it comes back.
-func testSickLeader(t *testing.T, damage func(*testbed.Disk) error, mend func(m1, m2 *machine, d *testbed.Disk) error) {
+func testSickLeader(t *testing.T, damage func(*testbed.Disk) error, mend func(m1, m2 *harness.Node, d *testbed.Disk) error) {
 	t.Parallel()
-	c := newCluster(t)
-	m1, m2, m3, w, disk := c.leaderOnDisk()
-	checkNeverDown := c.watchDowns(m2)
-	c.succeed(damage(disk))
-	w.awaitFollowing(m2)
+	c := harness.New(t)
+	m1, m2, m3, w, disk := leaderOnDisk(c)
+	checkNeverDown := watchDowns(c, m2)
+	harness.Must(c.T, damage(disk))
+	awaitFollowing(w, m2)
 	m2.AwaitNodes(v1.NodeDown, "m1")
 	c.Await("the event of a node that is down", func() bool { return downEvent.MatchString(m2.Ctl("events")) })
-	w.awaitFollowing(m2)
-	if code, body := m1.Get("/readyz"); code == http.StatusOK {
-		t.Errorf("the sick manager reports that it is ready: %s", body)
+	awaitFollowing(w, m2)
+	if a := m1.Get("/readyz"); a.Code == http.StatusOK {
+		t.Errorf("the sick manager reports that it is ready: %s", a.Body)
 	}
 
-	c.succeed(mend(m1, m2, disk))
+	harness.Must(c.T, mend(m1, m2, disk))
 	m2.AwaitNodes(v1.NodeReady, "m1")
-	w.awaitFollowing(m1)
+	awaitFollowing(w, m1)
 	checkNeverDown(m2, m3, w)
 }
 
 func TestLeaderDiskStalls(t *testing.T) {
-	testSickLeader(t, (*testbed.Disk).Freeze, func(m1, m2 *machine, disk *testbed.Disk) error {
-		if out, errs, err := m1.Try("get", "nodes"); err == nil || !strings.Contains(errs, stalledMessage) {
-			t.Errorf("get nodes at the stalled manager = %v, want an error about its disk\n%s%s", err, out, errs)
+	testSickLeader(t, (*testbed.Disk).Freeze, func(m1, m2 *harness.Node, disk *testbed.Disk) error {
+		if r := m1.Try("get", "nodes"); r.OK() || !strings.Contains(r.Stderr, stalledMessage) {
+			t.Errorf("get nodes at the stalled manager = %v, want an error about its disk\n%s%s", r.Err, r.Out, r.Stderr)
 		}
 		m2.Await("the others name the cause", func() bool {
-			_, errs, _ := m2.Try("cluster", "status")
-			return strings.Contains(errs, stalledMessage)
+			return strings.Contains(m2.Try("cluster", "status").Stderr, stalledMessage)
 		})
 		return disk.Thaw()
 	})
 }
 
 func TestLeaderDiskReadOnly(t *testing.T) {
-	testSickLeader(t, (*testbed.Disk).Abort, func(m1, _ *machine, disk *testbed.Disk) error {
+	testSickLeader(t, (*testbed.Disk).Abort, func(m1, _ *harness.Node, disk *testbed.Disk) error {
 		if err := disk.Repair(); err != nil {
 			return err
 		}
@@ -139,35 +125,35 @@ func TestLeaderDiskReadOnly(t *testing.T) {
 // TestLeaderOutOfInodes fills the disk of the leader. Its tasks still serve, so no node goes down.
 func TestLeaderOutOfInodes(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m1, m2, m3, w, disk := c.leaderOnDisk()
-	checkNeverDown := c.watchDowns(m2)
-	c.succeed(disk.ExhaustInodes())
+	c := harness.New(t)
+	m1, m2, m3, w, disk := leaderOnDisk(c)
+	checkNeverDown := watchDowns(c, m2)
+	harness.Must(c.T, disk.ExhaustInodes())
 	full := time.Now()
 	m2.Ctl("wait", "node/"+m1.Name, "--for", "jsonpath={.status.diskFault.reason}=NoInodes")
 	c.Await("a new leader would have missed it", func() bool { return time.Since(full) > 2*v1.DefaultDownAfter })
-	w.awaitFollowing(m2)
-	c.succeed(disk.FreeInodes())
-	w.awaitFollowing(m1)
+	awaitFollowing(w, m2)
+	harness.Must(c.T, disk.FreeInodes())
+	awaitFollowing(w, m1)
 	checkNeverDown(m1, m2, m3, w)
 }
 
 // TestOnlyManagerStalls freezes the disk of the only manager for longer than a worker may be silent.
 func TestOnlyManagerStalls(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, w, disk := c.managerOnDisk()
-	checkNeverDown := c.watchDowns(m)
-	c.succeed(disk.Freeze())
+	c := harness.New(t)
+	m, w, disk := managerOnDisk(c)
+	checkNeverDown := watchDowns(c, m)
+	harness.Must(c.T, disk.Freeze())
 	c.Await("a change fails with an error about the disk", func() bool {
-		_, errs, err := m.Try("label", "node/w", "floor=2")
-		return err != nil && strings.Contains(errs, stalledMessage)
+		r := m.Try("label", "node/w", "floor=2")
+		return !r.OK() && strings.Contains(r.Stderr, stalledMessage)
 	})
 	stalled := time.Now()
 	c.Await("a silent worker would be down", func() bool { return time.Since(stalled) > v1.DefaultDownAfter })
-	c.succeed(disk.Thaw())
-	w.awaitFollowing(m)
-	c.machine("late").Join(m)
+	harness.Must(c.T, disk.Thaw())
+	awaitFollowing(w, m)
+	c.Add("late").Join(m)
 	m.AwaitNodes(v1.NodeReady, "late") // so the controllers are at work again
 	checkNeverDown(m, w)
 }
@@ -177,25 +163,25 @@ func TestServiceOutlivesSickLeader(t *testing.T) {
 	t.Parallel()
 	for _, fault := range workerDiskFaults {
 		t.Run(string(fault.reason), func(t *testing.T) {
-			c := newCluster(t)
-			m1, m2, m3, w, disk := c.leaderOnDisk()
+			c := harness.New(t)
+			m1, m2, m3, w, disk := leaderOnDisk(c)
 			m1.ImportImage(m1)
 			m1.Apply(`{apiVersion: warren.io/v1, kind: Service, metadata: {name: web},
   spec: {image: "warren.io/hello:1", replicas: 3}}`, "--wait")
-			tasks := m1.readyTasks()
+			tasks := m1.ReadyTasks()
 			at := slices.IndexFunc(tasks, func(t v1.Task) bool { return t.Spec.Node == m1.Name })
 			if at < 0 {
 				t.Fatalf("no task is on m1: %+v", tasks)
 			}
 			pid := tasks[at].Status.PID
-			checkNeverDown := c.watchDowns(m2)
+			checkNeverDown := watchDowns(c, m2)
 
-			c.succeed(fault.begin(disk))
+			harness.Must(c.T, fault.begin(disk))
 			began := time.Now()
-			c.succeed(syscall.Kill(pid, syscall.SIGKILL))
-			w.awaitFollowing(m2)
+			harness.Must(c.T, syscall.Kill(pid, syscall.SIGKILL))
+			awaitFollowing(w, m2)
 			c.Await("the service is whole again", func() bool {
-				return len(slices.DeleteFunc(m2.readyTasks(), func(t v1.Task) bool { return t.Status.PID == pid })) == 3
+				return len(slices.DeleteFunc(m2.ReadyTasks(), func(t v1.Task) bool { return t.Status.PID == pid })) == 3
 			})
 			t.Logf("whole again after %s", time.Since(began))
 			checkNeverDown(m2, m3, w)

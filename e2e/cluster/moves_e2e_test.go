@@ -6,36 +6,32 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/e2e/testbed"
 )
 
 // TestVolumeMoves moves a database with its data to another node, also while warren is killed on either side, and cancels a move half-way.
 func TestVolumeMoves(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, a, b := c.machine("m"), c.machine("a"), c.machine("b")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	a.Join(m)
-	b.Join(m)
-	m.AwaitNodes(v1.NodeReady, "a", "b")
-	c.testImages(m, a, b)
+	c := harness.New(t)
+	m, a, b := c.Add("m"), c.Add("a"), c.Add("b")
+	m.StartCluster(a, b)
+	testImages(c, m, a, b)
 	m.Apply(strings.Replace(rows, "metadata: {name: db}\n---", "metadata: {name: db}\nspec: {node: a}\n---", 1))
-	on := func(at *machine, want string) {
+	on := func(at *harness.Node, want string) {
 		t.Helper()
 		c.Await("the database runs on "+at.Name+" with "+want+" rows", func() bool {
-			all := m.readyTasks()
-			return len(all) == 1 && all[0].Spec.Node == at.Name && at.rows(http.MethodGet, all[0].Status.Address) == want
+			all := m.ReadyTasks()
+			return len(all) == 1 && all[0].Spec.Node == at.Name && requestRows(at, http.MethodGet, all[0].Status.Address) == want
 		})
 	}
-	more := func(at *machine, want string) {
+	more := func(at *harness.Node, want string) {
 		t.Helper()
-		if got := at.rows(http.MethodPost, at.onlyTask().Status.Address); got != want {
+		if got := requestRows(at, http.MethodPost, onlyTask(at).Status.Address); got != want {
 			t.Errorf("row %s is %q", want, got)
 		}
 	}
@@ -43,14 +39,14 @@ func TestVolumeMoves(t *testing.T) {
 	more(a, "1")
 	m.Ctl("volume", "snapshot", "db", "first")
 
-	out, errs, err := m.Try("volume", "move", "db", "--to", "b", "--timeout", "80s")
-	if err != nil || !strings.Contains(out, "volume/db is on node b") {
-		t.Fatalf("%v: %s%s", err, out, errs)
+	r := m.Try("volume", "move", "db", "--to", "b", "--timeout", "80s")
+	if !r.OK() || !strings.Contains(r.Out, "volume/db is on node b") {
+		t.Fatalf("%v", r)
 	}
-	if stays := "its snapshots stay on node a: "; !strings.Contains(errs, stays+"warrenctl volume snapshots db --node a") {
-		t.Errorf("after a move: %q", errs)
+	if stays := "its snapshots stay on node a: "; !strings.Contains(r.Stderr, stays+"warrenctl volume snapshots db --node a") {
+		t.Errorf("after a move: %q", r.Stderr)
 	}
-	m.awaitSnapshotsOn("a")
+	awaitSnapshotsOn(m, "a")
 	if there, here := m.Ctl("volume", "snapshots", "db", "--node", "a", "-o", "name"), m.Ctl("volume", "snapshots", "db", "-o", "name"); there != "db@first\n" || here != "" {
 		t.Errorf("snapshots on a %q, where the data is %q", there, here)
 	}
@@ -65,9 +61,7 @@ func TestVolumeMoves(t *testing.T) {
 		return len(v) == 1 && len(v[0].Status.Move.Leftovers) == 0
 	})
 
-	if err := b.Kill(testbed.Warren); err != nil {
-		t.Fatal(err)
-	}
+	b.KillWarren()
 	m.Ctl("volume", "move", "db", "--to", "m", "--no-wait") // a manager receives it
 	c.Await("it says why it gets nothing yet", func() bool {
 		v := harness.Items[v1.Volume](m, "volumes")
@@ -78,9 +72,7 @@ func TestVolumeMoves(t *testing.T) {
 	more(m, "3")
 
 	m.Ctl("volume", "move", "db", "--to", "a", "--no-wait")
-	if err := a.Kill(testbed.Warren); err != nil {
-		t.Fatal(err)
-	}
+	a.KillWarren()
 	a.Start("run")
 	m.Ctl("volume", "move", "db", "--to", "m", "--no-wait") // it may have arrived by now, or be half-way
 	on(m, "3")
@@ -90,27 +82,24 @@ func TestVolumeMoves(t *testing.T) {
 // TestMovedBeforeRecovery finds the data of a volume that has moved after the backup of the cluster, and the snapshots that it left behind.
 func TestMovedBeforeRecovery(t *testing.T) {
 	t.Parallel()
-	c, dir := newCluster(t), t.TempDir()
-	m, a := c.machine("m"), c.machine("a")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	a.Join(m)
-	m.AwaitNodes(v1.NodeReady, "a")
-	c.testImages(m, a)
+	c, dir := harness.New(t), t.TempDir()
+	m, a := c.Add("m"), c.Add("a")
+	m.StartCluster(a)
+	testImages(c, m, a)
 	file, phrase := filepath.Join(dir, "backup"), filepath.Join(dir, "passphrase")
 	if err := os.WriteFile(phrase, []byte("correct horse\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	on := func(at *machine, method, want string) {
+	on := func(at *harness.Node, method, want string) {
 		t.Helper()
 		c.Await("the database runs on "+at.Name+" with "+want+" rows", func() bool {
-			all := m.readyTasks()
-			return len(all) == 1 && all[0].Spec.Node == at.Name && at.rows(method, all[0].Status.Address) == want
+			all := m.ReadyTasks()
+			return len(all) == 1 && all[0].Spec.Node == at.Name && requestRows(at, method, all[0].Status.Address) == want
 		})
 	}
 	says := func(want string, args ...string) {
 		t.Helper()
-		c.Await(args[0]+" says "+want, func() bool { out, _, _ := m.Try(args...); return strings.Contains(out, want) })
+		c.Await(args[0]+" says "+want, func() bool { return strings.Contains(m.Try(args...).Out, want) })
 	}
 	m.Ctl("create", "volume", "db")
 	m.Ctl("volume", "move", "db", "--to", "m")
@@ -125,10 +114,8 @@ func TestMovedBeforeRecovery(t *testing.T) {
 	on(a, http.MethodPost, "2")
 	c.Await("nothing is left on m", func() bool { return len(harness.Items[v1.Volume](m, "volumes")[0].Status.Move.Leftovers) == 0 })
 
-	c.killWarren(m)
-	if out, err := m.Warren("recover", "--from", file, "--passphrase-file", phrase, "--force").CombinedOutput(); err != nil {
-		t.Fatalf("recover: %v %s", err, out)
-	}
+	m.KillWarren()
+	m.Warren("recover", "--from", file, "--passphrase-file", phrase, "--force").Must()
 	m.Start("run")
 	says("try: warrenctl volume adopt db "+id+" --node a", "why", "volume/db")
 	m.AwaitNodes(v1.NodeReady, "m", "a")
@@ -146,10 +133,35 @@ func TestMovedBeforeRecovery(t *testing.T) {
 }
 
 // awaitSnapshotsOn waits until the list of the snapshots of db leads to those on a former node.
-func (m *machine) awaitSnapshotsOn(node string) {
+func awaitSnapshotsOn(m *harness.Node, node string) {
 	m.T.Helper()
 	m.Await("volume snapshots names node "+node, func() bool {
-		_, notes, _ := m.Try("volume", "snapshots", "db")
-		return strings.Contains(notes, "warrenctl volume snapshots db --node "+node)
+		return strings.Contains(m.Try("volume", "snapshots", "db").Stderr, "warrenctl volume snapshots db --node "+node)
 	})
+}
+
+// TestMovesWithReleasedNode moves a volume to a node of the last release, and back.
+func TestMovesWithReleasedNode(t *testing.T) {
+	t.Parallel()
+	c := harness.New(t)
+	m, old := c.Add("m"), c.Add("a")
+	old.BinDir = harness.LastRelease(t)
+	m.StartCluster()
+	old.Join(m)
+	m.AwaitNodes(v1.NodeReady, "a")
+	testImages(c, m, old)
+	for i, to := range []*harness.Node{m, old, m} {
+		pinned := "metadata: {name: db}\nspec: {node: " + to.Name + "}\n---"
+		m.Apply(strings.Replace(rows, "metadata: {name: db}\n---", pinned, 1))
+		var address string
+		c.Await("the database runs on "+to.Name+" with all rows", func() bool {
+			all := m.ReadyTasks()
+			if len(all) != 1 || all[0].Spec.Node != to.Name {
+				return false
+			}
+			address = all[0].Status.Address
+			return requestRows(to, http.MethodGet, address) == strconv.Itoa(i)
+		})
+		requestRows(to, http.MethodPost, address)
+	}
 }

@@ -18,53 +18,48 @@ import (
 // TestAlone checks what a worker does without any manager, and what happens when they return.
 func TestAlone(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, a := c.machine("m"), c.machine("a")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	a.Join(m)
-	m.AwaitNodes(v1.NodeReady, "a")
-	c.testImages(m, a)
+	c := harness.New(t)
+	m, a := c.Add("m"), c.Add("a")
+	m.StartCluster(a)
+	testImages(c, m, a)
 	m.Apply(strings.Replace(web, "replicas: 3", "replicas: 2", 1))
-	before := m.awaitTasks(2, "m", "a")
+	before := m.AwaitTasks(2, "m", "a")
 	c.Await("the worker has it on its disk", func() bool {
-		return strings.Contains(string(a.cacheFile()), `"Task/`+tasksOn(before, "a")[0].Metadata.Name+`"`)
+		return strings.Contains(string(cacheFile(a)), `"Task/`+harness.TasksOn(before, "a")[0].Metadata.Name+`"`)
 	})
-	if err := m.Kill(testbed.Warren); err != nil {
-		t.Fatal(err)
-	}
-	c.testTaskCrash(a, 1)
+	m.KillWarren()
+	testTaskCrash(c, a, 1)
 	c.Await("the worker says how old its answers are", func() bool {
-		out, errs, err := a.Try("get", "tasks")
-		return err == nil && strings.Contains(out, tasksOn(before, "a")[0].Metadata.Name) && strings.Contains(errs, "warning: a is answering from its own copy, as of ")
+		r := a.Try("get", "tasks")
+		return r.OK() && strings.Contains(r.Out, harness.TasksOn(before, "a")[0].Metadata.Name) && strings.Contains(r.Stderr, "warning: a is answering from its own copy, as of ")
 	})
-	c.checkHealthIsUnknown(a, "task/"+a.onlyTask().Metadata.Name, "Ready")
-	c.testRestart(a)
-	c.testTaskCrash(a, 2)
-	c.testReboot(a, tasksOn(before, "a")[0])
-	c.testManagerReturns(m, a, before)
-	c.testReplacedTask(m, a)
+	checkHealthIsUnknown(c, a, "task/"+onlyTask(a).Metadata.Name, "Ready")
+	testRestart(c, a)
+	testTaskCrash(c, a, 2)
+	testReboot(c, a, harness.TasksOn(before, "a")[0])
+	testManagerReturns(c, m, a, before)
+	testReplacedTask(c, m, a)
 }
 
 // checkHealthIsUnknown checks that a node that is cut off does not vouch for a condition that is true in its copy.
-func (c *cluster) checkHealthIsUnknown(m *machine, ref, condition string) {
+func checkHealthIsUnknown(c *harness.Cluster, m *harness.Node, ref, condition string) {
 	c.T.Helper()
-	out, errs, err := m.Try("why", ref)
-	if err != nil || !strings.HasPrefix(out, ref+" is in an unknown state") || !strings.Contains(errs, "its own copy") {
-		c.T.Errorf("why %s = %q, %q, %v; want an unknown state and a warning", ref, out, errs, err)
+	r := m.Try("why", ref)
+	if !r.OK() || !strings.HasPrefix(r.Out, ref+" is in an unknown state") || !strings.Contains(r.Stderr, "its own copy") {
+		c.T.Errorf("why %s = %q, %q, %v; want an unknown state and a warning", ref, r.Out, r.Stderr, r.Err)
 	}
-	if out, _, err := m.Try("wait", ref, "--for", "condition="+condition, "--timeout", "1s"); err == nil {
-		c.T.Errorf("wait %s = %q, want a timeout", ref, out)
+	if r := m.Try("wait", ref, "--for", "condition="+condition, "--timeout", "1s"); r.OK() {
+		c.T.Errorf("wait %s = %q, want a timeout", ref, r.Out)
 	}
 }
 
-func (m *machine) cacheFile() []byte {
+func cacheFile(m *harness.Node) []byte {
 	data, _ := os.ReadFile(filepath.Join(m.DataDir, "journal", cachestore.Name))
 	return data
 }
 
 // onlyTask returns the worker's only task, as the worker knows it.
-func (m *machine) onlyTask() v1.Task {
+func onlyTask(m *harness.Node) v1.Task {
 	if tasks := harness.Items[v1.Task](m, "tasks"); len(tasks) == 1 {
 		return tasks[0]
 	}
@@ -72,87 +67,79 @@ func (m *machine) onlyTask() v1.Task {
 }
 
 // testTaskCrash checks that a crashed task is restarted, and that the worker's own API shows it.
-func (c *cluster) testTaskCrash(a *machine, restarts int) {
+func testTaskCrash(c *harness.Cluster, a *harness.Node, restarts int) {
 	var crashed v1.Task
-	c.Await("the task runs", func() bool { crashed = a.onlyTask(); return crashed.Status.Ready })
-	a.killTask(crashed)
+	c.Await("the task runs", func() bool { crashed = onlyTask(a); return crashed.Status.Ready })
+	a.KillTask(crashed)
 	c.Await("the crashed task runs again without a manager", func() bool {
-		now := a.onlyTask()
+		now := onlyTask(a)
 		return now.Status.Ready && now.Status.Restarts == restarts && now.Status.PID != crashed.Status.PID
 	})
 }
 
 // testRestart kills and starts warren, which its tasks do not notice.
-func (c *cluster) testRestart(a *machine) {
-	before := a.onlyTask()
-	if err := a.Kill(testbed.Warren); err != nil {
-		c.T.Fatal(err)
-	}
+func testRestart(c *harness.Cluster, a *harness.Node) {
+	before := onlyTask(a)
+	a.KillWarren()
 	a.Start("run")
 	c.Await("the worker takes its task over, as it is", func() bool {
-		_, _, err := a.Try("logs", before.Metadata.Name)
-		now := a.onlyTask()
+		err := a.Try("logs", before.Metadata.Name).Err
+		now := onlyTask(a)
 		return err == nil && now.Status.Ready && now.Status.PID == before.Status.PID && now.Status.Restarts == before.Status.Restarts
 	})
 }
 
 // testReboot checks that a machine restarts its tasks after a power cut without a manager, with their former addresses.
-func (c *cluster) testReboot(a *machine, first v1.Task) {
-	before := a.onlyTask()
-	if err := a.Reboot(); err != nil {
-		c.T.Fatal(err)
-	}
+func testReboot(c *harness.Cluster, a *harness.Node, first v1.Task) {
+	before := onlyTask(a)
+	a.CutPower()
 	began := time.Now()
 	a.Start("run")
 	c.Await("the task of the worker runs again without a manager", func() bool {
-		now := a.onlyTask()
+		now := onlyTask(a)
 		isNew := !now.Status.StartedAt.Before(began.Truncate(time.Second)) // its saved copy may have an earlier attempt
 		return isNew && now.Status.Ready && now.Status.PID != before.Status.PID
 	})
 	c.T.Logf("a task ran %s after the reboot without a manager", time.Since(began).Round(time.Millisecond))
-	now := a.onlyTask()
+	now := onlyTask(a)
 	if now.Metadata.Name != first.Metadata.Name || now.Status.Address != first.Status.Address || now.Status.Address == "" {
 		c.T.Errorf("%s had %s, after the reboot %s has %q", first.Metadata.Name, first.Status.Address, now.Metadata.Name, now.Status.Address)
 	}
 }
 
 // testManagerReturns checks that the manager learns what happened, and that nothing is touched.
-func (c *cluster) testManagerReturns(m, a *machine, before []v1.Task) {
-	alone := a.onlyTask()
+func testManagerReturns(c *harness.Cluster, m, a *harness.Node, before []v1.Task) {
+	alone := onlyTask(a)
 	m.Start("run") // it has known where to listen since somebody joined
 	m.AwaitNodes(v1.NodeReady, "m", "a")
 	c.Await("what was done alone is reported", func() bool {
-		now := tasksOn(m.readyTasks(), "a")
+		now := harness.TasksOn(m.ReadyTasks(), "a")
 		return len(now) == 1 && now[0].Status.PID == alone.Status.PID && now[0].Status.Restarts == alone.Status.Restarts
 	})
-	c.checkUntouched("manager away and back", append(tasksOn(before, "m"), alone), m.awaitTasks(2, "m", "a"))
+	c.CheckUntouched("manager away and back", append(harness.TasksOn(before, "m"), alone), m.AwaitTasks(2, "m", "a"))
 	size, heard := 0, time.Now()
 	c.Await("nothing more is written while only heartbeats come", func() bool {
-		if now := len(a.cacheFile()); now != size {
+		if now := len(cacheFile(a)); now != size {
 			size, heard = now, time.Now()
 		}
 		return time.Since(heard) > 2*v1.DefaultHeartbeat
 	})
-	c.checkUntouched("manager back for a while", append(tasksOn(before, "m"), alone), m.awaitTasks(2, "m", "a"))
+	c.CheckUntouched("manager back for a while", append(harness.TasksOn(before, "m"), alone), m.AwaitTasks(2, "m", "a"))
 }
 
 // testReplacedTask checks that a worker, which restarts its task without knowing that it was replaced elsewhere, stops it when it learns
 // that. The replacement runs on.
-func (c *cluster) testReplacedTask(m, a *machine) {
+func testReplacedTask(c *harness.Cluster, m, a *harness.Node) {
 	if err := a.Kill(); err != nil {
 		c.T.Fatal(err)
 	}
 	m.AwaitNodes(v1.NodeDown, "a")
 	elsewhere := []v1.Task{}
-	c.Await("both tasks run on the manager", func() bool { elsewhere = tasksOn(m.readyTasks(), "m"); return len(elsewhere) == 2 })
-	if err := m.Kill(testbed.Warren); err != nil {
-		c.T.Fatal(err)
-	}
-	if err := a.Reboot(); err != nil {
-		c.T.Fatal(err)
-	}
+	c.Await("both tasks run on the manager", func() bool { elsewhere = harness.TasksOn(m.ReadyTasks(), "m"); return len(elsewhere) == 2 })
+	m.KillWarren()
+	a.CutPower()
 	a.Start("run")
-	c.Await("the worker runs its task, since nobody tells it otherwise", func() bool { return a.onlyTask().Status.Ready })
+	c.Await("the worker runs its task, since nobody tells it otherwise", func() bool { return onlyTask(a).Status.Ready })
 	m.Start("run", "--listen", m.APIAddress())
 	m.AwaitNodes(v1.NodeReady, "m", "a")
 	c.Await("the surplus task is stopped", func() bool {
@@ -164,21 +151,18 @@ func (c *cluster) testReplacedTask(m, a *machine) {
 		}
 		return err == nil && len(harness.Items[v1.Task](a, "tasks")) == 0
 	})
-	c.checkUntouched("replaced and back", elsewhere, m.awaitTasks(2, "m"))
+	c.CheckUntouched("replaced and back", elsewhere, m.AwaitTasks(2, "m"))
 }
 
 // TestWorkerMovesOn checks that a worker knows all three managers, and switches to another when its own falls silent.
 func TestWorkerMovesOn(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m1, m2, m3, w := c.machine("m1"), c.machine("m2"), c.machine("m3"), c.machine("w")
-	m1.StartManager()
-	m1.AwaitNodes(v1.NodeReady, "m1")
-	w.Join(m1)
-	m1.AwaitNodes(v1.NodeReady, "w")
-	m2.JoinAsManager(m1)
-	m3.JoinAsManager(m1)
-	c.awaitQuorum(m1, m1, m2, m3)
+	c := harness.New(t)
+	m1, m2, m3, w := c.Add("m1"), c.Add("m2"), c.Add("m3"), c.Add("w")
+	m1.StartCluster(w)
+	m2.JoinAs("manager", m1)
+	m3.JoinAs("manager", m1)
+	m1.AwaitQuorum(m1, m2, m3)
 	c.Await("the worker knows three managers", func() bool {
 		data, _ := os.ReadFile(filepath.Join(w.DataDir, "node.json"))
 		return strings.Contains(string(data), m1.APIAddress()) && strings.Contains(string(data), m2.APIAddress()) && strings.Contains(string(data), m3.APIAddress())
@@ -190,13 +174,10 @@ func TestWorkerMovesOn(t *testing.T) {
 	if err := m1.Cut(); err != nil { // the worker's manager since it joined
 		t.Fatal(err)
 	}
-	c.Await("a person who has logged in there goes to another manager, too", func() bool {
-		_, _, err := w.Try(append(person, "get", "nodes")...)
-		return err == nil
-	})
+	w.AwaitCtl(append(person, "get", "nodes")...)
 	c.Await("another manager can ask the worker", func() bool {
-		_, _, err := m2.Try("top", "nodes", "--node", "w", "--interval", "1ms")
-		_, _, other := m3.Try("top", "nodes", "--node", "w", "--interval", "1ms")
+		err := m2.Try("top", "nodes", "--node", "w", "--interval", "1ms").Err
+		other := m3.Try("top", "nodes", "--node", "w", "--interval", "1ms").Err
 		return err == nil || other == nil
 	})
 	t.Logf("the worker was with another manager %s after its own fell silent", time.Since(began).Round(time.Millisecond))

@@ -5,15 +5,17 @@ package cluster
 import (
 	"path/filepath"
 	"strings"
+
+	"warren.io/warren/e2e/harness"
 )
 
 // office is a manager, and the people who log in to it.
 type office struct {
-	*machine
+	*harness.Node
 	config string
 }
 
-func newOffice(m *machine) office { return office{m, filepath.Join(m.T.TempDir(), "config.yaml")} }
+func newOffice(m *harness.Node) office { return office{m, filepath.Join(m.T.TempDir(), "config.yaml")} }
 
 func (o office) as(user string, args ...string) []string {
 	return append([]string{"--config", o.config, "--context", user}, args...)

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"testing"
 
-	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 )
 
 // Each poller has a PLC of its own, which logs its connections.
@@ -45,13 +45,10 @@ func TestPollersNeverOverlap(t *testing.T) {
 	if text, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build: %v\n%s", err, text)
 	}
-	c := newCluster(t)
-	m, w := c.machine("m"), c.machine("w")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	w.Join(m)
-	m.AwaitNodes(v1.NodeReady, "m", "w")
-	m.bePatient()
+	c := harness.New(t)
+	m, w := c.Add("m"), c.Add("w")
+	m.StartCluster(w)
+	bePatient(m)
 	m.ImportImage(m)
 	w.ImportImage(m)
 	m.Ctl("cluster", "set", "allow-host-path="+dir, "api-read=bot:Service")
@@ -62,7 +59,7 @@ func TestPollersNeverOverlap(t *testing.T) {
 	m.Apply(fmt.Sprintf(controllerAsPoller, dir))
 	pollers := []string{"site-plain", "site-strict", "bot"}
 	c.Await("the pollers are on w", func() bool {
-		out, _, _ := m.Try("get", "tasks", "--field-selector", "spec.node=w", "-o", "name")
+		out := m.Try("get", "tasks", "--field-selector", "spec.node=w", "-o", "name").Out
 		return len(regexp.MustCompile("task/").FindAllString(out, -1)) == len(pollers)
 	})
 	m.Ctl("node", "uncordon", "m")
@@ -71,7 +68,7 @@ func TestPollersNeverOverlap(t *testing.T) {
 		t.Helper()
 		var got []string
 		c.Await(poller+" connects", func() bool {
-			out, _, _ := m.Try("logs", "service/"+poller+"-plc")
+			out := m.Try("logs", "service/"+poller+"-plc").Out
 			got = regexp.MustCompile("opened|closed").FindAllString(out, -1)
 			return len(got) >= len(want)
 		})

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 )
 
 // kubernetesCamera is a definition as Kubernetes has it.
@@ -21,17 +21,16 @@ const kubernetesCamera = `{apiVersion: apiextensions.k8s.io/v1, kind: CustomReso
 
 func TestGeneratedClientDeploysService(t *testing.T) {
 	t.Parallel()
-	m := newCluster(t).machine("m")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
+	m := harness.New(t).Add("m")
+	m.StartCluster()
 	m.ImportImage(m)
 	m.Apply(kubernetesCamera)
 
 	dir := t.TempDir()
 	document, client, socket := filepath.Join(dir, "openapi.json"), filepath.Join(dir, "client"), filepath.Join(m.RunDir, "warren.sock")
-	code, body := m.Get("/v1/openapi.json")
-	if err := os.WriteFile(document, []byte(body), 0o600); err != nil || code != http.StatusOK {
-		t.Fatalf("%v, %d %.200s", err, code, body)
+	a := m.Get("/v1/openapi.json")
+	if err := os.WriteFile(document, []byte(a.Body), 0o600); err != nil || a.Code != http.StatusOK {
+		t.Fatalf("%v, %d %.200s", err, a.Code, a.Body)
 	}
 	run := func(program string, args ...string) {
 		t.Helper()
@@ -41,12 +40,12 @@ func TestGeneratedClientDeploysService(t *testing.T) {
 	}
 	run("../../hack/fixtures/openapi-client", document, filepath.Join("testdata/openapi", "main.go"), client)
 	run(client, socket)
-	m.awaitTasks(2, "m")
+	m.AwaitTasks(2, "m")
 	run(client, socket, document)
 
 	ajv := []string{document}
 	for schema, path := range map[string]string{"Service": "/v1/services/web", "Camera": "/v1/cameras/front", "NodeList": "/v1/nodes"} {
-		_, body := m.Get(path)
+		body := m.Get(path).Body
 		file := filepath.Join(dir, schema+".json")
 		if err := os.WriteFile(file, []byte(body), 0o600); err != nil {
 			t.Fatal(err)

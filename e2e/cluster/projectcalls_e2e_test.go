@@ -19,6 +19,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/browser"
+	"warren.io/warren/e2e/harness"
 )
 
 // colleague is an operator who is limited to the project shop. Nothing that it is told may name the project blog.
@@ -30,13 +31,13 @@ func (c colleague) args(command string) []string {
 
 func (c colleague) ctl(allowed bool, command, want string) string {
 	c.T.Helper()
-	out, errs, err := c.Try(c.args(command)...)
-	said := out + errs
+	r := c.Try(c.args(command)...)
+	said := r.Text()
 	leaks := strings.Contains(said, "blog") && !strings.Contains(command, "blog")
-	if (err == nil) != allowed || !strings.Contains(said, want) || leaks || strings.Contains(said, "set-role") {
-		c.T.Errorf("%s: %v, want allowed = %v and %q:\n%.2000q", command, err, allowed, want, said)
+	if r.OK() != allowed || !strings.Contains(said, want) || leaks || strings.Contains(said, "set-role") {
+		c.T.Errorf("%s: %v, want allowed = %v and %q:\n%.2000q", command, r.Err, allowed, want, said)
 	}
-	return out
+	return r.Out
 }
 
 func (c colleague) file(name, text string) string {
@@ -57,15 +58,14 @@ const projectWithData = `{apiVersion: warren.io/v1, kind: Volume, metadata: {nam
 func TestLimitedOperatorUsesTheVerbs(t *testing.T) {
 	t.Parallel()
 	installClients(t)
-	m := newCluster(t).machine("m")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
+	m := harness.New(t).Add("m")
+	m.StartCluster()
 	random := rand.New(rand.NewPCG(1, 0))
 	private, _ := largeImage(t, random, 300<<10)
 	m.Ctl("image", "import", "--name", "blog/web:1", private)
 	m.Apply(fmt.Sprintf(projectWithData, "blog", 1), "--set", "blog", "--wait")
 	m.Ctl("volume", "snapshot", "blog-data", "first")
-	sam := colleague{m.developer("ci", v1.RoleOperator)} // who pushes
+	sam := colleague{newDeveloper(m, "ci", v1.RoleOperator)} // who pushes
 	m.Ctl("user", "set-role", "ci", "operator", "--project", "shop")
 	token := m.Ctl("token", "create", "--role", "operator", "--project", "shop", "--user", "sam")
 	sam.ctl(true, "login "+m.APIAddress()+" --token "+token, "")
@@ -91,12 +91,9 @@ const projectOnWorker = `{apiVersion: warren.io/v1, kind: Volume, metadata: {nam
 // TestLimitedOperatorOnAWorker has the manager pass the calls of a limited operator on to a node that knows no users.
 func TestLimitedOperatorOnAWorker(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, w := c.machine("m"), c.machine("w")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	w.Join(m)
-	m.AwaitNodes(v1.NodeReady, "m", "w")
+	c := harness.New(t)
+	m, w := c.Add("m"), c.Add("w")
+	m.StartCluster(w)
 	random := rand.New(rand.NewPCG(2, 0))
 	private, _ := largeImage(t, random, 1<<10)
 	own, _ := largeImage(t, random, 1<<10)
@@ -162,7 +159,7 @@ func (c colleague) usesImages(own, private string) {
 	c.refused("not found", "skopeo", "inspect", at+"/blog/web:1")
 
 	// An archive whose manifest names layers that only the node has, as one of the project itself may.
-	olga := c.machine.developer("olga", v1.RoleOperator)
+	olga := newDeveloper(c.Node, "olga", v1.RoleOperator)
 	for project, allowed := range map[string]bool{"shop": true, "blog": false} {
 		dir := filepath.Join(c.T.TempDir(), "layout")
 		olga.must("skopeo", "copy", "--preserve-digests", at+"/"+project+"/web:1", "oci:"+dir+":1")
@@ -218,13 +215,9 @@ func (c colleague) usesTasks() {
 		c.ctl(false, command, "")
 	}
 
-	forward := c.Program(c.Binary("warrenctl"), c.args("port-forward service/shop-web 18080:8080")...)
-	if err := forward.Start(); err != nil {
-		c.T.Fatal(err)
-	}
+	forward := c.Begin(c.args("port-forward service/shop-web 18080:8080")...)
 	c.Await("the forwarded port answers", func() bool { return c.firstLine("http://127.0.0.1:18080/healthz", "", "ok") != "" })
-	_ = forward.Process.Kill()
-	_ = forward.Wait()
+	forward.Stop(os.Kill)
 	c.ctl(true, "rollout undo service/shop-web --wait", "")
 	c.ctl(true, "restart service/shop-web --wait", "")
 }
@@ -295,15 +288,14 @@ func (c colleague) usesVolumes() {
 // TestLimitedOperatorsAtTwoManagers has two of them ask for one host, and for the last of a ceiling, at the same moment.
 func TestLimitedOperatorsAtTwoManagers(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m1, m2 := c.machine("m1"), c.machine("m2")
-	m1.StartManager()
-	m1.AwaitNodes(v1.NodeReady, "m1")
-	m2.JoinAsManager(m1)
+	c := harness.New(t)
+	m1, m2 := c.Add("m1"), c.Add("m2")
+	m1.StartCluster()
+	m2.JoinAs("manager", m1)
 	m1.AwaitNodes(v1.NodeReady, "m1", "m2")
-	c.awaitQuorum(m1, m1, m2)
+	m1.AwaitQuorum(m1, m2)
 	var operators [2]colleague
-	for i, m := range []*machine{m1, m2} {
+	for i, m := range []*harness.Node{m1, m2} {
 		operators[i] = colleague{developer{m, "at-" + m.Name, t.TempDir()}}
 		token := m.Ctl("token", "create", "--role", "operator", "--project", "shop,cafe", "--user", "at-"+m.Name)
 		operators[i].ctl(true, "login "+m.APIAddress()+" --token "+token, "")
@@ -315,7 +307,10 @@ func TestLimitedOperatorsAtTwoManagers(t *testing.T) {
 		var errs [2]error
 		for i, o := range operators {
 			args := o.args("apply -f " + o.file("race.yaml", manifests[i]))
-			both.Go(func() { _, said[i], errs[i] = o.Try(args...) })
+			both.Go(func() {
+				r := o.Try(args...)
+				said[i], errs[i] = r.Stderr, r.Err
+			})
 		}
 		both.Wait()
 		if (errs[0] == nil) == (errs[1] == nil) || !strings.Contains(said[0]+said[1], refusal) {

@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/testbed"
 )
 
@@ -38,12 +39,12 @@ func TestPrometheusRules(t *testing.T) {
 }
 
 // prometheus is a Prometheus on a machine of its own.
-type prometheus struct{ *machine }
+type prometheus struct{ *harness.Node }
 
 // startPrometheus runs Prometheus with the shipped files, in which only waiting times are shortened. It has its own
 // root directory, for an /etc/hosts with the name of the managers.
-func (c *cluster) startPrometheus(managers ...*machine) prometheus {
-	t, p, root := c.T, prometheus{c.machine("prom")}, c.T.TempDir()
+func startPrometheus(c *harness.Cluster, managers ...*harness.Node) prometheus {
+	t, p, root := c.T, prometheus{c.Add("prom")}, c.T.TempDir()
 	files := map[string]string{
 		"warren.token":  managers[0].Ctl("token", "create", "--role", "metrics", "--program", "prometheus"),
 		"warren-ca.crt": managers[0].Ctl("cluster", "ca"),
@@ -56,38 +57,28 @@ func (c *cluster) startPrometheus(managers ...*machine) prometheus {
 		"../../manifests/prometheus/prometheus.yml", "../../manifests/prometheus/warren-rules.yml",
 	} {
 		text, err := os.ReadFile(file)
-		p.check(err)
+		harness.Must(p.T, err)
 		files[filepath.Base(file)] = waits.ReplaceAllString(string(text), "$1: 5s")
 	}
-	p.check(os.Mkdir(filepath.Join(root, "etc"), 0o700))
+	harness.Must(p.T, os.Mkdir(filepath.Join(root, "etc"), 0o700))
 	for name, text := range files {
-		p.check(os.WriteFile(filepath.Join(root, "etc", name), []byte(text), 0o600))
+		harness.Must(p.T, os.WriteFile(filepath.Join(root, "etc", name), []byte(text), 0o600))
 	}
 	install := `cp "$1" "$2" && cp --parents $(ldd "$1" | grep -o '/[^ ]*') "$2"`
-	p.check(exec.Command("sh", "-c", install, "sh", prometheusProgram(t, "prometheus"), root).Run())
+	harness.Local(t, "sh", "-c", install, "sh", prometheusProgram(t, "prometheus"), root).Must()
 	cmd := p.Program("env", "-i", "GODEBUG=netdns=go", "/usr/sbin/chroot", root, "/prometheus", "--log.level=warn",
 		"--config.file=/etc/prometheus.yml", "--storage.tsdb.path=/data", "--web.listen-address=127.0.0.1:9090")
-	cmd.Stderr = t.Output()
-	p.check(cmd.Start())
+	harness.Begin(t, cmd)
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(p.ask("targets"))
 		}
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
 	})
 	return p
 }
 
-func (p prometheus) check(err error) {
-	p.T.Helper()
-	if err != nil {
-		p.T.Fatal(err)
-	}
-}
-
 func (p prometheus) ask(path string) string {
-	out, _, _ := p.Run("", "curl", "-s", "--noproxy", "*", "http://127.0.0.1:9090/api/v1/"+path)
+	out := p.Run("", "curl", "-s", "--noproxy", "*", "http://127.0.0.1:9090/api/v1/"+path).Out
 	return out
 }
 
@@ -121,12 +112,11 @@ spec: {image: "warren.io/hello:1", placement: {constraints: [node.name == w]}, r
 // TestPrometheus scrapes three managers, and a worker behind NAT and its task.
 func TestPrometheus(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	a, b, d := c.machine("a"), c.machine("b"), c.machine("d")
-	a.StartManager()
-	a.AwaitNodes(v1.NodeReady, "a")
-	b.JoinAsManager(a)
-	d.JoinAsManager(a)
+	c := harness.New(t)
+	a, b, d := c.Add("a"), c.Add("b"), c.Add("d")
+	a.StartCluster()
+	b.JoinAs("manager", a)
+	d.JoinAs("manager", a)
 	router, err := c.Network.AddRouter("router", testbed.Symmetric)
 	if err != nil {
 		t.Fatal(err)
@@ -137,22 +127,21 @@ func TestPrometheus(t *testing.T) {
 	}
 	w := c.Adopt(behind)
 	w.Join(a)
-	c.awaitQuorum(a, a, b, d)
+	a.AwaitQuorum(a, b, d)
 	a.AwaitNodes(v1.NodeReady, "w")
 	w.ImportImage(a)
 	a.Apply(scrapedService)
 
-	p := c.startPrometheus(a, b, d)
+	p := startPrometheus(c, a, b, d)
 	p.await("up == 1", "instance", "a b d w web.1")
 	p.await("warren_info", "node", "a b d w")
 	p.await(`hello_up{job="warren/web"}`, "instance", "web.1")
 
 	t.Log("the task is replaced, and the manager that Prometheus uses is cut off")
-	first := a.awaitTasks(1, "w")[0].Metadata.Name
+	first := a.AwaitTasks(1, "w")[0].Metadata.Name
 	a.Ctl("rollout", "restart", "service/web")
-	c.Await("the task is replaced", func() bool { return a.awaitTasks(1, "w")[0].Metadata.Name != first })
-	p.check(a.Cut())
-	c.Nodes[0], c.Nodes[1] = c.Nodes[1], c.Nodes[0] // which the harness asks after a failure
+	c.Await("the task is replaced", func() bool { return a.AwaitTasks(1, "w")[0].Metadata.Name != first })
+	harness.Must(p.T, a.Cut())
 	p.await("up == 0", "instance", "a")
 	p.await("up == 1", "instance", "b d w web.1")
 	p.await("count_over_time(up[1h])", "instance", "a b d w web.1")
@@ -161,12 +150,12 @@ func TestPrometheus(t *testing.T) {
 	t.Log("the service stops")
 	stopped := `ALERTS{alertname="WarrenFailing",alertstate="firing",kind="Service"}`
 	p.await(stopped, "name", "")
-	_, _, _ = w.Run("", "curl", "-s", "--noproxy", "*", b.awaitTasks(1, "w")[0].Status.Address+":8080/crash")
+	w.Run("", "curl", "-s", "--noproxy", "*", b.AwaitTasks(1, "w")[0].Status.Address+":8080/crash")
 	p.await(stopped, "name", "web")
 	p.await("up == 0", "instance", "a web.1")
 
 	t.Log("the managers lose their majority")
-	p.check(b.Cut())
+	harness.Must(p.T, b.Cut())
 	p.await(`ALERTS{alertname="WarrenNoLeader",alertstate="firing"}`, "job", "warren")
 	p.await("up == 1", "instance", "d w")
 }

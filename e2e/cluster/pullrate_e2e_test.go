@@ -9,20 +9,21 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 )
 
 // TestNodesShareThePullRate has two nodes download different images at the same time: together they take no more than one may.
 func TestNodesShareThePullRate(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	count, at := c.registry()
+	c := harness.New(t)
+	count, at := addRegistry(c)
 	r := rand.New(rand.NewPCG(2, 2))
 	for _, image := range []string{"app:m", "app:a"} {
 		pushChunked(t, count, image, [][]byte{noise(r, 10<<20)})
 	}
 	const rate = 1 << 20
 	flags := []string{"--registry-mirror", "site.example=http://" + at, "--pull-rate", "1Mi"}
-	m, a := c.machine("m"), c.machine("a")
+	m, a := c.Add("m"), c.Add("a")
 	m.StartManager(flags...)
 	m.AwaitNodes(v1.NodeReady, "m")
 	a.Flags = flags
@@ -35,7 +36,7 @@ func TestNodesShareThePullRate(t *testing.T) {
 	}
 	m.Await("both download", func() bool { return len(count.Gets("")) > 0 && count.Sent("")-before > 4*rate })
 	since, from := time.Now(), count.Sent("")
-	m.awaitTasks(2, "m", "a")
+	m.AwaitTasks(2, "m", "a")
 	took, sent := time.Since(since), count.Sent("")-from
 	t.Logf("%d bytes in %s", sent, took)
 	if most := int64(took.Seconds()*rate*1.2) + 1<<20; sent > most { // with what the sockets hold

@@ -9,16 +9,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/e2e/release"
 )
-
-func (m remoteMachine) awaitWhy(node, want string) {
-	m.T.Helper()
-	m.Await("why node/"+node+" says "+want, func() bool {
-		out, _, _ := m.Try("why", "node/"+node)
-		return strings.Contains(out, want)
-	})
-}
 
 // TestRebootWindowTakesTurns has two managers, a worker, one that cannot reboot, and one of the last release.
 func TestRebootWindowTakesTurns(t *testing.T) {
@@ -26,40 +17,37 @@ func TestRebootWindowTakesTurns(t *testing.T) {
 	c := harness.New(t)
 	a, b, w := newRemoteMachine(c.Add("a")), newRemoteMachine(c.Add("b")), newRemoteMachine(c.Add("w"))
 	fixed, old := c.Add("fixed"), c.Add("old")
-	old.BinDir = releasedBinDir(t, release.Last)
-	a.StartManager()
-	a.AwaitNodes(v1.NodeReady, "a")
-	token := strings.TrimSpace(a.Ctl("token", "create", "--role", "manager"))
-	b.Start("join", a.APIAddress(), "--token", token, "--node-name", "b", "--listen", b.APIAddress())
-	w.Join(a)
-	fixed.Join(a)
-	old.Join(a)
+	old.BinDir = harness.LastRelease(t)
+	a.StartCluster()
+	b.JoinAs("manager", a.Node, "--listen", b.APIAddress())
+	w.Join(a.Node)
+	fixed.Join(a.Node)
+	old.Join(a.Node)
 	a.AwaitNodes(v1.NodeReady, "b", "w", "fixed", "old")
 	a.Ctl("patch", "cluster/warren", "-p", `{"spec": {"bootGrace": "15s"}}`)
 	a.Ctl("cluster", "update", "--autolock")
 	for _, n := range []*harness.Node{b.Node, w.Node, fixed} {
-		a.must(os.WriteFile(n.RebootRequired(), nil, 0o600))
-		a.awaitWhy(n.Name, "it has no reboot-window")
+		harness.Must(a.T, os.WriteFile(n.RebootRequired(), nil, 0o600))
+		a.AwaitOutput("it has no reboot-window", "why", "node/"+n.Name)
 	}
 
 	a.Ctl("cluster", "set", "reboot-window=00:00-24:00")
-	a.awaitWhy("fixed", "does not reboot by itself: it runs with --reboot-command none")
-	a.awaitWhy("b", "does not reboot by itself: it comes back locked")
+	a.AwaitOutput("does not reboot by itself: it runs with --reboot-command none", "why", "node/"+"fixed")
+	a.AwaitOutput("does not reboot by itself: it comes back locked", "why", "node/"+"b")
 	a.Await("w reboots", func() bool { return w.read("marks") != "" })
 	a.Ctl("cluster", "update", "--autolock=false")
 	a.expect(false, "node reboot b", "node w has its turn to reboot")
-	a.must(w.Reboot())
-	a.awaitWhy("b", "node w has not come back from its reboot")
+	w.CutPower()
+	a.AwaitOutput("node w has not come back from its reboot", "why", "node/"+"b")
 	if b.read("marks") != "" {
 		t.Fatal("b has rebooted while w was away")
 	}
 
 	w.Start("run")
-	a.awaitWhy("w", "is ready")
+	a.AwaitOutput("is ready", "why", "node/"+"w")
 	a.Await("one of two managers reboots", func() bool { return b.read("marks") != "" })
 	a.Await("a worker refuses to reboot meanwhile", func() bool {
-		_, errs, _ := a.Try("node", "reboot", "w", "--dry-run")
-		return strings.Contains(errs, "node b has its turn to reboot")
+		return strings.Contains(a.Try("node", "reboot", "w", "--dry-run").Stderr, "node b has its turn to reboot")
 	})
 	a.Ctl("cluster", "set", "node/old", "pull-parallel=7")
 	a.Await("the old worker still follows and reports", func() bool {

@@ -9,16 +9,14 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/e2e/testbed"
 )
 
 // TestWorkerReceivesOnlyChanges counts the bytes on a worker's cable when it joins, and after either end has restarted.
 func TestWorkerReceivesOnlyChanges(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, a := c.machine("m"), c.machine("a")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
+	c := harness.New(t)
+	m, a := c.Add("m"), c.Add("a")
+	m.StartCluster()
 	services := 400
 	var manifest strings.Builder
 	for i := range services {
@@ -26,26 +24,24 @@ func TestWorkerReceivesOnlyChanges(t *testing.T) {
 		manifest.WriteString("spec: {image: \"warren.io/hello:1\", replicas: 0, ports: [{port: 80}]}\n")
 	}
 	m.Apply(manifest.String())
-	awaitVIPs := func(at *machine) {
+	awaitVIPs := func(at *harness.Node) {
 		c.Await("the node has the VIP of each service", func() bool { return len(harness.Items[v1.VIP](at, "vips")) == services })
 	}
 	awaitVIPs(m)
 	a.Join(m)
 	awaitVIPs(a)
-	whole := a.received()
-	c.Await("the worker has them on its disk", func() bool { return strings.Count(string(a.cacheFile()), `"VIP/`) >= services })
+	whole := received(a)
+	c.Await("the worker has them on its disk", func() bool { return strings.Count(string(cacheFile(a)), `"VIP/`) >= services })
 
-	for _, restarted := range []*machine{m, a} {
-		before := a.received()
-		if err := restarted.Kill(testbed.Warren); err != nil {
-			t.Fatal(err)
-		}
+	for _, restarted := range []*harness.Node{m, a} {
+		before := received(a)
+		restarted.KillWarren()
 		restarted.Start("run")
 		m.AwaitNodes(v1.NodeReady, "m", "a")
 		services--
 		m.Ctl("delete", fmt.Sprint("service/s", services))
 		awaitVIPs(a)
-		got := a.received() - before
+		got := received(a) - before
 		t.Logf("restart of %s: %d bytes; the join took %d", restarted.Name, got, whole)
 		if got > whole/2 {
 			t.Errorf("after the restart of %s the worker received %d bytes, want at most half of %d", restarted.Name, got, whole)

@@ -12,7 +12,6 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -25,21 +24,22 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
 )
 
 // developer is somebody on a machine who has logged in to the cluster with --docker.
 type developer struct {
-	*machine
+	*harness.Node
 	name, home string
 }
 
-func (m *machine) developer(name string, role v1.Role) developer {
+func newDeveloper(m *harness.Node, name string, role v1.Role) developer {
 	m.T.Helper()
-	return m.developerOf(m, name, role)
+	return developerOf(m, m, name, role)
 }
 
 // developerOf logs somebody on this machine in to a manager.
-func (m *machine) developerOf(manager *machine, name string, role v1.Role) developer {
+func developerOf(m, manager *harness.Node, name string, role v1.Role) developer {
 	m.T.Helper()
 	d := developer{m, name, m.T.TempDir()}
 	if err := os.MkdirAll(filepath.Join(d.home, "docker"), 0o755); err != nil {
@@ -51,25 +51,21 @@ func (m *machine) developerOf(manager *machine, name string, role v1.Role) devel
 }
 
 // run runs a program for which the developer's files are those in /etc/docker and the home directory.
-func (d developer) run(program string, args ...string) (out, errs string, err error) {
+func (d developer) run(program string, args ...string) harness.Result {
 	const script = `mkdir -p /etc/docker && mount --bind "$HOME/docker" /etc/docker && exec "$@"`
 	return d.Run("", "env", append([]string{"HOME=" + d.home, "REGISTRY_AUTH_FILE=" + d.home + "/.docker/config.json", "unshare", "--mount", "sh", "-c", script, "sh", program}, args...)...)
 }
 
 func (d developer) must(program string, args ...string) string {
 	d.T.Helper()
-	out, errs, err := d.run(program, args...)
-	if err != nil {
-		d.T.Fatalf("%s %q: %v\n%s%s", program, args, err, out, errs)
-	}
-	return out
+	return d.run(program, args...).Must().Out
 }
 
 // refused runs a program that must fail with a text.
 func (d developer) refused(want, program string, args ...string) {
 	d.T.Helper()
-	if out, errs, err := d.run(program, args...); err == nil || !strings.Contains(errs, want) {
-		d.T.Errorf("%s %q: %v\n%s%s\nwant %q", program, args, err, out, errs, want)
+	if r := d.run(program, args...); r.OK() || !strings.Contains(r.Stderr, want) {
+		d.T.Errorf("%s %q: %v\nwant %q", program, args, r, want)
 	}
 }
 
@@ -117,22 +113,17 @@ func (d developer) upload(repository string, data []byte) map[string]any {
 // installClients installs skopeo and buildah.
 func installClients(t *testing.T) {
 	t.Helper()
-	if out, err := exec.Command("../../hack/fixtures/registry-clients").CombinedOutput(); err != nil {
-		t.Fatalf("hack/fixtures/registry-clients: %v\n%s", err, out)
-	}
+	harness.Local(t, "../../hack/fixtures/registry-clients").Must()
 }
 
 // TestRegistry has the usual clients push images to a manager and pull them. A node that has nothing then runs them, with no other registry.
 func TestRegistry(t *testing.T) {
 	t.Parallel()
 	installClients(t)
-	c := newCluster(t)
-	m, w := c.machine("m"), c.machine("w")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	w.Join(m)
-	m.AwaitNodes(v1.NodeReady, "w")
-	ci, viewer, at := m.developer("ci", v1.RoleOperator), m.developer("anna", v1.RoleViewer), "docker://"+m.APIAddress()
+	c := harness.New(t)
+	m, w := c.Add("m"), c.Add("w")
+	m.StartCluster(w)
+	ci, viewer, at := newDeveloper(m, "ci", v1.RoleOperator), newDeveloper(m, "anna", v1.RoleViewer), "docker://"+m.APIAddress()
 
 	ci.must("skopeo", "copy", "oci-archive:"+artifacts.HelloTar, at+"/shop/web:1")
 	viewer.must("skopeo", "copy", at+"/shop/web:1", "oci-archive:"+viewer.home+"/back.tar")
@@ -146,25 +137,24 @@ func TestRegistry(t *testing.T) {
 	for name, image := range map[string]string{"web": "shop/web:1", "far": m.APIAddress() + "/shop/web:1", "built": "shop/built:1", "many": "shop/many:1"} {
 		m.Apply(fmt.Sprintf("apiVersion: warren.io/v1\nkind: Service\nmetadata: {name: %s}\nspec: {image: %q, placement: {constraints: [node.name == w]}}\n", name, image))
 	}
-	m.awaitTasks(4, "w")
+	m.AwaitTasks(4, "w")
 }
 
 // TestPushReachesManagers: what is pushed to one manager can be pulled from the others, and a later push to another one replaces it on all.
 func TestPushReachesManagers(t *testing.T) {
 	t.Parallel()
 	installClients(t)
-	c := newCluster(t)
-	m1, m2 := c.machine("m1"), c.machine("m2")
-	m1.StartManager()
-	m1.AwaitNodes(v1.NodeReady, "m1")
-	m2.JoinAsManager(m1)
+	c := harness.New(t)
+	m1, m2 := c.Add("m1"), c.Add("m2")
+	m1.StartCluster()
+	m2.JoinAs("manager", m1)
 	m1.AwaitNodes(v1.NodeReady, "m1", "m2")
-	c.awaitQuorum(m1, m1, m2)
-	d := m1.developer("ci", v1.RoleOperator)
+	m1.AwaitQuorum(m1, m2)
+	d := newDeveloper(m1, "ci", v1.RoleOperator)
 	d.must(d.Binary("warrenctl"), "login", "--docker", m2.APIAddress())
-	at := func(m *machine) string { return "docker://" + m.APIAddress() + "/shop/web:1" }
-	digest := func(m *machine) string {
-		out, _, _ := d.run("skopeo", "inspect", "--format", "{{.Digest}}", at(m))
+	at := func(m *harness.Node) string { return "docker://" + m.APIAddress() + "/shop/web:1" }
+	digest := func(m *harness.Node) string {
+		out := d.run("skopeo", "inspect", "--format", "{{.Digest}}", at(m)).Out
 		return strings.TrimSpace(out)
 	}
 	d.must("skopeo", "copy", "oci-archive:"+artifacts.HelloTar, at(m1))
@@ -176,8 +166,8 @@ func TestPushReachesManagers(t *testing.T) {
 	pushIndex(t, d, "docker://"+m1.APIAddress()+"/shop/many:1")
 	d.must("skopeo", "copy", "--override-arch", "arm64", "docker://"+m1.APIAddress()+"/shop/many:1", "docker://"+m1.APIAddress()+"/shop/arm:1")
 	c.Await("the other manager has the variants for all machines", func() bool {
-		_, _, many := d.run("skopeo", "copy", "--all", "docker://"+m2.APIAddress()+"/shop/many:1", "dir:"+t.TempDir())
-		_, _, arm := d.run("skopeo", "copy", "--override-arch", "arm64", "docker://"+m2.APIAddress()+"/shop/arm:1", "dir:"+t.TempDir())
+		many := d.run("skopeo", "copy", "--all", "docker://"+m2.APIAddress()+"/shop/many:1", "dir:"+t.TempDir()).Err
+		arm := d.run("skopeo", "copy", "--override-arch", "arm64", "docker://"+m2.APIAddress()+"/shop/arm:1", "dir:"+t.TempDir()).Err
 		return many == nil && arm == nil
 	})
 }
@@ -265,11 +255,10 @@ func pushAsDocker(d developer) {
 // TestLargeLayer pushes a layer of 1 GiB in constant memory, with a kill of the manager in the middle.
 func TestLargeLayer(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m := c.machine("m")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	d := m.developer("ci", v1.RoleOperator)
+	c := harness.New(t)
+	m := c.Add("m")
+	m.StartCluster()
+	d := newDeveloper(m, "ci", v1.RoleOperator)
 	const size, chunk = 1 << 30, 256 << 20
 	sum, zeros := sha256.New(), func(n int64) io.Reader { return io.LimitReader(zeroReader{}, n) }
 	if _, err := io.Copy(sum, zeros(size)); err != nil {
@@ -302,7 +291,7 @@ type zeroReader struct{}
 func (zeroReader) Read(b []byte) (int, error) { clear(b); return len(b), nil }
 
 // peakMemory returns the most memory that warren has used since the last reset, in KiB.
-func peakMemory(t *testing.T, m *machine, reset bool) (kib int) {
+func peakMemory(t *testing.T, m *harness.Node, reset bool) (kib int) {
 	t.Helper()
 	dir := fmt.Sprintf("/proc/%d/", m.Cmd.Process.Pid)
 	if reset {

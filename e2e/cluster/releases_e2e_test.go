@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -40,21 +39,14 @@ func newStandIn(t *testing.T, version string, size int) standIn {
 	return standIn{testrelease.Pack(t, version, time.Now(), programs), t}
 }
 
-func (r standIn) must(err error) {
-	r.t.Helper()
-	if err != nil {
-		r.t.Fatal(err)
-	}
-}
-
 func (r standIn) signed() standIn {
-	r.must(r.Sign(testrelease.Key(r.t)))
+	harness.Must(r.t, r.Sign(testrelease.Key(r.t)))
 	return r
 }
 
 func (r standIn) file() string {
 	file := filepath.Join(r.t.TempDir(), "release.tar")
-	r.must(r.WriteFile(file))
+	harness.Must(r.t, r.WriteFile(file))
 	return file
 }
 
@@ -68,20 +60,20 @@ func (r standIn) upgrade(image string) string {
 func (r standIn) push(s *farSite, image string) {
 	server, dir := httptest.NewServer(s.registry), r.t.TempDir()
 	defer server.Close()
-	r.must(exec.Command("tar", "-xf", r.file(), "-C", dir).Run())
+	harness.Local(s.T, "tar", "-xf", r.file(), "-C", dir).Must()
 	top, err := layout.ImageIndexFromPath(dir)
-	r.must(err)
+	harness.Must(r.t, err)
 	digest, err := ggcr.NewHash(r.Digest)
-	r.must(err)
+	harness.Must(r.t, err)
 	index, err := top.ImageIndex(digest)
-	r.must(err)
+	harness.Must(r.t, err)
 	ref, err := name.ParseReference(server.Listener.Addr().String() + "/" + image)
-	r.must(err)
-	r.must(remote.WriteIndex(ref, index))
+	harness.Must(r.t, err)
+	harness.Must(r.t, remote.WriteIndex(ref, index))
 }
 
 // await waits until all nodes report a state for the release, with some words in the message.
-func (r standIn) await(m *machine, state v1.UpgradeState, words string) {
+func (r standIn) await(m *harness.Node, state v1.UpgradeState, words string) {
 	r.t.Helper()
 	m.Await(r.Version+" is "+string(state)+" on all nodes: "+words, func() bool {
 		nodes := harness.Items[v1.Node](m, "nodes")
@@ -116,11 +108,11 @@ func TestReleaseCrossesLinkOnce(t *testing.T) {
 		r.await(m, v1.UpgradeStaged, "")
 	})
 	for _, n := range append(s.workers, m) {
-		n.checkNoReleaseIsUnpacked()
+		checkNoReleaseIsUnpacked(n)
 	}
 }
 
-func (m *machine) checkNoReleaseIsUnpacked() {
+func checkNoReleaseIsUnpacked(m *harness.Node) {
 	m.T.Helper()
 	snapshots := 0
 	_ = filepath.WalkDir(m.DataDir, func(path string, _ fs.DirEntry, _ error) error {
@@ -140,23 +132,22 @@ func (m *machine) checkNoReleaseIsUnpacked() {
 // TestReleasesWithoutLink brings releases in a bundle and in the directory of images, and sees which images stay.
 func TestReleasesWithoutLink(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, a, w := c.machine("m"), c.machine("a"), c.machine("w")
+	c := harness.New(t)
+	m, a, w := c.Add("m"), c.Add("a"), c.Add("w")
 	keys, images := testrelease.KeysFile(t), t.TempDir()
 	w.Flags = []string{"--release-keys", keys}
 	m.StartManager("--release-keys", keys, "--images", images)
 	m.AwaitNodes(v1.NodeReady, "m")
-	token := strings.TrimSpace(m.Ctl("token", "create", "--role", "manager"))
-	a.Start("join", m.APIAddress(), "--token", token, "--node-name", "a", "--listen", ":7070", "--release-keys", keys)
-	c.awaitQuorum(m, m, a)
+	a.JoinAs("manager", m, "--listen", ":7070", "--release-keys", keys)
+	m.AwaitQuorum(m, a)
 	w.Join(m)
 	m.AwaitNodes(v1.NodeReady, "a", "w")
-	at := m.makeBundles()
+	at := makeBundles(m)
 	// hasAllOf reads a release back from a manager, as a worker of any architecture could.
-	hasAllOf := func(manager *machine, r standIn) bool {
-		_, _, err := manager.Try("bundle", "create", "-f", at("web.yaml"), "--allow-missing", "--image", r.Image,
-			"--key", at("key"), "-o", at("copy.bundle"))
-		out, _, _ := manager.Try("release", "verify", at("copy.bundle"), "--signers", keys)
+	hasAllOf := func(manager *harness.Node, r standIn) bool {
+		err := manager.Try("bundle", "create", "-f", at("web.yaml"), "--allow-missing", "--image", r.Image,
+			"--key", at("key"), "-o", at("copy.bundle")).Err
+		out := manager.Try("release", "verify", at("copy.bundle"), "--signers", keys).Out
 		return err == nil && strings.Contains(out, "amd64") && strings.Contains(out, "arm64")
 	}
 	old, future := newStandIn(t, "0.2.1", 1000).signed(), newStandIn(t, "9.9.0", 1000).signed()
@@ -167,7 +158,7 @@ func TestReleasesWithoutLink(t *testing.T) {
 	c.Await("the other manager has both architectures", func() bool { return hasAllOf(a, old) && hasAllOf(a, future) })
 
 	r := newStandIn(t, "9.1.0", 1000).signed()
-	r.must(os.WriteFile(at("upgrade.yaml"), []byte(r.upgrade("")), 0o600))
+	harness.Must(r.t, os.WriteFile(at("upgrade.yaml"), []byte(r.upgrade("")), 0o600))
 	create := []string{"bundle", "create", "-f", at("upgrade.yaml"), "--key", at("key"), "-o", at("site.bundle")}
 	m.Ctl(append(create, "--image", r.file())...)
 	m.Ctl("bundle", "apply", at("site.bundle"), "--receipt", at("receipt"))
@@ -181,18 +172,18 @@ func TestReleasesWithoutLink(t *testing.T) {
 	}
 	// The next bundle need not carry the release again.
 	m.Ctl(append(create, "--receipt", at("receipt"), "--authority", filepath.Join(m.DataDir, "keys/ca.crt"))...)
-	_, errs, err := m.Try("image", "rm", "--all", r.Image)
-	if err != nil || !strings.Contains(errs, "upgrade/warren needs") {
-		t.Errorf("image rm: %v, %q; want a warning", err, errs)
+	ran := m.Try("image", "rm", "--all", r.Image)
+	if !ran.OK() || !strings.Contains(ran.Stderr, "upgrade/warren needs") {
+		t.Errorf("image rm: %v, %q; want a warning", ran.Err, ran.Stderr)
 	}
 
 	m.Ctl("delete", "upgrade/warren")
 	r = newStandIn(t, "9.2.0", 1000).signed()
-	r.must(r.WriteFile(filepath.Join(images, "warren-release_9.2.0.tar")))
+	harness.Must(r.t, r.WriteFile(filepath.Join(images, "warren-release_9.2.0.tar")))
 	m.Apply(r.upgrade(""))
 	r.await(m, v1.UpgradeStaged, "")
 	c.Await("the other manager has all of the file", func() bool { return hasAllOf(a, r) })
-	for _, n := range []*machine{m, a, w} {
-		n.checkNoReleaseIsUnpacked()
+	for _, n := range []*harness.Node{m, a, w} {
+		checkNoReleaseIsUnpacked(n)
 	}
 }

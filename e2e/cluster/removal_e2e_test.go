@@ -14,36 +14,36 @@ import (
 )
 
 // removeForGood removes the node x, and checks that it is no member once the command has ended.
-func (m *machine) removeForGood(at *machine) {
+func removeForGood(m, at *harness.Node) {
 	m.T.Helper()
 	at.Ctl("node", "rm", "x", "--force", "--timeout", "1s")
-	if at.Name == m.Name && slices.ContainsFunc(m.managers(), func(s client.MemberStatus) bool { return s.Name == "x" }) {
+	if at.Name == m.Name && slices.ContainsFunc(m.Managers(), func(s client.MemberStatus) bool { return s.Name == "x" }) {
 		m.T.Error("x is still a manager after node rm")
 	}
 }
 
 // checkStaysOut waits until a removed machine has tried to come back as a worker.
-func (m *machine) checkStaysOut(x *machine) {
+func checkStaysOut(m, x *harness.Node) {
 	m.T.Helper()
-	isRefused := func() bool { return x.hasLogged("or its name was given to another machine") }
-	m.Await(x.Name+" is refused", func() bool { return isRefused() || m.state("x") == v1.NodeReady })
-	if names := m.nodeNames(); slices.Contains(names, "x") {
+	isRefused := func() bool { return x.HasLogged("or its name was given to another machine") }
+	m.Await(x.Name+" is refused", func() bool { return isRefused() || m.NodeStatus("x").State == v1.NodeReady })
+	if names := nodeNames(m); slices.Contains(names, "x") {
 		m.T.Fatalf("%s has come back: the nodes are %v", x.Name, names)
 	}
-	if x.hasKeyFile("ca.sealed") {
+	if hasKeyFile(x, "ca.sealed") {
 		m.T.Errorf("%s has kept the authority", x.Name)
 	}
 }
 
 // joinAsX joins a new machine under the name x.
-func (c *cluster) joinAsX(name, role string, at *machine) *machine {
+func joinAsX(c *harness.Cluster, name, role string, at *harness.Node) *harness.Node {
 	c.T.Helper()
-	x := c.machine(name)
+	x := c.Add(name)
 	token := strings.TrimSpace(at.Ctl("token", "create", "--role", role))
 	x.Start("join", at.APIAddress(), "--token", token, "--node-name", "x", "--listen", "0.0.0.0:7070")
-	at.awaitLine(`x +Ready +`+role, "get", "nodes")
+	at.AwaitOutput(`^x +Ready +`+role, "get", "nodes")
 	if role != "worker" {
-		at.awaitLine(`x +(follower|leader|witness|standby) +yes`, "cluster", "status")
+		at.AwaitOutput(`^x +(follower|leader|witness|standby) +yes`, "cluster", "status")
 	}
 	return x
 }
@@ -51,29 +51,25 @@ func (c *cluster) joinAsX(name, role string, at *machine) *machine {
 // TestRemovedLeaderGetsNoSecret follows help stolen-machine for a leader that is still connected.
 func TestRemovedLeaderGetsNoSecret(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	x, m := c.machine("x"), c.machine("m")
-	x.StartManager()
-	x.AwaitNodes(v1.NodeReady, "x")
-	m.JoinAsManager(x)
-	c.awaitQuorum(x, x, m)
+	c := harness.New(t)
+	x, m := c.Add("x"), c.Add("m")
+	x.StartCluster()
+	m.JoinAs("manager", x)
+	x.AwaitQuorum(x, m)
 	m.AwaitNodes(v1.NodeReady, "x", "m")
-	c.Await("the image is imported", func() bool {
-		_, _, err := m.Try("image", "import", artifacts.HelloTar)
-		return err == nil
-	})
+	m.AwaitCtl("image", "import", artifacts.HelloTar)
 
-	m.removeForGood(m)
+	removeForGood(m, m)
 	m.Ctl("create", "secret", "later", "--from-literal", "password=new")
 	m.Apply(`{apiVersion: warren.io/v1, kind: Service, metadata: {name: web},
   spec: {image: "warren.io/hello:1", mode: Global, mounts: [{secret: later}]}}`, "--wait")
-	m.checkStaysOut(x)
+	checkStaysOut(m, x)
 	for _, d := range harness.Items[v1.Delivery](m, "deliveries") {
 		if d.Spec.Node == "x" {
 			t.Errorf("x has got %s", d.Metadata.Name)
 		}
 	}
-	if n := x.countTasks(); n > 0 {
+	if n := countTasks(x); n > 0 {
 		t.Errorf("x runs %d tasks", n)
 	}
 }
@@ -81,26 +77,25 @@ func TestRemovedLeaderGetsNoSecret(t *testing.T) {
 // TestRemovalIsFinal removes machines of each role and in each state. They all have the same name, one after the other.
 func TestRemovalIsFinal(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, other := c.machine("m"), c.machine("other")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	connected := func(*machine) { m.removeForGood(m) }
-	byItself := func(x *machine) { m.removeForGood(x) }
-	cutOff := func(x *machine) {
-		c.succeed(x.Cut())
-		m.removeForGood(m)
-		c.succeed(x.Heal())
+	c := harness.New(t)
+	m, other := c.Add("m"), c.Add("other")
+	m.StartCluster()
+	connected := func(*harness.Node) { removeForGood(m, m) }
+	byItself := func(x *harness.Node) { removeForGood(m, x) }
+	cutOff := func(x *harness.Node) {
+		harness.Must(c.T, x.Cut())
+		removeForGood(m, m)
+		harness.Must(c.T, x.Heal())
 	}
-	restarted := func(x *machine) {
+	restarted := func(x *harness.Node) {
 		x.KillWarren()
-		m.removeForGood(m)
-		m.crashAndStart()
+		removeForGood(m, m)
+		crashAndStart(m)
 		x.Start("run")
 	}
 	for _, tc := range []struct {
 		name, role string
-		remove     func(*machine)
+		remove     func(*harness.Node)
 		needsThird bool // two managers cannot remove one that is away
 	}{
 		{"standby", "standby", connected, false},
@@ -112,16 +107,16 @@ func TestRemovalIsFinal(t *testing.T) {
 		{"moff", "manager", restarted, true},
 	} {
 		if tc.needsThird && other.Cmd == nil {
-			other.JoinAsManager(m)
-			c.awaitQuorum(m, m, other)
+			other.JoinAs("manager", m)
+			m.AwaitQuorum(m, other)
 		}
-		x := c.joinAsX(tc.name, tc.role, m)
+		x := joinAsX(c, tc.name, tc.role, m)
 		tc.remove(x)
-		m.checkStaysOut(x)
+		checkStaysOut(m, x)
 		x.KillWarren()
 	}
-	_, errs, err := m.Try("node", "rm", "m", "other", "--force", "--timeout", "1s")
-	if err == nil || !strings.Contains(errs, "it is the only one") {
-		t.Errorf("removing all managers at once: %v %s", err, errs)
+	r := m.Try("node", "rm", "m", "other", "--force", "--timeout", "1s")
+	if r.OK() || !strings.Contains(r.Stderr, "it is the only one") {
+		t.Errorf("removing all managers at once: %v", r)
 	}
 }

@@ -19,14 +19,13 @@ import (
 func TestHundredAgents(t *testing.T) {
 	t.Parallel()
 	const many = 100
-	c := newCluster(t)
-	m1, m2, m3 := c.machine("m1"), c.machine("m2"), c.machine("m3")
-	m1.StartManager()
-	m1.AwaitNodes(v1.NodeReady, "m1")
-	m2.JoinAsManager(m1)
-	m3.JoinAsManager(m1)
-	managers := []*machine{m1, m2, m3}
-	c.awaitQuorum(m1, managers...)
+	c := harness.New(t)
+	m1, m2, m3 := c.Add("m1"), c.Add("m2"), c.Add("m3")
+	m1.StartCluster()
+	m2.JoinAs("manager", m1)
+	m3.JoinAs("manager", m1)
+	managers := []*harness.Node{m1, m2, m3}
+	m1.AwaitQuorum(managers...)
 	token := strings.TrimSpace(m1.Ctl("token", "create", "--role", "worker", "--uses", strconv.Itoa(many)))
 	h, err := c.Network.AddHost("swarm")
 	if err != nil {
@@ -38,28 +37,25 @@ func TestHundredAgents(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = swarm.Stop() })
-	c.Await("all agents are ready", func() bool { return m2.countReady() == many+3 })
+	c.Await("all agents are ready", func() bool { return countReady(m2) == many+3 })
 	t.Logf("%d agents joined and were ready after %s", many, round(time.Since(began)))
 	c.Await("signs of life write nothing and cost next to nothing", func() bool { // at first there is other work, and on a busy machine some come late
-		revision, written, cpu, from := m1.revision(), c.bytesWritten(managers), c.cpuTime(managers), time.Now()
-		wait(5 * v1.DefaultHeartbeat)
+		revision, written, cpu, from := m1.Revision(), bytesWritten(c, managers), cpuTime(c, managers), time.Now()
+		time.Sleep(5 * v1.DefaultHeartbeat)
 		window, cheap := time.Since(from), true
-		for i, after := range c.cpuTime(managers) {
+		for i, after := range cpuTime(c, managers) {
 			share := 100 * float64(after-cpu[i]) / float64(window)
-			t.Logf("%s: %.2f %% of a processor, %s", managers[i].Name, share, managers[i].procField("status", "VmRSS"))
+			t.Logf("%s: %.2f %% of a processor, %s", managers[i].Name, share, procField(managers[i], "status", "VmRSS"))
 			cheap = cheap && share <= 10 // generous for a busy machine; the benchmark has the figure
 		}
-		after, commits, ready := c.bytesWritten(managers), m1.revision()-revision, m3.countReady()
+		after, commits, ready := bytesWritten(c, managers), m1.Revision()-revision, countReady(m3)
 		t.Logf("in %s: %s bytes written, before %s; %d commits; %d nodes are ready", round(window), after, written, commits, ready)
 		return cheap && after == written && commits == 0 && ready == many+3
 	})
 }
 
-// wait lets time pass, for checks that something does not happen.
-func wait(d time.Duration) { time.Sleep(d) }
-
 // countReady returns the number of ready nodes.
-func (m *machine) countReady() (count int) {
+func countReady(m *harness.Node) (count int) {
 	for _, n := range harness.Items[v1.Node](m, "nodes") {
 		if n.Status.State == v1.NodeReady {
 			count++
@@ -69,16 +65,16 @@ func (m *machine) countReady() (count int) {
 }
 
 // bytesWritten returns how many bytes warren has written to disk on each machine.
-func (c *cluster) bytesWritten(all []*machine) string {
+func bytesWritten(c *harness.Cluster, all []*harness.Node) string {
 	var out []string
 	for _, m := range all {
-		out = append(out, m.procField("io", "write_bytes"))
+		out = append(out, procField(m, "io", "write_bytes"))
 	}
 	return strings.Join(out, " ")
 }
 
 // cpuTime returns the processor time of warren on each machine.
-func (c *cluster) cpuTime(all []*machine) (out []time.Duration) {
+func cpuTime(c *harness.Cluster, all []*harness.Node) (out []time.Duration) {
 	for _, m := range all {
 		data, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", m.Cmd.Process.Pid))
 		if err != nil {
@@ -93,7 +89,7 @@ func (c *cluster) cpuTime(all []*machine) (out []time.Duration) {
 }
 
 // procField returns a line from a file of /proc about warren.
-func (m *machine) procField(file, name string) string {
+func procField(m *harness.Node, file, name string) string {
 	m.T.Helper()
 	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", m.Cmd.Process.Pid, file))
 	if err != nil {

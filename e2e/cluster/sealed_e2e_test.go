@@ -7,35 +7,30 @@ import (
 	"crypto/x509"
 	"encoding/json"
 	"encoding/pem"
-	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/e2e/testbed"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/store"
 )
 
-func (m *machine) keyFile(name string) string { return filepath.Join(m.DataDir, "keys", name) }
+func keyFile(m *harness.Node, name string) string { return filepath.Join(m.DataDir, "keys", name) }
 
-func (m *machine) hasKeyFile(name string) bool {
-	_, err := os.Stat(m.keyFile(name))
+func hasKeyFile(m *harness.Node, name string) bool {
+	_, err := os.Stat(keyFile(m, name))
 	return err == nil
 }
 
 // crashAndStart kills warren and starts it.
-func (m *machine) crashAndStart(args ...string) {
+func crashAndStart(m *harness.Node, args ...string) {
 	m.T.Helper()
-	if err := m.Kill(testbed.Warren); err != nil {
-		m.T.Fatal(err)
-	}
+	m.KillWarren()
 	m.Start(append([]string{"run", "--listen", m.APIAddress()}, args...)...)
 }
 
@@ -43,82 +38,74 @@ func (m *machine) crashAndStart(args ...string) {
 // unlock key everything works that does not need it.
 func TestSealedAuthority(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, a := c.machine("m"), c.machine("a")
+	c := harness.New(t)
+	m, a := c.Add("m"), c.Add("a")
 	unlock := filepath.Join(t.TempDir(), "unlock")
 	if err := os.WriteFile(unlock, []byte(strings.ToLower(encryption.NewUnlockKey())+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	m.Start("run", "--node-name", "m", "--listen", m.APIAddress(), "--unlock-key-file", unlock)
 	m.AwaitNodes(v1.NodeReady, "m")
-	c.Await("the authority's key is sealed", func() bool { return m.hasKeyFile("ca.sealed") && !m.hasKeyFile("ca.key") })
+	c.Await("the authority's key is sealed", func() bool { return hasKeyFile(m, "ca.sealed") && !hasKeyFile(m, "ca.key") })
 	a.Join(m)
 	m.AwaitNodes(v1.NodeReady, "a")
-	c.testImages(m, a)
+	testImages(c, m, a)
 	m.Apply(strings.Replace(web, "replicas: 3", "replicas: 2", 1))
-	before := m.awaitTasks(2, "m", "a")
+	before := m.AwaitTasks(2, "m", "a")
 	if out := m.Ctl("get", "authorities", "-o", "yaml") + m.Ctl("get", "authorities"); !strings.Contains(out, "BEGIN CERTIFICATE") || strings.Contains(out, "sealed") || strings.Contains(out, "dataKey") {
 		t.Errorf("people are shown\n%s", out)
 	}
 	if out := a.Ctl("get", "authorities", "-o", "name"); strings.TrimSpace(out) != "" {
 		t.Errorf("a worker is shown %s", out)
 	}
-	if _, errs, err := m.Try("delete", "authority/cluster"); err == nil {
-		t.Errorf("the authority can be deleted: %s", errs)
+	if r := m.Try("delete", "authority/cluster"); r.OK() {
+		t.Errorf("the authority can be deleted: %s", r.Stderr)
 	}
-	m.checkKeyIsSealed()
-	m.testWrongUnlockKey(before)
-	m.crashAndStart("--unlock-key-file", unlock)
+	checkKeyIsSealed(m)
+	testWrongUnlockKey(m, before)
+	crashAndStart(m, "--unlock-key-file", unlock)
 	m.AwaitNodes(v1.NodeReady, "m", "a")
-	c.Await("the right unlock key mends it", func() bool {
-		_, _, err := m.Try("token", "create", "--role", "worker")
-		return err == nil
-	})
+	m.AwaitCtl("token", "create", "--role", "worker")
 	c.Await("it is kept", func() bool {
 		want, _ := os.ReadFile(unlock)
-		kept, _ := os.ReadFile(m.keyFile("unlock.key"))
+		kept, _ := os.ReadFile(keyFile(m, "unlock.key"))
 		return strings.EqualFold(string(kept), string(want))
 	})
-	c.checkUntouched("locked and unlocked", before, m.awaitTasks(2, "m", "a"))
-	if err := errors.Join(m.Kill(testbed.Warren), os.Remove(m.keyFile("ca.sealed"))); err != nil {
-		t.Fatal(err)
-	}
+	c.CheckUntouched("locked and unlocked", before, m.AwaitTasks(2, "m", "a"))
+	m.KillWarren()
+	harness.Must(t, os.Remove(keyFile(m, "ca.sealed")))
 	m.Start("run", "--listen", m.APIAddress())
 	c.Await("what a card has lost is taken from the store", func() bool {
-		_, _, err := m.Try("token", "create", "--role", "worker")
-		return err == nil && m.hasKeyFile("ca.sealed")
+		return m.Try("token", "create", "--role", "worker").OK() && hasKeyFile(m, "ca.sealed")
 	})
 }
 
 // testWrongUnlockKey runs the manager with a wrong unlock key.
-func (m *machine) testWrongUnlockKey(before []v1.Task) {
+func testWrongUnlockKey(m *harness.Node, before []v1.Task) {
 	t := m.T
-	if err := os.WriteFile(m.keyFile("unlock.key"), []byte(encryption.NewUnlockKey()+"\n"), 0o600); err != nil {
+	if err := os.WriteFile(keyFile(m, "unlock.key"), []byte(encryption.NewUnlockKey()+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	m.crashAndStart()
+	crashAndStart(m)
 	m.AwaitNodes(v1.NodeReady, "m", "a")
 	m.Await("there is no token with a wrong unlock key", func() bool {
-		_, errs, err := m.Try("token", "create", "--role", "worker")
-		return err != nil && strings.Contains(errs, "the unlock key does not belong to this cluster")
+		r := m.Try("token", "create", "--role", "worker")
+		return !r.OK() && strings.Contains(r.Stderr, "the unlock key does not belong to this cluster")
 	})
-	m.c.checkUntouched("a wrong unlock key", before, m.awaitTasks(2, "m", "a"))
-	m.Await("an administrator with keys is served", func() bool {
-		_, _, err := m.Try("--server", m.APIAddress(), "--keys", filepath.Join(m.DataDir, "keys"), "get", "nodes")
-		return err == nil
-	})
+	m.Cluster.CheckUntouched("a wrong unlock key", before, m.AwaitTasks(2, "m", "a"))
+	m.AwaitCtl("--server", m.APIAddress(), "--keys", filepath.Join(m.DataDir, "keys"), "get", "nodes")
 }
 
 // checkKeyIsSealed searches everything that the manager has on disk for the private key, which it gets by opening a copy.
-func (m *machine) checkKeyIsSealed() {
+func checkKeyIsSealed(m *harness.Node) {
 	t := m.T
 	t.Helper()
 	for _, n := range []string{"ca.key", "server.key", "admin.key"} {
-		if n != "ca.key" && !m.hasKeyFile(n) || n == "ca.key" && m.hasKeyFile(n) {
-			t.Errorf("%s is there: %v", n, m.hasKeyFile(n))
+		if n != "ca.key" && !hasKeyFile(m, n) || n == "ca.key" && hasKeyFile(m, n) {
+			t.Errorf("%s is there: %v", n, hasKeyFile(m, n))
 		}
 	}
-	der := m.openAuthority()
+	der := openAuthority(m)
 	block, err := x509.ParseECPrivateKey(der)
 	if err != nil {
 		t.Fatal(err)
@@ -143,19 +130,15 @@ func (m *machine) checkKeyIsSealed() {
 // TestKilledWhileSealing kills a manager at each step of its first start. In the end it has one authority, encrypted.
 func TestKilledWhileSealing(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m := c.machine("m")
+	c := harness.New(t)
+	m := c.Add("m")
 	var first []byte
 	for _, file := range []string{"ca.key", "ca.crt", "server.key", "unlock.key", "ca.sealed"} {
 		m.Start("run", "--node-name", "m", "--listen", m.APIAddress())
-		for deadline := time.Now().Add(harness.Timeout); !m.hasKeyFile(file); {
-			if time.Now().After(deadline) {
-				t.Fatalf("%s does not come", file)
-			}
-		}
+		m.AwaitMoment(file+" comes", func() bool { return hasKeyFile(m, file) })
 		m.KillWarren() // which may not have its name yet
-		t.Logf("killed when %s came: ca.key %v, ca.sealed %v", file, m.hasKeyFile("ca.key"), m.hasKeyFile("ca.sealed"))
-		cert, err := os.ReadFile(m.keyFile("ca.crt"))
+		t.Logf("killed when %s came: ca.key %v, ca.sealed %v", file, hasKeyFile(m, "ca.key"), hasKeyFile(m, "ca.sealed"))
+		cert, err := os.ReadFile(keyFile(m, "ca.crt"))
 		if first == nil {
 			first = cert
 		}
@@ -163,24 +146,23 @@ func TestKilledWhileSealing(t *testing.T) {
 			t.Errorf("after a kill at %s there is another authority", file)
 		}
 	}
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	c.Await("the key is sealed", func() bool { return m.hasKeyFile("ca.sealed") && !m.hasKeyFile("ca.key") })
+	m.StartCluster()
+	c.Await("the key is sealed", func() bool { return hasKeyFile(m, "ca.sealed") && !hasKeyFile(m, "ca.key") })
 	m.Ctl("token", "create", "--role", "worker")
-	if cert, _ := os.ReadFile(m.keyFile("ca.crt")); !bytes.Equal(cert, first) {
+	if cert, _ := os.ReadFile(keyFile(m, "ca.crt")); !bytes.Equal(cert, first) {
 		t.Error("there is another authority")
 	}
 }
 
 // openAuthority opens the encrypted copy with the unlock key and returns the private key in DER.
-func (m *machine) openAuthority() []byte {
+func openAuthority(m *harness.Node) []byte {
 	t := m.T
 	t.Helper()
-	text, err := os.ReadFile(m.keyFile("ca.sealed"))
+	text, err := os.ReadFile(keyFile(m, "ca.sealed"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	unlock, err := os.ReadFile(m.keyFile("unlock.key"))
+	unlock, err := os.ReadFile(keyFile(m, "unlock.key"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -195,17 +177,19 @@ func (m *machine) openAuthority() []byte {
 }
 
 // checkKeyFiles checks that managers have what opens the authority but not its key, and that workers, even former managers, have neither.
-func (c *cluster) checkKeyFiles(managers []*machine, workers ...*machine) {
+func checkKeyFiles(c *harness.Cluster, managers []*harness.Node, workers ...*harness.Node) {
 	c.T.Helper()
 	for _, m := range managers {
-		c.Await(m.Name+" has the authority sealed", func() bool { return m.hasKeyFile("ca.sealed") && m.hasKeyFile("unlock.key") && !m.hasKeyFile("ca.key") })
-		if !bytes.Equal(m.openAuthority(), managers[0].openAuthority()) {
+		c.Await(m.Name+" has the authority sealed", func() bool {
+			return hasKeyFile(m, "ca.sealed") && hasKeyFile(m, "unlock.key") && !hasKeyFile(m, "ca.key")
+		})
+		if !bytes.Equal(openAuthority(m), openAuthority(managers[0])) {
 			c.T.Errorf("%s and %s have different authorities", m.Name, managers[0].Name)
 		}
 	}
 	for _, w := range workers { // one that has just been demoted removes them at its start
 		c.Await("worker "+w.Name+" has nothing that only managers may have", func() bool {
-			return !w.hasKeyFile("ca.sealed") && !w.hasKeyFile("unlock.key") && !w.hasKeyFile("ca.key") && !w.hasKeyFile("server.key")
+			return !hasKeyFile(w, "ca.sealed") && !hasKeyFile(w, "unlock.key") && !hasKeyFile(w, "ca.key") && !hasKeyFile(w, "server.key")
 		})
 	}
 }

@@ -26,24 +26,24 @@ import (
 
 // doomedSite has the volume till on its manager m and the volume db on its worker a. x is a new machine.
 type doomedSite struct {
-	*cluster
-	m, a, x *machine
+	*harness.Cluster
+	m, a, x *harness.Node
 	from    []string // the flags that open its target
 }
 
 // newDoomedSite returns a site whose backups have one row in each volume. A directory is a server without credentials.
 func newDoomedSite(t *testing.T, server backupservers.Server) doomedSite {
-	c := newCluster(t)
-	return startDoomedSite(c, c.machine("m"), c.machine("a"), server)
+	c := harness.New(t)
+	return startDoomedSite(c, c.Add("m"), c.Add("a"), server)
 }
 
-func startDoomedSite(c *cluster, manager, worker *machine, server backupservers.Server) doomedSite {
+func startDoomedSite(c *harness.Cluster, manager, worker *harness.Node, server backupservers.Server) doomedSite {
 	t := c.T
-	s := doomedSite{c, manager, worker, c.machine("x"), []string{"--from", server.URL}}
+	s := doomedSite{c, manager, worker, c.Add("x"), []string{"--from", server.URL}}
 	s.x.Env = append(s.x.Env, "WARREN_PASSPHRASE=correct horse battery")
 	secret, login := "pass: correct horse battery", ""
 	if server.Credentials != nil {
-		for _, m := range []*machine{s.m, s.a, s.x} {
+		for _, m := range []*harness.Node{s.m, s.a, s.x} {
 			server.ServeOn(t, m.Host)
 		}
 		for key, value := range server.Credentials {
@@ -59,16 +59,16 @@ func startDoomedSite(c *cluster, manager, worker *machine, server backupservers.
 	s.a.Join(s.m)
 	s.m.AwaitNodes(v1.NodeReady, "a")
 	s.m.Ctl("image", "import", artifacts.HelloTar)
-	for name, m := range map[string]*machine{"db": s.a, "till": s.m} {
+	for name, m := range map[string]*harness.Node{"db": s.a, "till": s.m} {
 		pinned := strings.Replace(rows, "\n---", "\nspec: {node: "+m.Name+"}\n---", 1)
 		s.m.Apply(strings.ReplaceAll(pinned, "db", name))
-		m.rows(http.MethodPost, s.serves(m, name, "0"))
+		requestRows(m, http.MethodPost, s.serves(m, name, "0"))
 	}
 	s.m.Apply(fmt.Sprintf(`{apiVersion: warren.io/v1, kind: Secret, metadata: {name: vault}, spec: {stringData: {%s}}}`, secret))
 	s.m.Apply(fmt.Sprintf("apiVersion: warren.io/v1\nkind: BackupTarget\nmetadata: {name: offsite}\n"+
 		"spec: {url: %q, passphrase: {secret: vault, key: pass}%s}\n", server.URL, login))
 	s.Await("all four parts have a backup", func() bool {
-		_, _, _ = s.m.Try("backup", "run", "offsite")
+		s.m.Try("backup", "run", "offsite")
 		done := 0
 		for _, series := range harness.Items[v1.BackupSeries](s.m, "backupseries") {
 			done += min(1, series.Status.Found.Backups)
@@ -79,14 +79,14 @@ func startDoomedSite(c *cluster, manager, worker *machine, server backupservers.
 }
 
 // serves waits until a service has a number of rows on a machine, and returns the address of its task.
-func (s doomedSite) serves(m *machine, service, count string) (address string) {
+func (s doomedSite) serves(m *harness.Node, service, count string) (address string) {
 	s.T.Helper()
 	node := strings.Replace(m.Name, "x", "m", 1)
 	s.Await(service+" has "+count+" rows on "+m.Name, func() bool {
 		for _, task := range harness.Items[v1.Task](m, "tasks") {
 			address = task.Status.Address
 			runs := task.Spec.Service == service && task.Spec.Node == node && task.Status.Ready
-			if runs && m.rows(http.MethodGet, address) == count {
+			if runs && requestRows(m, http.MethodGet, address) == count {
 				return true
 			}
 		}
@@ -95,7 +95,7 @@ func (s doomedSite) serves(m *machine, service, count string) (address string) {
 	return address
 }
 
-func (s doomedSite) lose(all ...*machine) {
+func (s doomedSite) lose(all ...*harness.Node) {
 	for _, m := range all {
 		if err := m.Cut(); err != nil {
 			s.T.Fatal(err)
@@ -106,18 +106,18 @@ func (s doomedSite) lose(all ...*machine) {
 
 func (s doomedSite) recover(succeeds bool, want string, flags ...string) {
 	s.T.Helper()
-	out, err := s.x.Warren(append(append([]string{"recover"}, s.from...), flags...)...).CombinedOutput()
-	if (err == nil) != succeeds || !strings.Contains(string(out), want) {
-		s.T.Fatalf("recover %q = %v, want success: %v, and %q in:\n%s", flags, err, succeeds, want, out)
+	r := s.x.Warren(append(append([]string{"recover"}, s.from...), flags...)...)
+	if r.OK() != succeeds || !strings.Contains(r.Text(), want) {
+		s.T.Fatalf("recover %q = %v, want success: %v, and %q in:\n%s", flags, r.Err, succeeds, want, r.Text())
 	}
-	s.T.Logf("%s", out)
+	s.T.Logf("%s", r.Text())
 }
 
 // restoreOnWorker leaves the worker with a row that no backup has.
 func (s doomedSite) restoreOnWorker() {
-	s.a.rows(http.MethodPost, s.serves(s.a, "db", "1"))
+	requestRows(s.a, http.MethodPost, s.serves(s.a, "db", "1"))
 	s.m.Ctl("volume", "restore", "db", "--from", "offsite")
-	s.a.rows(http.MethodPost, s.serves(s.a, "db", "1"))
+	requestRows(s.a, http.MethodPost, s.serves(s.a, "db", "1"))
 }
 
 func (s doomedSite) recoverAll() {
@@ -148,7 +148,7 @@ func TestSiteRecovery(t *testing.T) {
 	s.x.AwaitNodes(v1.NodeReady, "a")
 	s.Await("the worker has stopped its task", func() bool { return len(harness.Items[v1.Task](s.a, "tasks")) == 0 })
 	s.Await("it offers its data", func() bool { return strings.Contains(s.x.Ctl("volume", "kept"), "db-") })
-	if why := s.x.awaitOutput("on node a may be newer", "why", "volume/db"); !strings.Contains(why, "volume adopt db db-") {
+	if why := s.x.AwaitSaying("on node a may be newer", "why", "volume/db"); !strings.Contains(why, "volume adopt db db-") {
 		t.Errorf("why names no way to the newer data:\n%s", why)
 	}
 	for _, v := range harness.Items[v1.Volume](s.x, "volumes") {
@@ -176,7 +176,7 @@ func TestRehearsal(t *testing.T) {
 	s.recover(true, "is a rehearsal", "--rehearse")
 	s.x.Start("run", "--listen", s.x.APIAddress(), "--allow-host-path", target)
 	s.x.AwaitNodes(v1.NodeReady, "m")
-	s.x.rows(http.MethodPost, s.serves(s.x, "db", "1"))
+	requestRows(s.x, http.MethodPost, s.serves(s.x, "db", "1"))
 	s.serves(s.x, "till", "1")
 
 	address := s.x.Address.Addr().As4()
@@ -185,8 +185,8 @@ func TestRehearsal(t *testing.T) {
 	s.x.Apply("{apiVersion: warren.io/v1, kind: FloatingAddress, metadata: {name: shop}, spec: {address: " + floating + "}}")
 	s.x.Apply("{apiVersion: warren.io/v1, kind: Cluster, metadata: {name: warren}, spec: {allow: [HostNetwork]}}")
 	s.x.Apply("{apiVersion: warren.io/v1, kind: Service, metadata: {name: scale}, spec: {image: 'warren.io/hello:1', hostNetwork: true}}")
-	s.x.awaitOutput("does not start in a rehearsal", "why", "service/scale")
-	if rules, _, _ := s.x.Run("", "nft", "list", "ruleset"); !strings.Contains(rules, "warren-fences") {
+	s.x.AwaitSaying("does not start in a rehearsal", "why", "service/scale")
+	if rules := s.x.Run("", "nft", "list", "ruleset").Out; !strings.Contains(rules, "warren-fences") {
 		t.Errorf("the tasks of the copy have no fence:\n%s", rules)
 	}
 	if held := s.x.Ctl("get", "node/m", "-o", "yaml"); strings.Contains(held, "floatingAddresses") {
@@ -213,7 +213,7 @@ func TestRecoveryOfEarlierImport(t *testing.T) {
 		}
 		s.m.Ctl("image", "import", archive)
 	}
-	runs := func(m *machine) (digest string) {
+	runs := func(m *harness.Node) (digest string) {
 		for _, task := range harness.Items[v1.Task](m, "tasks") {
 			if task.Spec.Service == "app" && task.Status.Ready {
 				digest = task.Status.ImageDigest
@@ -233,12 +233,12 @@ func TestRecoveryOfEarlierImport(t *testing.T) {
 	s.Await("the first version is gone", func() bool {
 		return !slices.ContainsFunc(harness.Items[v1.Node](s.m, "nodes"), func(n v1.Node) bool { return slices.Contains(n.Status.Images, first) })
 	})
-	if _, stderr, _ := s.m.Try("rollout", "undo", "service/app", "--to", "1"); !strings.Contains(stderr, "no node has that image") {
+	if stderr := s.m.Try("rollout", "undo", "service/app", "--to", "1").Stderr; !strings.Contains(stderr, "no node has that image") {
 		t.Fatalf("an undo to an image that is gone says: %s", stderr)
 	}
 	want := runs(s.m)
 	for _, removal := range []string{"image rm app:1", "image rm --all app:1", "delete imagecopies --all"} {
-		s.m.checkRefusal("image tag app@"+want, "", strings.Fields(removal)...)
+		checkRefusal(s.m, "image tag app@"+want, "", strings.Fields(removal)...)
 	}
 	s.m.Ctl("backup", "run", "offsite")
 	s.lose(s.m, s.a)
@@ -268,18 +268,16 @@ func TestRecoveryKeepsDataThatHasMoved(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.m.Ctl("volume", "move", "db", "--to", "m")
-	s.m.rows(http.MethodPost, s.serves(s.m, "db", "1"))
+	requestRows(s.m, http.MethodPost, s.serves(s.m, "db", "1"))
 	s.lose(s.a)
-	if err := s.m.Reboot(); err != nil {
-		t.Fatal(err)
-	}
+	s.m.CutPower()
 	s.m.Env = s.x.Env
 	s.x, s.from = s.m, []string{"--from", earlier, "--force", "--lost-node", "a"}
 	s.recover(false, "--skip volume/db, and then warrenctl volume adopt")
 	s.recover(true, "volume/db", "--skip", "volume/db")
 	s.m.StartManager()
-	kept := strings.TrimSpace(s.m.awaitOutput("db-", "volume", "kept", "-o", "name"))
-	s.m.awaitOutput("node rm a --yes-lose-volumes", "volume", "adopt", "db", kept)
+	kept := strings.TrimSpace(s.m.AwaitSaying("db-", "volume", "kept", "-o", "name"))
+	s.m.AwaitSaying("node rm a --yes-lose-volumes", "volume", "adopt", "db", kept)
 	s.m.AwaitNodes(v1.NodeDown, "a")
 	s.m.Ctl("node", "rm", "a", "--yes-lose-volumes")
 	s.m.Ctl("volume", "adopt", "db", kept)
@@ -311,10 +309,7 @@ func TestSiteRecoveryFromServers(t *testing.T) {
 			s.restoreOnWorker()
 			s.lose(s.m, s.a)
 			s.recoverAll()
-			s.Await("the recovered site backs itself up", func() bool {
-				_, _, err := s.x.Try("backup", "run", "offsite")
-				return err == nil
-			})
+			s.x.AwaitCtl("backup", "run", "offsite")
 			s.recover(false, "choose one", "--dry-run")
 		})
 	}

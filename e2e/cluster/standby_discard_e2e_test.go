@@ -3,7 +3,6 @@
 package cluster
 
 import (
-	"bufio"
 	"bytes"
 	"crypto/sha256"
 	"os"
@@ -13,29 +12,22 @@ import (
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/testbed"
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/policy/health"
 )
 
-// interruptAt runs warrenctl, interrupts it when a note begins with a text, and returns all its notes.
-func (c *cluster) interruptAt(m *machine, text string, args ...string) string {
-	c.T.Helper()
-	cmd := m.Command(c.T.Context(), m.Binary("warrenctl"), args...)
-	stderr, err := cmd.StderrPipe()
-	c.succeed(err)
-	c.succeed(cmd.Start())
-	var notes strings.Builder
-	for lines := bufio.NewScanner(stderr); lines.Scan(); {
-		notes.WriteString(lines.Text() + "\n")
-		if strings.HasPrefix(lines.Text(), text) {
-			c.succeed(cmd.Process.Signal(os.Interrupt))
-		}
+// interruptAt runs warrenctl, interrupts it when a note begins with a text, and returns what it printed.
+func interruptAt(m *harness.Node, text string, args ...string) string {
+	m.T.Helper()
+	p := m.Begin(args...)
+	p.AwaitMoment("a note "+text, func() bool { return strings.Contains("\n"+p.String(), "\n"+text) })
+	r := p.Stop(os.Interrupt)
+	if r.OK() {
+		m.T.Fatalf("it was not interrupted: %v", r)
 	}
-	if cmd.Wait() == nil || !strings.Contains(notes.String(), text) {
-		c.T.Fatalf("%q was not interrupted:\n%s", args, &notes)
-	}
-	return notes.String()
+	return r.Out
 }
 
 // TestDiscardedDataDoesNotFailOver interrupts a restore for which the data had to go. The standby takes over only when
@@ -43,12 +35,11 @@ func (c *cluster) interruptAt(m *machine, text string, args ...string) string {
 func TestDiscardedDataDoesNotFailOver(t *testing.T) {
 	t.Parallel()
 	const size, free = 240 << 20, 230 << 20
-	c := newCluster(t)
-	m, a, b := c.machine("m"), c.machine("a"), c.machine("b")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
+	c := harness.New(t)
+	m, a, b := c.Add("m"), c.Add("a"), c.Add("b")
+	m.StartCluster()
 	disk, err := a.AddDisk()
-	c.succeed(err)
+	harness.Must(c.T, err)
 	a.Join(m)
 	b.Join(m)
 	m.AwaitNodes(v1.NodeReady, "a", "b")
@@ -56,18 +47,18 @@ func TestDiscardedDataDoesNotFailOver(t *testing.T) {
 	m.ImportImage(m)
 	const spec = "spec: {node: a, standby: {every: 10s, node: b, failover: Automatic, maxLoss: 5m}}\n---"
 	m.Apply(strings.Replace(rows, "---", spec, 1), "--wait")
-	m.awaitStandby("b")
-	a.crowdDisk(free)
-	table := c.writeRandom(fileOf(m.awaitTaskOn("a"), "/data/table"), size)
-	m.awaitTable(b, table)
+	awaitStandby(m, "b")
+	crowdDisk(a, free)
+	table := writeRandom(c, fileOf(awaitTaskOn(m, "a"), "/data/table"), size)
+	awaitTable(m, b, table)
 	file, pass := filepath.Join(t.TempDir(), "db.volume"), filepath.Join(t.TempDir(), "pass")
-	c.succeed(os.WriteFile(pass, []byte("correct horse battery staple"), 0o600))
+	harness.Must(c.T, os.WriteFile(pass, []byte("correct horse battery staple"), 0o600))
 	m.Ctl("volume", "backup", "db", "-o", file, "--stop-tasks", "--passphrase-file", pass)
-	m.awaitTaskOn("a")
-	volume := func() *v1.Volume { return &v1.Volume{Status: m.volumeStatus("db")} }
+	awaitTaskOn(m, "a")
+	volume := func() *v1.Volume { return &v1.Volume{Status: m.VolumeStatus("db")} }
 	m.Await("b can take over", func() bool { return health.CanFailOver(volume()) })
 
-	t.Log(c.interruptAt(m, "discarded", "volume", "restore", "db", "--from", file, "--passphrase-file", pass, "--discard-current"))
+	t.Log(interruptAt(m, "discarded", "volume", "restore", "db", "--from", file, "--passphrase-file", pass, "--discard-current"))
 	expectNoFailover := func() {
 		t.Helper()
 		m.Await("the data is missing, or has failed over", func() bool { return v1.DataMissing(volume()) || volume().Status.Node != "a" })
@@ -76,29 +67,29 @@ func TestDiscardedDataDoesNotFailOver(t *testing.T) {
 		}
 	}
 	expectNoFailover()
-	c.succeed(disk.Repair())
-	for _, x := range []*machine{b, m} {
-		x.suffer((*testbed.Host).Reboot)
+	harness.Must(c.T, disk.Repair())
+	for _, x := range []*harness.Node{b, m} {
+		harness.Must(x.T, (*testbed.Host).Reboot(x.Host))
 	}
-	for _, x := range []*machine{m, b, a} {
+	for _, x := range []*harness.Node{m, b, a} {
 		x.Start("run")
 	}
-	m.awaitOutput("its data is lost", "why", "service/db")
+	m.AwaitSaying("its data is lost", "why", "service/db")
 	m.Await("b has asked a for a copy", func() bool { return strings.Contains(volume().Status.Standby.Copy.Message, "its data is lost") })
 	expectNoFailover()
-	c.succeed(disk.Repair())
+	harness.Must(c.T, disk.Repair())
 	m.AwaitNodes(v1.NodeDown, "a")
-	m.awaitOutput("it does not take over by itself", "why", "volume/db")
+	m.AwaitSaying("it does not take over by itself", "why", "volume/db")
 	expectNoFailover()
 
 	m.Ctl("volume", "promote", "db", "--yes")
-	promoted, err := os.ReadFile(fileOf(m.awaitTaskOn("b"), "/data/table"))
-	c.succeed(err)
+	promoted, err := os.ReadFile(fileOf(awaitTaskOn(m, "b"), "/data/table"))
+	harness.Must(c.T, err)
 	if sum := sha256.Sum256(promoted); !bytes.Equal(sum[:], table) {
 		t.Error("the promoted standby has another table")
 	}
 	a.Start("run")
-	m.awaitTable(a, table)
+	awaitTable(m, a, table)
 	m.Await("a has removed the interrupted restore", func() bool {
 		return !slices.ContainsFunc(volumes.Roots(a.DataDir), func(root string) bool {
 			found, _ := filepath.Glob(filepath.Join(root, ".restore-*")) // the pattern is valid

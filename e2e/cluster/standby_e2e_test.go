@@ -20,27 +20,17 @@ import (
 	"warren.io/warren/runtime/host/volumes"
 )
 
-// volumeStatus returns the status of a volume, or the zero value.
-func (m *machine) volumeStatus(name string) v1.VolumeStatus {
-	for _, v := range harness.Items[v1.Volume](m, "volumes") {
-		if v.Metadata.Name == name {
-			return v.Status
-		}
-	}
-	return v1.VolumeStatus{}
-}
-
 // awaitStandby waits until a node has a current copy of the volume db, and its images.
-func (m *machine) awaitStandby(node string) {
+func awaitStandby(m *harness.Node, node string) {
 	m.T.Helper()
 	m.Await(node+" is the standby", func() bool {
-		s := m.volumeStatus("db").Standby
+		s := m.VolumeStatus("db").Standby
 		return s.Node == node && s.OnTime() && len(s.Images) > 0 && len(s.MissingImages) == 0
 	})
 }
 
 // removeKeptCopy deletes what the removed standby of the volume db has kept.
-func (m *machine) removeKeptCopy() {
+func removeKeptCopy(m *harness.Node) {
 	m.T.Helper()
 	kept := ""
 	m.Await("the copy is kept", func() bool {
@@ -51,38 +41,31 @@ func (m *machine) removeKeptCopy() {
 }
 
 // awaitRowCount waits until the task on the machine has a number of rows.
-func (m *machine) awaitRowCount(want string) {
+func awaitRowCount(m *harness.Node, want string) {
 	m.T.Helper()
 	m.Await("the task on "+m.Name+" has "+want+" rows", func() bool {
-		x := m.onlyTask()
-		return x.Status.Ready && m.rows(http.MethodGet, x.Status.Address) == want
+		x := onlyTask(m)
+		return x.Status.Ready && requestRows(m, http.MethodGet, x.Status.Address) == want
 	})
 }
 
 // startWithStandby runs a database on the worker a. Only that has its image, and no registry does.
-func startWithStandby(t *testing.T, every string) (m, a, b *machine) {
+func startWithStandby(t *testing.T, every string) (m, a, b *harness.Node) {
 	t.Helper()
-	c := newCluster(t)
-	m, a, b = c.machine("m"), c.machine("a"), c.machine("b")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	a.Join(m)
-	b.Join(m)
-	m.AwaitNodes(v1.NodeReady, "a", "b")
-	c.Await("a has the image", func() bool {
-		_, _, err := a.Try("image", "import", artifacts.HelloTar)
-		return err == nil
-	})
+	c := harness.New(t)
+	m, a, b = c.Add("m"), c.Add("a"), c.Add("b")
+	m.StartCluster(a, b)
+	a.AwaitCtl("image", "import", artifacts.HelloTar)
 	spec := fmt.Sprintf("spec: {node: a, standby: {every: %s, node: b}}\n---", every)
 	m.Apply(strings.Replace(rows, "---", spec, 1), "--wait")
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Logf("status of the volume: %+v", m.volumeStatus("db"))
+			t.Logf("status of the volume: %+v", m.VolumeStatus("db"))
 		}
 	})
-	m.awaitStandby("b")
+	awaitStandby(m, "b")
 	c.Await("b has the image", func() bool { return strings.Contains(b.Ctl("image", "list"), "warren.io/hello") })
-	a.awaitRowCount("0")
+	awaitRowCount(a, "0")
 	return m, a, b
 }
 
@@ -94,60 +77,55 @@ func TestStandbyTakesOver(t *testing.T) {
 	if out := m.Ctl("get", "volumes"); !strings.Contains(out, "b (<") {
 		t.Errorf("get volumes lacks the age of the copy:\n%s", out)
 	}
-	if _, out := m.Get("/metrics"); !regexp.MustCompile(`standby_age_seconds{volume="db"} \d`).MatchString(out) {
+	if out := m.Get("/metrics").Body; !regexp.MustCompile(`standby_age_seconds{volume="db"} \d`).MatchString(out) {
 		t.Error("the metrics lack the age of the copy")
 	}
-	if _, errs, _ := b.Run("", b.Binary("warren"), "reset"); !strings.Contains(errs, "--yes-lose-volumes") {
+	if errs := b.Warren("reset").Stderr; !strings.Contains(errs, "--yes-lose-volumes") {
 		t.Errorf("warren reset on the standby does not warn of its copy: %s", errs)
 	}
 
-	a.rows(http.MethodPost, a.onlyTask().Status.Address)
+	requestRows(a, http.MethodPost, onlyTask(a).Status.Address)
 	m.Ctl("node", "drain", "a")
-	if at := m.volumeStatus("db").Node; at != "b" {
+	if at := m.VolumeStatus("db").Node; at != "b" {
 		t.Errorf("after the drain the volume is on %q, want b", at)
 	}
-	b.awaitRowCount("1")
+	awaitRowCount(b, "1")
 	m.Ctl("node", "uncordon", "a")
-	m.awaitStandby("a")
+	awaitStandby(m, "a")
 
-	b.rows(http.MethodPost, b.onlyTask().Status.Address)
+	requestRows(b, http.MethodPost, onlyTask(b).Status.Address)
 	m.Ctl("volume", "promote", "db")
-	a.awaitRowCount("2")
-	m.awaitStandby("b")
+	awaitRowCount(a, "2")
+	awaitStandby(m, "b")
 
-	a.rows(http.MethodPost, a.onlyTask().Status.Address)
-	if err := a.Reboot(); err != nil {
-		t.Fatal(err)
+	requestRows(a, http.MethodPost, onlyTask(a).Status.Address)
+	a.CutPower()
+	m.AwaitOutput("try: warrenctl volume promote db", "why", "service/db")
+	r := m.Try("volume", "promote", "db", "--yes")
+	if !r.OK() || !strings.Contains(r.Stderr, "without what was written after") {
+		t.Fatalf("promote: %v, want it to report the loss:\n%s", r.Err, r.Stderr)
 	}
-	m.Await("why names the way out", func() bool {
-		out, _, _ := m.Try("why", "service/db")
-		return strings.Contains(out, "try: warrenctl volume promote db")
-	})
-	_, notes, err := m.Try("volume", "promote", "db", "--yes")
-	if err != nil || !strings.Contains(notes, "without what was written after") {
-		t.Fatalf("promote: %v, want it to report the loss:\n%s", err, notes)
-	}
-	b.awaitRowCount("2")
+	awaitRowCount(b, "2")
 
 	a.Start("run")
-	m.awaitStandby("a")
+	awaitStandby(m, "a")
 	kept := ""
 	m.Await("a keeps its data", func() bool {
 		kept = regexp.MustCompile(`db-diverged-\d+`).FindString(m.Ctl("volume", "kept"))
 		return kept != ""
 	})
 	m.Apply(strings.NewReplacer("db", "old", "---", "spec: {node: a, adopt: "+kept+"}\n---").Replace(rows), "--wait")
-	a.awaitRowCount("3")
+	awaitRowCount(a, "3")
 
 	m.Apply(rows)
-	m.removeKeptCopy()
+	removeKeptCopy(m)
 	m.Await("a has deleted its copy", func() bool {
 		return !slices.ContainsFunc(volumes.Roots(a.DataDir), func(root string) bool {
 			copies, err := filepath.Glob(filepath.Join(root, "*db-*"))
 			return err != nil || len(copies) > 0
 		})
 	})
-	b.awaitRowCount("2")
+	awaitRowCount(b, "2")
 }
 
 // TestIdleStandby waits for over a minute without a commit or a changed file, which includes the images of the pools
@@ -155,10 +133,10 @@ func TestStandbyTakesOver(t *testing.T) {
 func TestIdleStandby(t *testing.T) {
 	t.Parallel()
 	m, a, b := startWithStandby(t, "10s")
-	a.rows(http.MethodPost, a.onlyTask().Status.Address)
+	requestRows(a, http.MethodPost, onlyTask(a).Status.Address)
 	// XFS closes its log in a few steps, half a minute apart. Writes that never end use up these attempts.
 	const attempts, quiet = 20, 65 * time.Second
-	changes := func() string { return fmt.Sprint(m.revision(), a.lastVolumeChange(), b.lastVolumeChange()) }
+	changes := func() string { return fmt.Sprint(m.Revision(), lastVolumeChange(a), lastVolumeChange(b)) }
 	for n, last := 0, ""; changes() != last; n++ {
 		if n == attempts {
 			t.Fatalf("the idle cluster still writes: %s", changes())
@@ -171,19 +149,17 @@ func TestIdleStandby(t *testing.T) {
 			return waited > quiet || waited > 10*time.Second && changes() != last // a burst takes one attempt
 		})
 	}
-	m.awaitStandby("b")
+	awaitStandby(m, "b")
 
-	if err := a.Reboot(); err != nil {
-		t.Fatal(err)
-	}
+	a.CutPower()
 	m.AwaitNodes(v1.NodeDown, "a")
 	m.Ctl("node", "rm", "a", "--yes-lose-volumes")
 	m.Ctl("volume", "promote", "db", "--yes")
-	b.awaitRowCount("1")
+	awaitRowCount(b, "1")
 }
 
 // lastVolumeChange names the file among the machine's volumes that was changed last, and when.
-func (m *machine) lastVolumeChange() string {
+func lastVolumeChange(m *harness.Node) string {
 	name, newest := "", int64(0)
 	_ = filepath.Walk(filepath.Join(m.DataDir, "volumes"), func(path string, info fs.FileInfo, err error) error {
 		if err == nil && info.Sys().(*syscall.Stat_t).Ctim.Nano() > newest {
@@ -198,20 +174,20 @@ func (m *machine) lastVolumeChange() string {
 func TestVolumeIsMadeAgainAfterFailover(t *testing.T) {
 	t.Parallel()
 	m, a, b := startWithStandby(t, "1h")
-	a.rows(http.MethodPost, a.onlyTask().Status.Address)
-	m.c.succeed(a.Reboot())
+	requestRows(a, http.MethodPost, onlyTask(a).Status.Address)
+	a.CutPower()
 	m.AwaitNodes(v1.NodeDown, "a")
 	m.Ctl("volume", "promote", "db", "--yes")
-	b.awaitRowCount("0")
+	awaitRowCount(b, "0")
 	for range 2 {
-		b.rows(http.MethodPost, b.onlyTask().Status.Address)
+		requestRows(b, http.MethodPost, onlyTask(b).Status.Address)
 	}
 
 	m.Ctl("delete", "service/db")
 	m.Ctl("delete", "volume/db", "--wait")
 	b.ImportImage(m) // it has only the digest, and a new service asks for the tag
 	m.Apply(rows, "--wait")
-	b.awaitRowCount("2")
+	awaitRowCount(b, "2")
 
 	a.Start("run")
 	kept := ""
@@ -221,5 +197,5 @@ func TestVolumeIsMadeAgainAfterFailover(t *testing.T) {
 	})
 	m.Ctl("volume", "adopt", "old", kept)
 	m.Apply(strings.ReplaceAll(rows, "db", "old"), "--wait")
-	a.awaitRowCount("1")
+	awaitRowCount(a, "1")
 }

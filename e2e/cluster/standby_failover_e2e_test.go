@@ -13,6 +13,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/postgres"
 	"warren.io/warren/e2e/testbed"
 	"warren.io/warren/runtime/policy/health"
@@ -25,8 +26,8 @@ const (
 
 // failoverSite is PostgreSQL on two machines, with a client on the witness.
 type failoverSite struct {
-	*cluster
-	active, standby, witness *machine
+	*harness.Cluster
+	active, standby, witness *harness.Node
 	volumes                  []string
 	clerk                    *postgres.Clerk
 	lost                     map[int]bool // rows that earlier failovers have accounted for
@@ -63,26 +64,25 @@ var nodeFaults = []nodeFault{
 }
 
 // startFailoverSite takes the releases of the machines that do not run this build.
-func startFailoverSite(t *testing.T, released map[string]string) *failoverSite {
+func startFailoverSite(t *testing.T, released []string) *failoverSite {
 	t.Helper()
-	return startFailoverSiteWith(t, released, func(a *machine) { a.startDatabase("a") }, "notes-db")
+	return startFailoverSiteWith(t, released, func(a *harness.Node) { startDatabase(a, "a") }, "notes-db")
 }
 
 // startFailoverSiteWith takes a function that starts the database on the node a, and the volumes of that.
-func startFailoverSiteWith(t *testing.T, released map[string]string, start func(a *machine), volumes ...string) *failoverSite {
+func startFailoverSiteWith(t *testing.T, released []string, start func(a *harness.Node), volumes ...string) *failoverSite {
 	t.Helper()
-	root, c := postgres.UnpackImage(t), newCluster(t)
-	w, a, b := c.machine("w"), c.machine("a"), c.machine("b")
-	for _, m := range c.machines {
-		if release := released[m.Name]; release != "" {
-			m.BinDir = releasedBinDir(t, release)
+	root, c := postgres.UnpackImage(t), harness.New(t)
+	w, a, b := c.Add("w"), c.Add("a"), c.Add("b")
+	for _, m := range c.Nodes {
+		if slices.Contains(released, m.Name) {
+			m.BinDir = harness.LastRelease(t)
 		}
 	}
-	a.StartManager()
-	a.AwaitNodes(v1.NodeReady, "a")
-	b.JoinAsManager(a)
-	w.JoinAsManager(a)
-	c.awaitQuorum(a, a, b, w)
+	a.StartCluster()
+	b.JoinAs("manager", a)
+	w.JoinAs("manager", a)
+	a.AwaitQuorum(a, b, w)
 	a.AwaitNodes(v1.NodeReady, "a", "b", "w")
 	a.Ctl("patch", "node/w", "-p", `{"spec": {"managerMode": "Witness"}}`)
 	a.Ctl("image", "import", postgres.Image)
@@ -91,12 +91,12 @@ func startFailoverSiteWith(t *testing.T, released map[string]string, start func(
 		a.Ctl("patch", "volume/"+name, "-p",
 			fmt.Sprintf(`{"spec": {"standby": {"every": "10s", "failover": "Automatic", "maxLoss": %q}}}`, failoverMaxLoss))
 	}
-	s := &failoverSite{cluster: c, active: a, standby: b, witness: w, volumes: volumes, lost: map[int]bool{}}
+	s := &failoverSite{Cluster: c, active: a, standby: b, witness: w, volumes: volumes, lost: map[int]bool{}}
 	s.clerk = postgres.StartClerk(t, w.Host, root)
 	t.Cleanup(func() {
 		for _, name := range volumes {
 			if t.Failed() {
-				t.Logf("status of volume %s: %+v", name, w.volumeStatus(name))
+				t.Logf("status of volume %s: %+v", name, w.VolumeStatus(name))
 			}
 		}
 	})
@@ -105,9 +105,9 @@ func startFailoverSiteWith(t *testing.T, released map[string]string, start func(
 	return s
 }
 
-func (s *failoverSite) status() v1.VolumeStatus { return s.witness.volumeStatus("notes-db") }
+func (s *failoverSite) status() v1.VolumeStatus { return s.witness.VolumeStatus("notes-db") }
 
-func (s *failoverSite) runsDatabase(m *machine) bool {
+func (s *failoverSite) runsDatabase(m *harness.Node) bool {
 	all, err := m.Processes(testbed.Task)
 	if err != nil {
 		s.T.Fatal(err)
@@ -139,11 +139,11 @@ func (s *failoverSite) awaitArmed() {
 	s.T.Helper()
 	for _, name := range s.volumes {
 		s.await(s.standby.Name+" can take over "+name, func() bool {
-			st := s.witness.volumeStatus(name)
+			st := s.witness.VolumeStatus(name)
 			return st.Standby.Node == s.standby.Name && st.Standby.OnTime() && health.CanFailOver(&v1.Volume{Status: st})
 		})
 	}
-	s.awaitQuorum(s.witness, s.machines...)
+	s.witness.AwaitQuorum(s.Nodes...)
 	s.awaitRows()
 }
 
@@ -179,10 +179,9 @@ func (s *failoverSite) failOver(fault nodeFault) time.Time {
 	}
 	s.awaitArmed()
 	for _, name := range s.volumes {
-		kept := v1.DataID(name+"-diverged", s.witness.volumeStatus(name).Standby.Failover.Turn)
+		kept := v1.DataID(name+"-diverged", s.witness.VolumeStatus(name).Standby.Failover.Turn)
 		s.await(kept+" is kept, and can be deleted", func() bool {
-			_, _, err := s.witness.Try("volume", "rm", "--kept", kept)
-			return err == nil
+			return s.witness.Try("volume", "rm", "--kept", kept).OK()
 		})
 	}
 	return began
@@ -194,13 +193,13 @@ func (s *failoverSite) checkRows(safeUntil time.Time) (lost int) {
 	times, missing := s.clerk.Acknowledged(), ""
 	query := fmt.Sprintf("select generate_series(0, %d) except select id from sales", len(times)-1)
 	s.await("the database answers a query", func() bool {
-		tasks := tasksOn(s.active.readyTasks(), s.active.Name)
+		tasks := harness.TasksOn(s.active.ReadyTasks(), s.active.Name)
 		if len(tasks) == 0 {
 			return false
 		}
-		var err error
-		missing, _, err = s.active.Try("exec", tasks[0].Metadata.Name, "psql", "-At", "-c", query)
-		return err == nil
+		r := s.active.Try("exec", tasks[0].Metadata.Name, "psql", "-At", "-c", query)
+		missing = r.Out
+		return r.OK()
 	})
 	for word := range strings.FieldsSeq(missing) {
 		switch id, err := strconv.Atoi(word); {
@@ -220,17 +219,14 @@ func (s *failoverSite) checkRows(safeUntil time.Time) (lost int) {
 // loseManagers keeps the managers from each other for two leases, and leaves the mesh alone.
 func (s *failoverSite) loseManagers() {
 	nft := func(commands string) {
-		for _, m := range s.machines {
-			if _, errs, err := m.Run(commands, "nft", "-f", "-"); err != nil {
-				s.T.Fatalf("nft: %v: %s", err, errs)
-			}
+		for _, m := range s.Nodes {
+			m.Run(commands, "nft", "-f", "-").Must()
 		}
 	}
-	before := s.active.readyTasks()
+	before := s.active.ReadyTasks()
 	nft("table inet managers { chain input { type filter hook input priority -10; iifname != lo tcp dport 7070 drop; }; }\n")
 	s.await("the managers have no leader", func() bool {
-		_, metrics := s.active.Get("/metrics")
-		return strings.Contains(metrics, "\netcd_server_has_leader 0")
+		return strings.Contains(s.active.Get("/metrics").Body, "\netcd_server_has_leader 0")
 	})
 	end := time.Now().Add(2 * v1.StandbyLease)
 	s.await("rows are written after two leases", func() bool {
@@ -239,6 +235,6 @@ func (s *failoverSite) loseManagers() {
 	})
 	nft("delete table inet managers\n")
 	s.awaitArmed()
-	s.checkUntouched("without managers", before, s.active.readyTasks())
+	s.CheckUntouched("without managers", before, s.active.ReadyTasks())
 	s.checkRows(time.Now())
 }

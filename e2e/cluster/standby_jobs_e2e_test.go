@@ -38,10 +38,10 @@ spec:
 func TestMigrationFollowsTheStandby(t *testing.T) {
 	t.Parallel()
 	m, a, b := startWithStandby(t, "10s")
-	a.rows(http.MethodPost, a.onlyTask().Status.Address)
+	requestRows(a, http.MethodPost, onlyTask(a).Status.Address)
 	m.Ctl("volume", "promote", "db") // a switchover, after which both nodes have the row
-	b.awaitRowCount("1")
-	m.awaitStandby("a")
+	awaitRowCount(b, "1")
+	awaitStandby(m, "a")
 
 	task := func(name string) v1.Task {
 		for _, x := range harness.Items[v1.Task](m, "tasks") {
@@ -53,11 +53,9 @@ func TestMigrationFollowsTheStandby(t *testing.T) {
 	}
 	m.Apply(migrationOfRows)
 	m.Await("the migration runs", func() bool { return task("migrate.1").Status.PID != 0 })
-	if err := b.Reboot(); err != nil {
-		t.Fatal(err)
-	}
+	b.CutPower()
 	m.AwaitNodes(v1.NodeDown, "b")
-	if out, _, _ := m.Try("why", "job/migrate"); !strings.Contains(out, "its data is on that node, in volume db") {
+	if out := m.Try("why", "job/migrate").Out; !strings.Contains(out, "its data is on that node, in volume db") {
 		t.Errorf("why does not say what the job waits for:\n%s", out)
 	}
 
@@ -66,7 +64,7 @@ func TestMigrationFollowsTheStandby(t *testing.T) {
 		next := task("migrate.2")
 		return next.Spec.Node == "a" && !next.Status.StartedAt.IsZero()
 	})
-	if out, _, _ := m.Try("why", "job/migrate"); !strings.Contains(out, "volume db went to node a") || strings.Contains(out, "terminating") {
+	if out := m.Try("why", "job/migrate").Out; !strings.Contains(out, "volume db went to node a") || strings.Contains(out, "terminating") {
 		t.Errorf("why does not say that the job has followed its volume:\n%s", out)
 	}
 	m.Await("the migration completes", func() bool { return task("migrate.2").Status.Phase == v1.TaskComplete })
@@ -74,7 +72,7 @@ func TestMigrationFollowsTheStandby(t *testing.T) {
 		for _, x := range harness.Items[v1.Task](m, "tasks") {
 			isNewVersion := x.Spec.Service == "db" && len(x.Spec.Env) > 0
 			if isNewVersion && x.Status.Ready {
-				return a.rows(http.MethodGet, x.Status.Address) == "1"
+				return requestRows(a, http.MethodGet, x.Status.Address) == "1"
 			}
 		}
 		return false

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/postgres"
 )
 
@@ -62,17 +63,17 @@ spec:
 // TestDatabaseWithTwoVolumesFailsOver has five failovers under load. After each the database starts, and is consistent.
 func TestDatabaseWithTwoVolumesFailsOver(t *testing.T) {
 	t.Parallel()
-	s := startFailoverSiteWith(t, nil, func(a *machine) {
+	s := startFailoverSiteWith(t, nil, func(a *harness.Node) {
 		a.Apply(databaseWithLog)
-		a.awaitTasks(1, "a")
+		a.AwaitTasks(1, "a")
 	}, "notes-db", "notes-wal")
 	for round := range 5 {
 		s.failOver(nodeFaults[round%len(nodeFaults)])
-		db, wal := s.status().Standby.Failover, s.witness.volumeStatus("notes-wal").Standby.Failover
+		db, wal := s.status().Standby.Failover, s.witness.VolumeStatus("notes-wal").Standby.Failover
 		if !db.Time.Equal(wal.Time) {
 			t.Errorf("the volumes have failed over at %s and at %s", db.Time, wal.Time)
 		}
-		task := tasksOn(s.active.readyTasks(), s.active.Name)[0].Metadata.Name
+		task := harness.TasksOn(s.active.ReadyTasks(), s.active.Name)[0].Metadata.Name
 		got := s.active.Ctl("exec", task, "psql", "-At", "-c", "select count(*), count(distinct n), min(n) > 0 from ballast")
 		if strings.TrimSpace(got) != "5000|1|t" {
 			t.Fatalf("after failover %d, the table has %q, want 5000 rows with one number", round+1, got)

@@ -14,7 +14,6 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/e2e/release"
 )
 
 // TestFailoverTimes prints how long a database is away after a power cut or a partition, WARREN_FAILOVER_TIMES times
@@ -26,14 +25,14 @@ func TestFailoverTimes(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name, lease, downAfter string
-		released               map[string]string
+		released               []string
 		faults                 []nodeFault
 	}{
 		{name: "default"},
 		{name: "lease", lease: "6s"},
 		{name: "downAfter", lease: "6s", downAfter: "7s"},
 		{name: "partitions", lease: "6s", faults: nodeFaults[1:]},
-		{name: "mixed", lease: "6s", released: map[string]string{"a": release.Last}},
+		{name: "mixed", lease: "6s", released: []string{"a"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -64,7 +63,7 @@ func (s *failoverSite) logTimeline(cause time.Time) {
 	rows, moved := s.clerk.Acknowledged(), s.status().Standby.Failover.Time
 	first := slices.IndexFunc(rows, moved.Before)
 	stages["first row"], stages["sixth row"] = rows[first], rows[first+5]
-	for _, task := range tasksOn(s.active.readyTasks(), s.active.Name) {
+	for _, task := range harness.TasksOn(s.active.ReadyTasks(), s.active.Name) {
 		stages["process"] = task.Status.StartedAt
 	}
 	for _, e := range harness.Items[v1.Event](s.witness, "events") {
@@ -90,32 +89,28 @@ func (s *failoverSite) outlastLease() {
 
 // passLeadToStandby restarts warren on the database's node until the standby leads.
 func (s *failoverSite) passLeadToStandby() {
-	for m := s.active; s.awaitQuorum(s.witness, s.machines...) != s.standby; s.awaitArmed() {
+	for m := s.active; s.witness.AwaitQuorum(s.Nodes...) != s.standby; s.awaitArmed() {
 		s.outlastLease()
-		before := m.readyTasks()
-		if out, err := m.Warren("stop").CombinedOutput(); err != nil {
-			s.T.Fatalf("warren stop: %v\n%s", err, out)
-		}
-		<-m.Exited
+		before := m.ReadyTasks()
+		m.Warren("stop").Must()
+		m.AwaitExit()
 		m.Start("run")
 		s.outlastLease()
-		s.checkUntouched("after a restart of warren", before, m.readyTasks())
+		s.CheckUntouched("after a restart of warren", before, m.ReadyTasks())
 	}
 }
 
 // loseStandby takes the power of the standby for good.
 func (s *failoverSite) loseStandby() {
-	before := s.active.readyTasks()
+	before := s.active.ReadyTasks()
 	s.T.Logf("power cut on the standby, %s", nameAndLead(s.standby))
-	if err := s.standby.Host.Reboot(); err != nil {
-		s.T.Fatal(err)
-	}
+	s.standby.CutPower()
 	s.outlastLease()
-	s.checkUntouched("without the standby", before, s.active.readyTasks())
+	s.CheckUntouched("without the standby", before, s.active.ReadyTasks())
 }
 
-func nameAndLead(m *machine) string {
-	if _, metrics := m.Get("/metrics"); strings.Contains(metrics, "\netcd_server_is_leader 1") {
+func nameAndLead(m *harness.Node) string {
+	if metrics := m.Get("/metrics").Body; strings.Contains(metrics, "\netcd_server_is_leader 1") {
 		return m.Name + " (the leader)"
 	}
 	return m.Name

@@ -13,21 +13,22 @@ import (
 // without a quorum.
 func TestStartedAlone(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	a, b, w := c.machine("a"), c.machine("b"), c.machine("w")
-	a.StartManager()
-	a.AwaitNodes(v1.NodeReady, "a")
-	b.JoinAsManager(a)
+	c := harness.New(t)
+	a, b, w := c.Add("a"), c.Add("b"), c.Add("w")
+	a.StartCluster()
+	b.JoinAs("manager", a)
 	w.Join(a)
-	c.awaitQuorum(a, a, b)
+	a.AwaitQuorum(a, b)
 	a.AwaitNodes(v1.NodeReady, "b", "w")
 	a.Ctl("cluster", "update", "--autolock")
-	a.Await("the key is gone", func() bool { return !a.hasKeyFile("unlock.key") })
-	c.killWarren(a, b, w)
-	for _, m := range []*machine{w, a} {
+	a.Await("the key is gone", func() bool { return !hasKeyFile(a, "unlock.key") })
+	a.KillWarren()
+	b.KillWarren()
+	w.KillWarren()
+	for _, m := range []*harness.Node{w, a} {
 		m.Start("run")
-		if out, err := m.Warren("wait", "--timeout", harness.Timeout.String()).CombinedOutput(); err != nil {
-			t.Errorf("%s: %v\n%s", m.Name, err, out)
+		if r := m.Warren("wait", "--timeout", harness.Timeout.String()); !r.OK() {
+			t.Errorf("%s: %v", m.Name, r)
 		}
 	}
 }

@@ -7,11 +7,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"warren.io/warren/e2e/harness"
 )
 
 func TestTechnician(t *testing.T) {
 	t.Parallel()
-	m := newCluster(t).machine("m")
+	m := harness.New(t).Add("m")
 	m.StartManager()
 	m.ImportImage(m)
 	const service = `{apiVersion: warren.io/v1, kind: Service, metadata: {name: %s},
@@ -21,9 +23,9 @@ func TestTechnician(t *testing.T) {
 	config := filepath.Join(t.TempDir(), "config.yaml")
 	tom := func(allowed bool, command, want string) {
 		t.Helper()
-		out, errs, err := m.Try(append([]string{"--config", config, "--context", "shop"}, strings.Fields(command)...)...)
-		if (err == nil) != allowed || !strings.Contains(out+errs, want) || strings.Contains(out+errs, "s3cr3t") {
-			t.Errorf("%s: %v, want allowed = %v and %q:\n%s%s", command, err, allowed, want, out, errs)
+		r := m.Try(append([]string{"--config", config, "--context", "shop"}, strings.Fields(command)...)...)
+		if r.OK() != allowed || !strings.Contains(r.Text(), want) || strings.Contains(r.Text(), "s3cr3t") {
+			t.Errorf("%s: %v, want allowed = %v and %q:\n%s%s", command, r.Err, allowed, want, r.Out, r.Stderr)
 		}
 	}
 	m.Ctl("token", "create", "--role", "technician")

@@ -20,26 +20,22 @@ import (
 )
 
 // startTwoWorkers returns a manager that runs no tasks, and two equal workers.
-func startTwoWorkers(t *testing.T, flags ...string) (c *cluster, m, a, b *machine) {
+func startTwoWorkers(t *testing.T, flags ...string) (c *harness.Cluster, m, a, b *harness.Node) {
 	t.Helper()
-	c = newCluster(t)
-	m, a, b = c.machine("m"), c.machine("a"), c.machine("b")
+	c = harness.New(t)
+	m, a, b = c.Add("m"), c.Add("a"), c.Add("b")
 	a.Flags, b.Flags = flags, flags
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	a.Join(m)
-	b.Join(m)
-	m.AwaitNodes(v1.NodeReady, "a", "b")
+	m.StartCluster(a, b)
 	m.Ctl("node", "cordon", "m")
 	m.ImportImage(m)
 	return c, m, a, b
 }
 
 // awaitTaskOn returns the ready task on a node.
-func (m *machine) awaitTaskOn(node string) (task *v1.Task) {
+func awaitTaskOn(m *harness.Node, node string) (task *v1.Task) {
 	m.T.Helper()
 	m.Await("a task is ready on "+node, func() bool {
-		for _, x := range tasksOn(m.readyTasks(), node) {
+		for _, x := range harness.TasksOn(m.ReadyTasks(), node) {
 			if x.Metadata.Deleted.IsZero() {
 				task = &x
 			}
@@ -53,7 +49,7 @@ func fileOf(task *v1.Task, name string) string {
 	return fmt.Sprintf("/proc/%d/root%s", task.Status.PID, name)
 }
 
-func (m *machine) runsHello() bool {
+func runsHello(m *harness.Node) bool {
 	all, err := m.Processes(testbed.Task)
 	if err != nil {
 		m.T.Fatal(err)
@@ -73,28 +69,28 @@ func TestLeaseOutlastsWarrenAndShim(t *testing.T) {
 	volume := "spec: {node: a, standby: {every: 10s, node: b, failover: Automatic, maxLoss: 2m}}\n---"
 	identity := fmt.Sprintf("  hostname: 'db-{{.Node.Name}}'\n  lan: [{address: %s}]\n", address)
 	m.Apply(strings.Replace(rows, "---", volume, 1)+identity, "--wait")
-	m.awaitStandby("b")
-	m.Await("b can take over", func() bool { return health.CanFailOver(&v1.Volume{Status: m.volumeStatus("db")}) })
+	awaitStandby(m, "b")
+	m.Await("b can take over", func() bool { return health.CanFailOver(&v1.Volume{Status: m.VolumeStatus("db")}) })
 
-	c.succeed(a.Kill(testbed.Warren))
-	c.succeed(a.Kill(testbed.Shim))
-	if !a.runsHello() {
+	a.KillWarren()
+	harness.Must(c.T, a.Kill(testbed.Shim))
+	if !runsHello(a) {
 		t.Fatal("the writer has died with its shim, so nothing is tested")
 	}
-	m.Await("the writer runs on b", b.runsHello)
-	if a.runsHello() {
+	m.Await("the writer runs on b", func() bool { return runsHello(b) })
+	if runsHello(a) {
 		t.Fatal("the writer runs on both nodes")
 	}
-	name, err := os.ReadFile(fileOf(m.awaitTaskOn("b"), "/etc/hostname"))
+	name, err := os.ReadFile(fileOf(awaitTaskOn(m, "b"), "/etc/hostname"))
 	if got := strings.TrimSpace(string(name)); err != nil || got != "db-a" {
 		t.Errorf("the host name on b is %q (%v), want db-a", got, err)
 	}
-	m.Await("it answers at its LAN address", func() bool { return m.rows("GET", address.Addr().String()) == "0" })
+	m.Await("it answers at its LAN address", func() bool { return requestRows(m, "GET", address.Addr().String()) == "0" })
 
-	c.succeed(b.Kill(testbed.Warren))
-	c.succeed(b.Kill(testbed.Shim))
-	c.succeed(b.Kill(testbed.Guard))
-	m.Await("the kernel has ended the writer", func() bool { return !b.runsHello() })
+	b.KillWarren()
+	harness.Must(c.T, b.Kill(testbed.Shim))
+	harness.Must(c.T, b.Kill(testbed.Guard))
+	m.Await("the kernel has ended the writer", func() bool { return !runsHello(b) })
 }
 
 // TestHostnameStaysWithData moves a broker, and then renames it, prunes it with its volume, and restores a backup of
@@ -114,7 +110,7 @@ spec: {image: "warren.io/hello:1", hostname: "mq-{{.Node.Name}}", mounts: [{volu
 	check := func(after, service, want string) {
 		t.Helper()
 		m.Ctl("rollout", "status", "service/"+service)
-		name, err := os.ReadFile(fileOf(m.awaitTaskOn("b"), "/etc/hostname"))
+		name, err := os.ReadFile(fileOf(awaitTaskOn(m, "b"), "/etc/hostname"))
 		if got := strings.TrimSpace(string(name)); err != nil || got != want {
 			t.Fatalf("after %s, the host name is %q (%v), want %s", after, got, err, want)
 		}
@@ -133,7 +129,7 @@ spec: {image: "warren.io/hello:1", hostname: "mq-{{.Node.Name}}", mounts: [{volu
 	check("the prune", "broker", "mq-a")
 
 	pass, file := filepath.Join(t.TempDir(), "passphrase"), filepath.Join(t.TempDir(), "data.backup")
-	c.succeed(os.WriteFile(pass, []byte("correct horse battery staple"), 0o600))
+	harness.Must(c.T, os.WriteFile(pass, []byte("correct horse battery staple"), 0o600))
 	m.Ctl("volume", "backup", "data", "-o", file, "--passphrase-file", pass)
 	m.Ctl("delete", "service/broker")
 	apply("fresh", "empty", "node: b")
@@ -162,7 +158,7 @@ func TestFilesSavedAtStopStay(t *testing.T) {
 	t.Parallel()
 	c, m, _, _ := startTwoWorkers(t)
 	m.Apply(savesAtStop, "--wait")
-	first := m.readyTasks()[0]
+	first := m.ReadyTasks()[0]
 	m.Ctl("patch", "node/"+first.Spec.Node, "-p", `{"spec": {"unschedulable": true, "drain": "`+string(v1.DrainGentle)+`"}}`)
 	m.Await("the task stops", func() bool {
 		for _, x := range harness.Items[v1.Task](m, "tasks") {
@@ -172,8 +168,8 @@ func TestFilesSavedAtStopStay(t *testing.T) {
 		}
 		return false
 	})
-	c.succeed(os.WriteFile(fileOf(&first, "/etc/app/state"), []byte("saved"), 0o644))
-	next := m.awaitTaskOn(first.Spec.Node)
+	harness.Must(c.T, os.WriteFile(fileOf(&first, "/etc/app/state"), []byte("saved"), 0o644))
+	next := awaitTaskOn(m, first.Spec.Node)
 	if got, err := os.ReadFile(fileOf(next, "/etc/app/state")); string(got) != "saved" {
 		t.Errorf("%s has %q (%v)", next.Metadata.Name, got, err)
 	}
@@ -188,18 +184,18 @@ func TestEqualNodeStaysTheStandby(t *testing.T) {
 	m.Apply(strings.Replace(rows, "---", "spec: {node: a, standby: {every: 10s, node: b}}\n---", 1), "--wait")
 	rewrite := func(task *v1.Task, from, to, stride int64) (last []byte) {
 		table, err := os.OpenFile(fileOf(task, "/data/table"), os.O_WRONLY|os.O_CREATE, 0o600)
-		c.succeed(err)
+		harness.Must(c.T, err)
 		defer table.Close()
 		last = make([]byte, page)
 		for at := from; at < to; at += stride {
 			_, _ = rand.Read(last) // it never fails
 			_, err := table.WriteAt(last, at)
-			c.succeed(err)
+			harness.Must(c.T, err)
 		}
-		c.succeed(table.Sync())
+		harness.Must(c.T, table.Sync())
 		return last
 	}
-	hasPage := func(on *machine, dir string, at int64, want []byte) bool {
+	hasPage := func(on *harness.Node, dir string, at int64, want []byte) bool {
 		found, _ := filepath.Glob(filepath.Join(on.DataDir, "volumes", dir, "*", "table")) // the pattern is valid
 		if len(found) != 1 {
 			return false
@@ -213,23 +209,23 @@ func TestEqualNodeStaysTheStandby(t *testing.T) {
 		_, err = table.ReadAt(got, at)
 		return err == nil && bytes.Equal(got, want)
 	}
-	awaitCopy := func(on *machine, at int64, want []byte) {
+	awaitCopy := func(on *harness.Node, at int64, want []byte) {
 		t.Helper()
 		m.Await(fmt.Sprint(on.Name, " has the page at ", at), func() bool { return hasPage(on, ".coming-*", at, want) })
-		m.awaitStandby(on.Name)
+		awaitStandby(m, on.Name)
 	}
 	const untouched = size - 64<<10 // by both nodes, until the old one has returned
-	rewrite(m.awaitTaskOn("a"), 0, size, page)
-	common := rewrite(m.awaitTaskOn("a"), untouched, untouched+page, page)
+	rewrite(awaitTaskOn(m, "a"), 0, size, page)
+	common := rewrite(awaitTaskOn(m, "a"), untouched, untouched+page, page)
 	awaitCopy(b, untouched, common)
 
-	onA := m.awaitTaskOn("a")
-	c.succeed(a.Kill(testbed.Warren)) // from here on, what is written on a is lost
+	onA := awaitTaskOn(m, "a")
+	a.KillWarren() // from here on, what is written on a is lost
 	lost := rewrite(onA, 1<<20-page, size, 1<<20)
-	c.succeed(a.Reboot())
+	a.CutPower()
 	m.AwaitNodes(v1.NodeDown, "a")
 	m.Ctl("volume", "promote", "db", "--yes")
-	onB := m.awaitTaskOn("b")
+	onB := awaitTaskOn(m, "b")
 	last := rewrite(onB, 0, size, 512<<10)
 	a.Start("run")
 	awaitCopy(a, size-512<<10, last)
@@ -239,7 +235,7 @@ func TestEqualNodeStaysTheStandby(t *testing.T) {
 		at, kept := from+size/4-page, ""
 		last = rewrite(onB, from, from+size/4, page)
 		m.Await("a has the page, or names the kept data", func() (found bool) {
-			_, kept, found = strings.Cut(m.volumeStatus("db").Standby.Copy.Message, "warrenctl volume rm --kept ")
+			_, kept, found = strings.Cut(m.VolumeStatus("db").Standby.Copy.Message, "warrenctl volume rm --kept ")
 			return found || hasPage(a, ".coming-*", at, last)
 		})
 		if kept != "" {

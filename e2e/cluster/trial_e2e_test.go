@@ -30,22 +30,22 @@ spec:
 // TestTrial applies a change that cuts every node off. Each node undoes it, even one that was switched off meanwhile.
 func TestTrial(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	a, b, m, w := c.machine("a"), c.machine("b"), c.machine("m"), c.machine("w")
+	c := harness.New(t)
+	a, b, m, w := c.Add("a"), c.Add("b"), c.Add("m"), c.Add("w")
 	a.Start("run", "--node-name", "a", "--listen", "0.0.0.0:7070")
 	a.AwaitNodes(v1.NodeReady, "a")
-	b.JoinAsManager(a)
-	m.JoinAsManager(a)
-	c.awaitQuorum(a, a, b, m)
+	b.JoinAs("manager", a)
+	m.JoinAs("manager", a)
+	a.AwaitQuorum(a, b, m)
 	w.Join(a)
 	all := []string{"a", "b", "m", "w"}
 	a.AwaitNodes(v1.NodeReady, all...)
 	a.Apply("apiVersion: warren.io/v1\nkind: Cluster\nmetadata: {name: warren}\nspec: {allow: [Privileged, HostNetwork]}\n")
-	for _, x := range c.machines {
+	for _, x := range c.Nodes {
 		x.ImportImage(a)
 	}
 	a.Apply(strings.Replace(guard, "ARGS", "", 1))
-	a.awaitTasks(4, all...)
+	a.AwaitTasks(4, all...)
 
 	file := filepath.Join(t.TempDir(), "cut.yaml")
 	if err := os.WriteFile(file, []byte(strings.Replace(guard, "ARGS", "-unplug, eth0", 1)), 0o600); err != nil {
@@ -53,11 +53,9 @@ func TestTrial(t *testing.T) {
 	}
 	a.Ctl("apply", "-f", file, "--confirm", "30s")
 	c.Await("nobody leads", func() bool {
-		return !slices.ContainsFunc(a.managers(), func(s client.MemberStatus) bool { return s.Leader })
+		return !slices.ContainsFunc(a.Managers(), func(s client.MemberStatus) bool { return s.Leader })
 	})
-	if err := w.Reboot(); err != nil {
-		t.Fatal(err)
-	}
+	w.CutPower()
 	w.Start("run")
 
 	c.Await("the change is taken back", func() bool {
@@ -66,6 +64,6 @@ func TestTrial(t *testing.T) {
 	})
 	a.AwaitNodes(v1.NodeReady, all...)
 	a.Await("no task is of the change", func() bool {
-		return !slices.ContainsFunc(a.awaitTasks(4, all...), func(t v1.Task) bool { return slices.Contains(t.Spec.Args, "-unplug") || t.Spec.Earlier != nil })
+		return !slices.ContainsFunc(a.AwaitTasks(4, all...), func(t v1.Task) bool { return slices.Contains(t.Spec.Args, "-unplug") || t.Spec.Earlier != nil })
 	})
 }

@@ -65,8 +65,7 @@ func mustSay(t *testing.T, what, text string, parts ...string) {
 func TestUnfitNodes(t *testing.T) {
 	c := harness.New(t)
 	m, boxed, layered := c.Add("m"), c.Add("boxed"), c.Add("layered")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
+	m.StartCluster()
 	m.ImportImage(m)
 	m.Ctl("node", "cordon", "m")
 	m.Apply(unfitService)
@@ -82,7 +81,7 @@ func TestUnfitNodes(t *testing.T) {
 		mustSay(t, "describe", m.Ctl("describe", "node/"+n.Name), cause)
 		mustSay(t, "why of the node", m.Ctl("why", "node/"+n.Name), "gets no tasks", cause)
 		mustSay(t, "the log", n.Log(), "this machine cannot run tasks", cause)
-		_, ready := n.Get("/readyz")
+		ready := n.Get("/readyz").Body
 		mustSay(t, "/readyz", ready, cause)
 	}
 	m.Await("the scheduler has seen both", func() bool {
@@ -113,14 +112,13 @@ func TestHeldPort(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer other.Close()
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
+	m.StartCluster()
 	m.ImportImage(m)
-	_, said, err := m.Run(unfitService, m.Binary("warrenctl"), "apply", "-f", "-", "--wait")
-	if err == nil {
-		t.Fatalf("the wait has succeeded although clients reach another program:\n%s", said)
+	r := m.Feed(unfitService, "apply", "-f", "-", "--wait")
+	if r.OK() {
+		t.Fatalf("the wait has succeeded although clients reach another program:\n%s", r.Stderr)
 	}
-	mustSay(t, "the failure", said, "service/web runs, but on node m another program")
+	mustSay(t, "the failure", r.Stderr, "service/web runs, but on node m another program")
 	why := func() string { return m.Ctl("why", "service/web") }
 	name, err := os.ReadFile("/proc/self/comm")
 	if err != nil {

@@ -5,7 +5,6 @@ package cluster
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -14,6 +13,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/buildapp"
+	"warren.io/warren/e2e/harness"
 )
 
 // fewBytes is enough for the metadata of an image, and for the calls.
@@ -29,36 +29,34 @@ const (
 func (a appVersions) converted(version int, format string, flags ...string) string {
 	a.t.Helper()
 	from, to := filepath.Join(a.t.TempDir(), "saved.tar"), filepath.Join(a.t.TempDir(), "app")
-	a.must(os.WriteFile(from, a.saved(version), 0o600))
+	harness.Must(a.t, os.WriteFile(from, a.saved(version), 0o600))
 	args := append([]string{"copy", "--insecure-policy", "docker-archive:" + from, fmt.Sprintf("%s:%s:docker.io/library/app:%d", format, to, version)}, flags...)
-	if out, err := exec.Command("skopeo", args...).CombinedOutput(); err != nil {
-		a.t.Fatalf("skopeo %q: %v: %s", args, err, out)
-	}
+	harness.Local(a.t, "skopeo", args...).Must()
 	return to
 }
 
 func (a appVersions) read(file string) string {
 	data, err := os.ReadFile(file)
-	a.must(err)
+	harness.Must(a.t, err)
 	return string(data)
 }
 
 // checkImport imports over a link that has to carry at most so many bytes, and returns what the command has said.
-func (m *machine) checkImport(t *testing.T, most int64, stdin string, args ...string) string {
+func checkImport(t *testing.T, m *harness.Node, most int64, stdin string, args ...string) string {
 	t.Helper()
-	socket, sent := m.limitedLink(t, 4*uploadSize)
-	out, errs, err := m.Run(stdin, m.Binary("warrenctl"), append([]string{"--server", "unix://" + socket, "image", "import"}, args...)...)
-	t.Logf("%q sent %d bytes: %s%s", args, sent.Load(), out, errs)
-	if err != nil || sent.Load() > most || !strings.Contains(out+errs, "sent ") {
-		t.Fatalf("%q sent %d bytes, want at most %d, and a report: %v", args, sent.Load(), most, err)
+	socket, sent := limitedLink(t, m, 4*uploadSize)
+	r := m.Feed(stdin, append([]string{"--server", "unix://" + socket, "image", "import"}, args...)...)
+	t.Logf("%q sent %d bytes: %s%s", args, sent.Load(), r.Out, r.Stderr)
+	if !r.OK() || sent.Load() > most || !strings.Contains(r.Text(), "sent ") {
+		t.Fatalf("%q sent %d bytes, want at most %d, and a report: %v", args, sent.Load(), most, r.Err)
 	}
-	return errs
+	return r.Stderr
 }
 
 // digestOfImage returns the digest of an image that has to be complete.
-func (m *machine) digestOfImage(t *testing.T, name string) string {
+func digestOfImage(t *testing.T, m *harness.Node, name string) string {
 	t.Helper()
-	s := m.dial()
+	s := m.Store()
 	defer s.Close()
 	all, err := s.Host.ListImages(t.Context())
 	for _, i := range all {
@@ -73,60 +71,51 @@ func (m *machine) digestOfImage(t *testing.T, name string) string {
 func TestImportSendsWhatIsLacking(t *testing.T) {
 	t.Parallel()
 	installClients(t)
-	c, app := newCluster(t), appVersions{t}
-	m, w := c.machine("m"), c.machine("w")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	w.Join(m)
-	m.AwaitNodes(v1.NodeReady, "m", "w")
+	c, app := harness.New(t), appVersions{t}
+	m, w := c.Add("m"), c.Add("w")
+	m.StartCluster(w)
 	m.Ctl("image", "import", app.converted(1, "oci-archive"))
 
 	// The node has gzip. A stream on its own socket is converted by containerd.
 	podman := app.converted(1, "docker-archive")
-	m.checkImport(t, fewBytes, app.read(podman), "-", "--name", "thin:1")
-	if _, errs, err := m.Run(app.read(podman), m.Binary("warrenctl"), "image", "import", "-", "--name", "whole:1"); err != nil {
-		t.Fatalf("on the node's socket: %v, %s", err, errs)
-	}
-	if thin, whole := m.digestOfImage(t, "thin:1"), m.digestOfImage(t, "whole:1"); thin != whole {
+	checkImport(t, m, fewBytes, app.read(podman), "-", "--name", "thin:1")
+	m.Feed(app.read(podman), "image", "import", "-", "--name", "whole:1").Must()
+	if thin, whole := digestOfImage(t, m, "thin:1"), digestOfImage(t, m, "whole:1"); thin != whole {
 		t.Errorf("the image has the digest %s, but %s if it is sent whole", thin, whole)
 	}
-	m.checkImport(t, uploadChange*3/2, string(app.saved(2)), "-", "--from", podman)
+	checkImport(t, m, uploadChange*3/2, string(app.saved(2)), "-", "--from", podman)
 	packed := filepath.Join(t.TempDir(), "app.tar.gz")
-	app.must(exec.Command("tar", "-czf", packed, "-C", app.converted(1, "oci"), ".").Run())
-	m.checkImport(t, fewBytes, "", packed, "--name", "packed:1", "--all")
+	harness.Local(t, "tar", "-czf", packed, "-C", app.converted(1, "oci"), ".").Must()
+	checkImport(t, m, fewBytes, "", packed, "--name", "packed:1", "--all")
 
 	dir := app.converted(1, "oci", asDocker25)
-	m.checkImport(t, fewBytes, "", dir)
+	checkImport(t, m, fewBytes, "", dir)
 	index, err := layout.ImageIndexFromPath(dir)
-	app.must(err)
+	harness.Must(app.t, err)
 	stated, err := index.IndexManifest()
-	app.must(err)
-	if got := m.digestOfImage(t, "app:1"); got != stated.Manifests[0].Digest.String() {
+	harness.Must(app.t, err)
+	if got := digestOfImage(t, m, "app:1"); got != stated.Manifests[0].Digest.String() {
 		t.Errorf("the image has the digest %s, but its archive states %s", got, stated.Manifests[0].Digest)
 	}
-	m.checkImport(t, fewBytes, "", app.converted(1, "oci-archive", asDocker25), "--node", "w")
-	w.digestOfImage(t, "app:1")
+	checkImport(t, m, fewBytes, "", app.converted(1, "oci-archive", asDocker25), "--node", "w")
+	digestOfImage(t, w, "app:1")
 
 	zstd := app.converted(1, "oci-archive", asZstd)
-	if said := m.checkImport(t, 3*uploadSize, "", zstd, "--name", "zstd:1"); !strings.Contains(said, "in another compression") {
+	if said := checkImport(t, m, 3*uploadSize, "", zstd, "--name", "zstd:1"); !strings.Contains(said, "in another compression") {
 		t.Errorf("no note says why the layers are sent: %s", said)
 	}
-	m.checkImport(t, fewBytes, app.read(zstd), "-", "--name", "zstd:2")
+	checkImport(t, m, fewBytes, app.read(zstd), "-", "--name", "zstd:2")
 	m.Apply(appService(2), "--wait")
 }
 
 func TestImportOfDockerSave(t *testing.T) {
 	t.Parallel()
 	w := newWorkshop(t)
-	d := startDocker(w.machine("docker").developerOf(w.m, "ci", v1.RoleOperator))
+	d := startDocker(developerOf(w.Add("docker"), w.m, "ci", v1.RoleOperator))
 	w.dev.Env = append(w.dev.Env, "DOCKER_HOST=unix://"+d.socket, "DOCKER_BUILDKIT=0")
 	client, _ := filepath.Abs("../../.build/docker/usr/bin/docker")
 	docker := func(args ...string) string {
-		out, errs, err := w.dev.Run("", client, args...)
-		if err != nil {
-			t.Fatalf("docker %q: %v, %s", args, err, errs)
-		}
-		return out
+		return w.dev.Run("", client, args...).Must().Out
 	}
 	w.Describe("build: ., " + quickly)
 	earlier := filepath.Join(t.TempDir(), "earlier.tar")
@@ -135,12 +124,12 @@ func TestImportOfDockerSave(t *testing.T) {
 		docker("build", "-t", "shop-web", w.Dir)
 		switch archive := docker("save", "shop-web"); version {
 		case 1:
-			w.m.checkImport(t, int64(len(archive))*3/4, archive, "-")
+			checkImport(t, w.m, int64(len(archive))*3/4, archive, "-")
 		case 2: // only the layer with the changed line
-			w.m.checkImport(t, buildapp.Noise+fewBytes, archive, "-")
+			checkImport(t, w.m, buildapp.Noise+fewBytes, archive, "-")
 			docker("save", "-o", earlier, "shop-web")
 		case 3:
-			w.m.checkImport(t, fewBytes, archive, "-", "--from", earlier)
+			checkImport(t, w.m, fewBytes, archive, "-", "--from", earlier)
 		}
 	}
 	w.apply()
@@ -149,25 +138,23 @@ func TestImportOfDockerSave(t *testing.T) {
 
 func TestImportIsCompressedAndResumes(t *testing.T) {
 	t.Parallel()
-	m, app := newCluster(t).machine("m"), appVersions{t}
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
+	m, app := harness.New(t).Add("m"), appVersions{t}
+	m.StartCluster()
 	archive := string(app.saved(1)) // noise, and a program that shrinks to less than half
-	socket, first := m.limitedLink(t, uploadSize)
-	if _, _, err := m.Run(archive, m.Binary("warrenctl"), "--server", "unix://"+socket, "image", "import", "-"); err == nil {
+	socket, first := limitedLink(t, m, uploadSize)
+	if m.Feed(archive, "--server", "unix://"+socket, "image", "import", "-").OK() {
 		t.Fatal("the import succeeded although its link was cut")
 	}
 	noise := int64(len(app.data(1)))
-	m.checkImport(t, noise+(int64(len(archive))-noise)*3/4-first.Load(), archive, "-")
+	checkImport(t, m, noise+(int64(len(archive))-noise)*3/4-first.Load(), archive, "-")
 	m.Apply(appService(1), "--wait")
 }
 
 func TestImportFindsNoLayerOfAnotherProject(t *testing.T) {
 	t.Parallel()
 	installClients(t)
-	m, app := newCluster(t).machine("m"), appVersions{t}
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
+	m, app := harness.New(t).Add("m"), appVersions{t}
+	m.StartCluster()
 	m.Ctl("image", "import", "--name", "blog/web:1", app.converted(1, "oci-archive"))
 	sam := colleague{developer{m, "sam", t.TempDir()}}
 	sam.ctl(true, "login "+m.APIAddress()+" --token "+m.Ctl("token", "create", "--role", "operator", "--project", "shop", "--user", "sam"), "")
@@ -176,7 +163,7 @@ func TestImportFindsNoLayerOfAnotherProject(t *testing.T) {
 	podman := app.converted(1, "docker-archive")
 	sam.ctl(false, "image import --node m --name shop/web:1 "+podman, "imports images on the manager")
 	sam.ctl(true, "image import --name shop/web:1 "+podman, "Mi for an archive")
-	if _, errs, err := m.Try(sam.args("image import --name shop/web:2 " + podman)...); err != nil || strings.Contains(errs, "Mi for an archive") {
-		t.Errorf("the project's own layers are sent again: %v, %s", err, errs)
+	if r := m.Try(sam.args("image import --name shop/web:2 " + podman)...); !r.OK() || strings.Contains(r.Stderr, "Mi for an archive") {
+		t.Errorf("the project's own layers are sent again: %v, %s", r.Err, r.Stderr)
 	}
 }

@@ -28,17 +28,17 @@ import (
 
 func TestUploadContinues(t *testing.T) {
 	t.Parallel()
-	m := newCluster(t).machine("m")
+	m := harness.New(t).Add("m")
 	m.StartManager()
 	m.ImportImage(m)
 	const size = 32 << 20
-	m.checkUploadContinues(t, size, "image", "import", randomImage(t, size), "--name", "large:1")
+	checkUploadContinues(t, m, size, "image", "import", randomImage(t, size), "--name", "large:1")
 	m.Apply(strings.NewReplacer("warren.io/hello", "large", "replicas: 3", "replicas: 1").Replace(web), "--wait")
 }
 
 func TestUploadOfReleaseContinues(t *testing.T) {
 	t.Parallel()
-	m := newCluster(t).machine("m")
+	m := harness.New(t).Add("m")
 	m.StartManager("--release-keys", testrelease.KeysFile(t))
 	m.ImportImage(m)
 	const size = 32 << 20
@@ -48,7 +48,7 @@ func TestUploadOfReleaseContinues(t *testing.T) {
 	if err := errors.Join(r.Sign(testrelease.Key(t)), r.WriteFile(file)); err != nil {
 		t.Fatal(err)
 	}
-	m.checkUploadContinues(t, size, "cluster", "upgrade", file, "--pause")
+	checkUploadContinues(t, m, size, "cluster", "upgrade", file, "--pause")
 	m.Await("the node has verified the program", func() bool {
 		nodes := harness.Items[v1.Node](m, "nodes")
 		return len(nodes) == 1 && v1.UpgradeStateOf(&nodes[0]) == v1.UpgradeStaged
@@ -56,13 +56,13 @@ func TestUploadOfReleaseContinues(t *testing.T) {
 }
 
 // checkUploadContinues interrupts a command that uploads size bytes, and repeats it twice.
-func (m *machine) checkUploadContinues(t *testing.T, size int64, command ...string) {
+func checkUploadContinues(t *testing.T, m *harness.Node, size int64, command ...string) {
 	t.Helper()
 	upload := func(limit int64) (int64, error) {
-		socket, sent := m.limitedLink(t, limit)
-		out, errs, err := m.Try(append([]string{"--server", "unix://" + socket}, command...)...)
-		t.Logf("sent %d bytes: %s%s", sent.Load(), out, errs)
-		return sent.Load(), err
+		socket, sent := limitedLink(t, m, limit)
+		r := m.Try(append([]string{"--server", "unix://" + socket}, command...)...)
+		t.Logf("sent %d bytes: %s%s", sent.Load(), r.Out, r.Stderr)
+		return sent.Load(), r.Err
 	}
 	if _, err := upload(size * 3 / 4); err == nil {
 		t.Fatal("the import succeeded although its link was cut")
@@ -103,7 +103,7 @@ func (s *sentBytes) Write(b []byte) (int, error) {
 }
 
 // limitedLink returns a socket that leads to the node's, and cuts each connection after it has sent limit bytes.
-func (m *machine) limitedLink(t *testing.T, limit int64) (string, *sentBytes) {
+func limitedLink(t *testing.T, m *harness.Node, limit int64) (string, *sentBytes) {
 	t.Helper()
 	socket, sent := filepath.Join(t.TempDir(), "s"), &sentBytes{}
 	l, err := net.Listen("unix", socket)

@@ -15,7 +15,6 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/e2e/testbed"
 )
 
 const rows = `apiVersion: warren.io/v1
@@ -33,8 +32,8 @@ spec:
   update: {minHealthyTime: 1s}
 `
 
-// rows asks the task db on a machine for its rows, or to add one. It returns "" if nobody answers.
-func (m *machine) rows(method, address string) string {
+// requestRows asks the task db on a machine for its rows, or to add one. It returns "" if nobody answers.
+func requestRows(m *harness.Node, method, address string) string {
 	body, patience := []byte(nil), 5*time.Second
 	if method != http.MethodGet { // which cannot be repeated
 		patience = harness.Timeout
@@ -78,43 +77,36 @@ spec: {data: {city: Bergen}}
 // starts elsewhere, and everybody is told why.
 func TestDataStays(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, a := c.machine("m"), c.machine("a")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	a.Join(m)
-	m.AwaitNodes(v1.NodeReady, "a")
-	c.testImages(m, a)
+	c := harness.New(t)
+	m, a := c.Add("m"), c.Add("a")
+	m.StartCluster(a)
+	testImages(c, m, a)
 	m.Apply(strings.NewReplacer("metadata: {name: db}\n---", "metadata: {name: db}\nspec: {node: a}\n---",
 		"volume: db}]", "volume: db}, {secret: login}, {path: /etc/site, config: site}]").Replace(rows) + needs)
 	has := func(what, want string) {
 		t.Helper()
 		c.Await("the database runs on a, "+what, func() bool {
-			x := a.onlyTask()
-			return x.Status.Ready && a.rows(http.MethodGet, x.Status.Address) == want
+			x := onlyTask(a)
+			return x.Status.Ready && requestRows(a, http.MethodGet, x.Status.Address) == want
 		})
 		for path, want := range map[string]string{"/run/secrets/login/password": "tea", "/etc/site/city": "Bergen"} {
-			if got, err := os.ReadFile(fmt.Sprintf("/proc/%d/root%s", a.onlyTask().Status.PID, path)); string(got) != want {
+			if got, err := os.ReadFile(fmt.Sprintf("/proc/%d/root%s", onlyTask(a).Status.PID, path)); string(got) != want {
 				t.Errorf("%s, %s says %q, %v", what, path, got, err)
 			}
 		}
 	}
 	has("empty", "0")
-	if got := a.rows(http.MethodPost, a.onlyTask().Status.Address); got != "1" {
+	if got := requestRows(a, http.MethodPost, onlyTask(a).Status.Address); got != "1" {
 		t.Errorf("the first row is %q", got)
 	}
 	c.Await("the manager knows that there is data", func() bool {
 		all := harness.Items[v1.Volume](m, "volumes")
 		return len(all) == 1 && all[0].Status.Node == "a" && all[0].Status.Made
 	})
-	c.Await("the worker has that on its disk", func() bool { return strings.Contains(string(a.cacheFile()), `"made":true`) })
+	c.Await("the worker has that on its disk", func() bool { return strings.Contains(string(cacheFile(a)), `"made":true`) })
 
-	if err := m.Kill(testbed.Warren); err != nil {
-		t.Fatal(err)
-	}
-	if err := a.Reboot(); err != nil {
-		t.Fatal(err)
-	}
+	m.KillWarren()
+	a.CutPower()
 	a.Start("run")
 	has("after a power cut and without a manager", "1")
 
@@ -124,17 +116,12 @@ func TestDataStays(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.AwaitNodes(v1.NodeDown, "a")
-	if _, errs, err := m.Try("node", "rm", "a"); err == nil || !strings.Contains(errs, "has the only copy of volumes, which would be lost: db") {
-		t.Errorf("the node can be removed: %v %s", err, errs)
+	if r := m.Try("node", "rm", "a"); r.OK() || !strings.Contains(r.Stderr, "has the only copy of volumes, which would be lost: db") {
+		t.Errorf("the node can be removed: %v", r)
 	}
 	m.Ctl("restart", "service/db")
-	c.Await("why nothing runs", func() bool {
-		out, _, _ := m.Try("why", "service/db")
-		return strings.Contains(out, "volume db is on node a, which is down")
-	})
-	if err := a.Reboot(); err != nil {
-		t.Fatal(err)
-	}
+	m.AwaitOutput("volume db is on node a, which is down", "why", "service/db")
+	a.CutPower()
 	a.Start("run")
 	m.AwaitNodes(v1.NodeReady, "a")
 	has("when its node is back", "1")
@@ -144,14 +131,11 @@ func TestDataStays(t *testing.T) {
 	}
 	m.AwaitNodes(v1.NodeDown, "a")
 	m.Ctl("node", "rm", "a", "--yes-lose-volumes")
-	c.Await("what is lost", func() bool {
-		out, _, _ := m.Try("why", "service/db")
-		return strings.Contains(out, "volume db is on node a, which is gone")
-	})
+	m.AwaitOutput("volume db is on node a, which is gone", "why", "service/db")
 	m.Ctl("delete", "service/db", "volume/db", "--wait")
 	m.Apply(rows)
 	c.Await("a new database runs", func() bool {
-		x := m.onlyTask()
-		return x.Status.Ready && m.rows(http.MethodGet, x.Status.Address) == "0"
+		x := onlyTask(m)
+		return x.Status.Ready && requestRows(m, http.MethodGet, x.Status.Address) == "0"
 	})
 }

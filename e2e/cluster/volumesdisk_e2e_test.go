@@ -7,17 +7,19 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"warren.io/warren/e2e/harness"
 )
 
 // TestVolumesDiskFault freezes and then aborts a disk that has only volumes. All else goes on, also on a lone node.
 func TestVolumesDiskFault(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	m, lender := c.machine("m"), c.machine("disk")
+	c := harness.New(t)
+	m, lender := c.Add("m"), c.Add("disk")
 	disk, err := lender.AddDisk()
-	c.succeed(err)
-	t.Cleanup(func() { c.succeed(disk.Thaw()) })
-	c.succeed(os.Symlink(lender.DataDir, filepath.Join(m.DataDir, "volumes")))
+	harness.Must(c.T, err)
+	t.Cleanup(func() { harness.Must(c.T, disk.Thaw()) })
+	harness.Must(c.T, os.Symlink(lender.DataDir, filepath.Join(m.DataDir, "volumes")))
 	m.StartManager()
 	m.AwaitNodes("Ready", "m")
 	m.ImportImage(m)
@@ -27,13 +29,13 @@ func TestVolumesDiskFault(t *testing.T) {
 	awaitCause := func(object, cause string) {
 		t.Helper()
 		c.Await("why "+object+" says: "+cause, func() bool {
-			out, _, _ := m.Try("why", object)
+			out := m.Try("why", object).Out
 			first, _, _ := strings.Cut(out, "\n")
 			return strings.Contains(first, cause)
 		})
 	}
 
-	c.succeed(disk.Freeze())
+	harness.Must(c.T, disk.Freeze())
 	for _, object := range []string{"volume/db", "service/db", "node/m"} {
 		awaitCause(object, "volumes does not respond")
 	}
@@ -43,14 +45,14 @@ func TestVolumesDiskFault(t *testing.T) {
 	m.Apply(`{apiVersion: warren.io/v1, kind: Service, metadata: {name: web},
   spec: {image: "warren.io/hello:1", mounts: [{path: /data, volume: cache}]}}`)
 	awaitCause("service/web", "cannot write to its disk for volumes")
-	c.succeed(disk.Thaw())
+	harness.Must(c.T, disk.Thaw())
 	awaitCause("volume/db", "has its data on node m")
 	awaitCause("volume/cache", "has its data on node m")
 
-	c.succeed(disk.Abort())
-	out, _, err := m.Run("", m.Binary("warren"), "check")
-	if err == nil || !strings.Contains(out, "volumes is on a read-only file system") {
-		t.Errorf("warren check does not name the fault: %v\n%s", err, out)
+	harness.Must(c.T, disk.Abort())
+	r := m.Warren("check")
+	if r.OK() || !strings.Contains(r.Out, "volumes is on a read-only file system") {
+		t.Errorf("warren check does not name the fault: %v", r)
 	}
 	if left, _ := os.ReadDir(lender.DataDir); len(left) != 4 {
 		t.Errorf("the disk has %v, want two volumes, kept and lost+found", left)

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"warren.io/warren/e2e/harness"
 )
 
 const listFile = "../../cmd/warrenctl/help/differences.md"
@@ -54,7 +56,7 @@ var codeSpan = regexp.MustCompile("`([^`]+)`")
 // readList reads the tables of the help topic. Their rows are | facts | text |, or | keys | facts | text |.
 func readList(t *testing.T) (list []entry) {
 	text, err := os.ReadFile(listFile)
-	check(t, err)
+	harness.Must(t, err)
 	spans := func(cell string) (all []string) {
 		for _, match := range codeSpan.FindAllStringSubmatch(cell, -1) {
 			all = append(all, match[1])
@@ -185,12 +187,5 @@ func TestJudge(t *testing.T) {
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got:\n%s\nwant:\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
-	}
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }

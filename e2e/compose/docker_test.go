@@ -23,11 +23,8 @@ import (
 	"github.com/miekg/dns"
 	"golang.org/x/tools/txtar"
 
-	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/harness"
 )
-
-func TestMain(m *testing.M) { artifacts.Main(m) }
 
 // observation is a script, and what it comes to print. It runs in a service, or on the machine if that is empty.
 type observation struct {
@@ -127,24 +124,21 @@ func TestLikeDocker(t *testing.T) {
 // observe repeats an observation until it has its result, since programs take their time to start.
 func (p *platform) observe(variables string, o observation) {
 	p.T.Helper()
-	want, got := o.want, ""
+	want := o.want
 	if p.Name == "warren" {
 		want = cmp.Or(o.onWarren, want)
 	} else if o.byChance {
 		return
 	}
-	for begun := time.Now(); got != want; {
-		if time.Since(begun) > harness.Timeout {
-			p.T.Errorf("%s: %q, want %q", o.what, got, want)
-			return
-		}
+	p.AwaitSeeing(fmt.Sprintf("%s: %q", o.what, want), func() (string, bool) {
 		command := []string{"bash", "-c", variables + tools + o.script}
 		if o.service != "" {
 			command = append(p.in(o.service, max(o.replica, 1)), command...)
 		}
-		out, errs, _ := p.Run("", command[0], command[1:]...) // a failure shows in what it prints
-		got = strings.Join(strings.Fields(out+errs), " ")
-	}
+		r := p.Run("", command[0], command[1:]...) // a failure shows in what it prints
+		got := strings.Join(strings.Fields(r.Text()), " ")
+		return got, got == want
+	})
 }
 
 // writeProject writes the project to a new directory, with the modes, owners and links that an archive of text cannot have.

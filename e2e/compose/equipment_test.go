@@ -16,6 +16,8 @@ import (
 
 	"github.com/miekg/dns"
 	"golang.org/x/sys/unix"
+
+	"warren.io/warren/e2e/harness"
 )
 
 // plc is a Modbus server that takes one connection.
@@ -25,11 +27,7 @@ type plc struct {
 }
 
 func (s *site) startPLC() *plc {
-	var l net.Listener
-	check(s.T, s.outside.Do(func() (err error) {
-		l, err = net.Listen("tcp4", ":502")
-		return err
-	}))
+	l := s.outside.Listen(":502")
 	s.T.Cleanup(func() { l.Close() })
 	p := &plc{}
 	go func() {
@@ -61,14 +59,14 @@ func (p *plc) serve(c net.Conn) {
 // whoIs asks the LAN for BACnet devices, and returns the number of the first that answers, or 0.
 func (s *site) whoIs(broadcast string) byte {
 	var c *net.UDPConn
-	check(s.T, s.outside.Do(func() (err error) {
+	harness.Must(s.T, s.outside.Do(func() (err error) {
 		c, err = net.ListenUDP("udp4", &net.UDPAddr{Port: 47809})
 		return err
 	}))
 	defer c.Close()
 	_, err := c.WriteTo([]byte{0x81, 0x0b, 0, 8, 1, 0, 0x10, 8}, &net.UDPAddr{IP: net.ParseIP(broadcast), Port: 47808})
-	check(s.T, err)
-	check(s.T, c.SetDeadline(time.Now().Add(3*time.Second)))
+	harness.Must(s.T, err)
+	harness.Must(s.T, c.SetDeadline(time.Now().Add(3*time.Second)))
 	iAm := make([]byte, 20)
 	_, _ = c.Read(iAm) // stays zero
 	return iAm[12]
@@ -77,9 +75,9 @@ func (s *site) whoIs(broadcast string) byte {
 // expectRecord queries a name server from the LAN.
 func (s *site) expectRecord(server, name, address string) {
 	s.T.Helper()
-	s.eventually(fmt.Sprintf("%s says that %s is %s", server, name, address), func() bool {
+	s.Await(fmt.Sprintf("%s says that %s is %s", server, name, address), func() bool {
 		c, err := s.outside.Dial(s.T.Context(), "udp", server+":53")
-		check(s.T, err)
+		harness.Must(s.T, err)
 		defer c.Close()
 		r, _, err := new(dns.Client).ExchangeWithConn(new(dns.Msg).SetQuestion(name+".", dns.TypeA), &dns.Conn{Conn: c})
 		return err == nil && len(r.Answer) == 1 && strings.HasSuffix(r.Answer[0].String(), "\t"+address)
@@ -93,12 +91,12 @@ func (s *site) expectRecord(server, name, address string) {
 func (s *site) weigh(weight string) {
 	s.T.Helper()
 	var port int
-	s.eventually("a program opens /dev/scale", func() (ok bool) {
+	s.Await("a program opens /dev/scale", func() (ok bool) {
 		port, ok = s.borrow("/dev/scale")
 		return ok
 	})
 	defer unix.Close(port)
-	check(s.T, unix.IoctlSetPointerInt(port, unix.TIOCSPTLCK, 0))
+	harness.Must(s.T, unix.IoctlSetPointerInt(port, unix.TIOCSPTLCK, 0))
 	const flags = unix.O_RDWR | unix.O_NOCTTY | unix.O_CLOEXEC
 	fd, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(port), unix.TIOCGPTPEER, flags)
 	if errno != 0 {
@@ -107,13 +105,13 @@ func (s *site) weigh(weight string) {
 	scale := os.NewFile(fd, "scale")
 	s.T.Cleanup(func() { scale.Close() })
 	_, err := fmt.Fprintln(scale, weight)
-	check(s.T, err)
+	harness.Must(s.T, err)
 }
 
 // borrow copies the descriptor that a process of the machine has for a path.
 func (s *site) borrow(path string) (fd int, ok bool) {
 	processes, err := s.Processes()
-	check(s.T, err)
+	harness.Must(s.T, err)
 	for _, p := range processes {
 		links, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", p.PID))
 		for _, link := range links {

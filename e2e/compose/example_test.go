@@ -6,15 +6,17 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"warren.io/warren/e2e/harness"
 )
 
 // TestGatewayExample boots manifests/examples/gateway as its README says, with nobody there to run a command.
 func TestGatewayExample(t *testing.T) {
 	image, images := build(t, "../../hack/gateway-image", "gateway.tar"), t.TempDir()
-	check(t, os.Symlink(image, filepath.Join(images, "gateway.tar")))
+	harness.Must(t, os.Symlink(image, filepath.Join(images, "gateway.tar")))
 	s := newSite(t, "warren")
 	s.project = "gateway"
-	check(t, os.CopyFS(s.dir, os.DirFS("../../manifests/examples/gateway")))
+	harness.Must(t, os.CopyFS(s.dir, os.DirFS("../../manifests/examples/gateway")))
 	s.startWarren("--manifests", s.dir, "--images", images, "--device", "ttyusb0=/dev/ptmx")
 	defer func() {
 		if t.Failed() {

@@ -13,6 +13,8 @@ import (
 	"github.com/compose-spec/compose-go/v2/schema"
 	"go.yaml.in/yaml/v4"
 	"golang.org/x/tools/txtar"
+
+	"warren.io/warren/e2e/harness"
 )
 
 // unprobed has the keys that testdata/keys.txtar lacks, by the reason. Each stands for all below it, too.
@@ -52,7 +54,7 @@ type schemaNode struct {
 // specifiedKeys returns the keys of the specification, each with a leading dot.
 func specifiedKeys(t *testing.T) keySet {
 	var root schemaNode
-	check(t, json.Unmarshal([]byte(schema.Schema), &root))
+	harness.Must(t, json.Unmarshal([]byte(schema.Schema), &root))
 	all := keySet{}
 	var walk func(n schemaNode, at string)
 	walk = func(n schemaNode, at string) {
@@ -99,11 +101,11 @@ func (k keySet) collect(value any, at string, specified keySet) {
 
 func probedFiles(t *testing.T) (all []map[string]any) {
 	archive, err := txtar.ParseFile("testdata/keys.txtar")
-	check(t, err)
+	harness.Must(t, err)
 	for _, f := range archive.Files {
 		if path.Base(f.Name) == "compose.yaml" {
 			var file map[string]any
-			check(t, yaml.Unmarshal(f.Data, &file))
+			harness.Must(t, yaml.Unmarshal(f.Data, &file))
 			all = append(all, file)
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
 	"strings"
 	"testing"
 	"time"
@@ -67,11 +66,7 @@ func (s *site) addRule(command, rule string) (remove func()) {
 
 // serveCamera answers at port 554 of the machine.
 func (s *site) serveCamera() {
-	var l net.Listener
-	check(s.T, s.Do(func() (err error) {
-		l, err = net.Listen("tcp4", ":554")
-		return err
-	}))
+	l := s.Listen(":554")
 	s.T.Cleanup(func() { l.Close() })
 	go func() {
 		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
@@ -84,7 +79,7 @@ func (s *site) serveCamera() {
 // expectAtPort waits until the LAN gets a greeting at a port of the machine, or no connection if want is empty.
 func (s *site) expectAtPort(port int, want string) {
 	s.T.Helper()
-	s.eventually(fmt.Sprintf("port %d answers %q", port, want), func() bool {
+	s.Await(fmt.Sprintf("port %d answers %q", port, want), func() bool {
 		ctx, cancel := context.WithTimeout(s.T.Context(), time.Second)
 		defer cancel()
 		c, err := s.outside.Dial(ctx, "tcp", fmt.Sprint(s.Address.Addr(), ":", port))

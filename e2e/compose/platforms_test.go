@@ -5,10 +5,8 @@ package compose
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -41,19 +39,13 @@ func (p *platform) files() []string {
 // must runs a command on the machine, and returns what it printed.
 func (p *platform) must(command ...string) string {
 	p.T.Helper()
-	out, err := p.Program(command[0], command[1:]...).CombinedOutput()
-	if err != nil {
-		p.T.Fatalf("%s: %q: %v\n%s", p.Name, command, err, out)
-	}
-	return string(out)
+	return harness.Run(p.T, p.Program(command[0], command[1:]...)).Must().Text()
 }
 
 // build runs a script that makes something in .build, and returns the path of that.
 func build(t *testing.T, script, made string) string {
 	t.Helper()
-	if out, err := exec.Command(script).CombinedOutput(); err != nil {
-		t.Fatalf("%s: %v\n%s", script, err, out)
-	}
+	harness.Local(t, script).Must()
 	path, err := filepath.Abs("../../.build/" + made)
 	if err != nil {
 		t.Fatal(err)
@@ -69,15 +61,18 @@ func (p *platform) useDocker(image string) {
 	socket, config := "unix://"+filepath.Join(home, "docker.sock"), filepath.Join(home, "daemon.json")
 	write(p.T, config, fmt.Sprintf(`{"deprecated-key-path": %q}`, filepath.Join(home, "key.json")))
 	p.Env = []string{"HOME=" + home, "DOCKER_HOST=" + socket, "PATH=" + usr + "/sbin:" + usr + "/bin:" + os.Getenv("PATH") + ":/usr/sbin"}
-	stopEngine := func() {}
+	var engine *harness.Process
+	machine := p.T // a subtest may boot it
 	p.boot = func() {
-		stopEngine = p.background(usr+"/sbin/dockerd", "--config-file", config, "--data-root", p.DataDir,
+		cmd := p.Command(context.Background(), usr+"/sbin/dockerd", "--config-file", config, "--data-root", p.DataDir,
 			"--exec-root", p.RunDir, "--pidfile", filepath.Join(home, "pid"), "--host", socket,
 			"--cgroup-parent", "/warren-"+p.Instance,
 			"--default-cgroupns-mode", "private") // the default with cgroup v2
-		p.Await("docker answers", func() bool { _, _, err := p.Run("", "docker", "version"); return err == nil })
+		cmd.Env = append(cmd.Env, p.Env...)
+		engine = harness.Begin(machine, cmd)
+		machine.Cleanup(func() { engine.Stop(syscall.SIGTERM) })
+		p.Await("docker answers", func() bool { return p.Run("", "docker", "version").OK() })
 	}
-	p.T.Cleanup(func() { stopEngine() }) // that of the last boot
 	p.boot()
 	if image != "" {
 		p.must("docker", "load", "-i", image)
@@ -86,24 +81,10 @@ func (p *platform) useDocker(image string) {
 	p.up, p.down = compose("up", "-d"), compose("down")
 	p.shutDown = func() {
 		p.must(compose("stop")...) // the engine alone knows no order, so a project's unit does this
-		stopEngine()
+		engine.Stop(syscall.SIGTERM)
 	}
 	p.in = func(service string, replica int) []string {
 		return compose("exec", "-T", "--index", strconv.Itoa(replica), service)
-	}
-}
-
-// background starts a program that writes to the machine's log, and returns what ends it.
-func (p *platform) background(program string, args ...string) (stop func()) {
-	log, err := os.OpenFile(p.LogFile, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	check(p.T, err)
-	defer log.Close()
-	cmd := p.Command(context.Background(), program, args...)
-	cmd.Env, cmd.Stdout, cmd.Stderr = append(cmd.Env, p.Env...), log, log
-	check(p.T, cmd.Start())
-	return func() {
-		_ = cmd.Process.Signal(syscall.SIGTERM)
-		_ = cmd.Wait()
 	}
 }
 
@@ -124,12 +105,9 @@ func (p *platform) startWarren(flags ...string) {
 	p.up, p.down = append([]string{ctl, "apply", "--wait"}, p.files()...), append([]string{ctl, "delete"}, p.files()...)
 	p.validate = append([]string{ctl, "validate"}, p.files()...)
 	p.in = func(service string, replica int) []string {
-		var tasks struct{ Items []v1.Task }
-		_, body := p.Get("/v1/tasks")
-		_ = json.Unmarshal([]byte(body), &tasks) // the command fails without a task
 		service = cmp.Or(p.project, "my-shop") + "-" + strings.ReplaceAll(service, "_", "-")
-		for _, t := range tasks.Items {
-			if t.Spec.Service == service && t.Spec.Slot == replica && t.Metadata.Deleted.IsZero() {
+		for _, t := range p.CurrentTasks(service) {
+			if t.Spec.Slot == replica {
 				return []string{ctl, "exec", t.Metadata.Name, "--"}
 			}
 		}

@@ -17,6 +17,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"warren.io/warren/e2e/harness"
 )
 
 // probe is one run of internal/probe.
@@ -38,11 +40,11 @@ type probes struct {
 
 func listenToProbes(t *testing.T, dir string) *probes {
 	socket := filepath.Join(dir, "socket")
-	check(t, os.Mkdir(dir, 0o755))
+	harness.Must(t, os.Mkdir(dir, 0o755))
 	l, err := net.Listen("unix", socket)
-	check(t, err)
+	harness.Must(t, err)
 	t.Cleanup(func() { l.Close() })
-	check(t, os.Chmod(socket, 0o666))
+	harness.Must(t, os.Chmod(socket, 0o666))
 	all := &probes{}
 	go func() {
 		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
@@ -104,9 +106,9 @@ func probeImage(t *testing.T) string {
 	path := filepath.Join(t.TempDir(), "probe")
 	compiler := exec.Command("go", "build", "-o", path, "./internal/probe")
 	compiler.Env, compiler.Stderr = append(os.Environ(), "CGO_ENABLED=0"), os.Stderr
-	check(t, compiler.Run())
+	harness.Must(t, compiler.Run())
 	program, err := os.ReadFile(path)
-	check(t, err)
+	harness.Must(t, err)
 	files := []tarFile{
 		{"probe", 0o755, 0, string(program)}, {"tmp/", 0o1777, 0, ""}, {"run/", 0o755, 0, ""}, {"etc/", 0o755, 0, ""},
 		{"etc/passwd", 0o644, 0, "root:x:0:0::/root:/probe\napp:x:1000:1000::/home/app:/probe\n"},
@@ -137,10 +139,10 @@ func tarOf(t *testing.T, files ...tarFile) string {
 	w := tar.NewWriter(&out)
 	for _, f := range files {
 		header := tar.Header{Name: f.name, Mode: f.mode, Uid: f.owner, Gid: f.owner, Size: int64(len(f.text))}
-		check(t, w.WriteHeader(&header))
+		harness.Must(t, w.WriteHeader(&header))
 		_, err := w.Write([]byte(f.text))
-		check(t, err)
+		harness.Must(t, err)
 	}
-	check(t, w.Close())
+	harness.Must(t, w.Close())
 	return out.String()
 }

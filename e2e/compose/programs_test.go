@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
@@ -59,7 +58,7 @@ func (s *site) remove() {
 		s.showLogs()
 	}
 	s.must(s.down...)
-	s.eventually("the tasks are gone", func() bool { return len(harness.Items[v1.Task](s, "tasks")) == 0 })
+	s.Await("the tasks are gone", func() bool { return len(harness.Items[v1.Task](s, "tasks")) == 0 })
 }
 
 func (s *site) showLogs() {
@@ -67,41 +66,21 @@ func (s *site) showLogs() {
 		s.T.Log(s.must("sh", "-c", "docker ps -aq | xargs -r -n 1 docker logs --tail 15"))
 	}
 	for _, t := range harness.Items[v1.Task](s, "tasks") {
-		why, _, _ := s.Try("why", "task/"+t.Metadata.Name)
-		out, errs, _ := s.Try("logs", "--tail", "15", t.Metadata.Name)
-		s.T.Log(why, out, errs)
-	}
-}
-
-// poll reports whether a condition comes true in time. Unlike Await, it does not end the test that owns the machine.
-func poll(ok func() bool) bool {
-	for begun := time.Now(); !ok(); time.Sleep(100*time.Millisecond + time.Since(begun)/10) {
-		if time.Since(begun) > harness.Timeout {
-			return false
-		}
-	}
-	return true
-}
-
-func (s *site) eventually(what string, ok func() bool) {
-	s.T.Helper()
-	if !poll(ok) {
-		s.T.Fatalf("not within %s: %s", harness.Timeout, what)
+		why := s.Try("why", "task/"+t.Metadata.Name).Out
+		r := s.Try("logs", "--tail", "15", t.Metadata.Name)
+		s.T.Log(why, r.Out, r.Stderr)
 	}
 }
 
 // expect repeats a script in a service until it prints what is wanted.
 func (s *site) expect(service, script, want string) {
 	s.T.Helper()
-	var got string
-	if !poll(func() bool {
+	s.AwaitSeeing(fmt.Sprintf("version %d of %s: %s prints %q", s.version, service, script, want), func() (string, bool) {
 		command := append(s.in(service, 1), "timeout", "20", "bash", "-c", s.variables()+script)
-		out, errs, _ := s.Run("", command[0], command[1:]...) // a failure shows in what it prints
-		got = strings.Join(strings.Fields(out+errs), " ")
-		return got == want
-	}) {
-		s.T.Fatalf("version %d of %s: %s: got %q, want %q", s.version, service, script, got, want)
-	}
+		r := s.Run("", command[0], command[1:]...) // a failure shows in what it prints
+		got := strings.Join(strings.Fields(r.Text()), " ")
+		return got, got == want
+	})
 }
 
 // beforeAndAfterUpdate deploys two versions, and checks each.
@@ -170,7 +149,7 @@ func certbot(s *site) {
 func modbus(s *site) {
 	plc := s.startPLC()
 	s.beforeAndAfterUpdate(func() {
-		s.eventually("the new poller reads", func() bool { return int(plc.lastRegister.Load()) == s.version })
+		s.Await("the new poller reads", func() bool { return int(plc.lastRegister.Load()) == s.version })
 	})
 	if n := plc.refused.Load(); n > 0 {
 		s.T.Errorf("the PLC has refused %d connections: two pollers ran at once", n)
@@ -189,7 +168,7 @@ func bacnet(s *site) {
 	s.beforeAndAfterUpdate(func() {
 		s.expect("workstation", whoIs+" >/tmp/answers; od -An -tu1 -j12 -N1 /tmp/answers", "7")
 		for _, broadcast := range []string{"198.51.100.255", "255.255.255.255"} {
-			s.eventually("the LAN finds the device at "+broadcast, func() bool { return s.whoIs(broadcast) == 7 })
+			s.Await("the LAN finds the device at "+broadcast, func() bool { return s.whoIs(broadcast) == 7 })
 		}
 	})
 }
@@ -209,7 +188,7 @@ func display(s *site) {
 }
 
 func sudo(s *site) {
-	check(s.T, os.Chmod(filepath.Join(s.dir, "sudoers"), 0o644)) // as git leaves it
+	harness.Must(s.T, os.Chmod(filepath.Join(s.dir, "sudoers"), 0o644)) // as git leaves it
 	s.deploy()
 	s.expect("allowed", "sudo whoami", "root")
 	want := map[string]string{"docker": "root", "warren": "no new privileges"}[s.Name]
@@ -273,10 +252,9 @@ func plant(s *site) {
 	s.expect("historian", resolve+"camera", "203.0.113.65")
 	s.expect("camera", "socat -u TCP:panel:80 -", "203.0.113.65")
 	officeReaches := func(port int) bool {
-		_, _, err := s.outside.Run("", "timeout", "2", "bash", "-c", fmt.Sprintf(": </dev/tcp/%s/%d", s.Address.Addr(), port))
-		return err == nil
+		return s.outside.Run("", "timeout", "2", "bash", "-c", fmt.Sprintf(": </dev/tcp/%s/%d", s.Address.Addr(), port)).OK()
 	}
-	s.eventually("the office reaches the historian", func() bool { return officeReaches(8087) })
+	s.Await("the office reaches the historian", func() bool { return officeReaches(8087) })
 	if officeReaches(8086) {
 		s.T.Error("the office reaches a device of the plant")
 	}

@@ -43,7 +43,7 @@ func (s *site) setUpNetwork() {
 // redirectDNS has the other machine answer for the name servers in /etc/resolv.conf, which the testbed cannot reach.
 func (s *site) redirectDNS() {
 	config, err := dns.ClientConfigFromFile("/etc/resolv.conf")
-	check(s.T, err)
+	harness.Must(s.T, err)
 	outside := s.outside.Address.Addr().String()
 	s.outside.must("nft", "add table ip dns; add chain ip dns in { type nat hook prerouting priority 0; }; "+
 		"add rule ip dns in udp dport 53 dnat to "+outside)
@@ -70,8 +70,8 @@ func (s *site) install(image string, flags ...string) {
 // unpack replaces the project with one from testdata.
 func (s *site) unpack(name string) {
 	archive, err := txtar.ParseFile("testdata/" + name + ".txtar")
-	check(s.T, err)
-	check(s.T, os.RemoveAll(s.dir))
+	harness.Must(s.T, err)
+	harness.Must(s.T, os.RemoveAll(s.dir))
 	for _, f := range archive.Files {
 		write(s.T, filepath.Join(s.dir, f.Name), string(f.Data))
 	}
@@ -97,7 +97,7 @@ func (s *site) deploy() string {
 
 // powerCycle boots the machine again.
 func (s *site) powerCycle() {
-	check(s.T, s.Reboot())
+	s.CutPower()
 	s.outside.must("ip", "neighbour", "flush", "all") // the testbed has given the machine another MAC address
 	s.setUpNetwork()
 	s.boot()

@@ -11,7 +11,6 @@ import (
 	"maps"
 	"net"
 	"net/http"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -169,9 +168,7 @@ func askEngine(p *platform, socket string) answers {
 // TestSocketLikeDocker compares the Docker socket with that of Docker, field by field, for the same project.
 func TestSocketLikeDocker(t *testing.T) {
 	image, cluster := filepath.Join(t.TempDir(), "hello.tar"), harness.New(t)
-	if out, err := exec.Command("go", "run", "../../hack/hello/pack", "-docker", "-o", image).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	harness.Local(t, "go", "run", "../../hack/hello/pack", "-docker", "-o", image).Must()
 	docker, warren := &platform{Node: cluster.Add("docker"), dir: t.TempDir()}, &platform{Node: cluster.Add("warren"), dir: t.TempDir()}
 	docker.useDocker(image)
 	warren.useWarren(image, warren.dir)
@@ -181,7 +178,7 @@ func TestSocketLikeDocker(t *testing.T) {
 		write(t, filepath.Join(p.dir, "site.env"), "")
 		p.must(p.up...)
 	}
-	t.Cleanup(warren.background(warren.Binary("warrenctl"), "docker-socket", "--config", filepath.Join(warren.dir, "config.yaml")))
+	warren.Begin("docker-socket", "--config", filepath.Join(warren.dir, "config.yaml"))
 	theirs := askEngine(docker, strings.TrimPrefix(docker.Env[1], "DOCKER_HOST=unix://"))
 	ours := askEngine(warren, filepath.Join(warren.dir, "sockets", "default.sock"))
 

@@ -100,7 +100,7 @@ func (s *survey) prepare(image string) {
 		s.Apply("apiVersion: warren.io/v1\nkind: Volume\nmetadata: {name: external}\n")
 	}
 	s.unpack("keys")
-	check(s.T, os.Chmod(filepath.Join(s.dir, "site/run"), 0o755))
+	harness.Must(s.T, os.Chmod(filepath.Join(s.dir, "site/run"), 0o755))
 	write(s.T, filepath.Join(s.nodeDir, "zone"), fixedZone)
 	s.probes = listenToProbes(s.T, filepath.Join(s.nodeDir, "test"))
 	for service, keys := range keysOfServices(s.T) {
@@ -176,10 +176,14 @@ func (s *survey) look(phase string) {
 	}
 	seen := map[*probe]facts{}
 	for _, p := range running {
-		select {
-		case seen[p] = <-p.seen:
-		case <-time.After(harness.Timeout):
-		}
+		s.Await(phase+": "+p.service+" answers", func() bool {
+			select {
+			case seen[p] = <-p.seen:
+				return true
+			default:
+				return false
+			}
+		})
 		if seen[p] == nil {
 			s.T.Fatalf("%s: %s does not answer", phase, p.service)
 		}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"log"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
@@ -40,8 +39,7 @@ func withRegistry(t *testing.T, engine string) releases {
 	p := &platform{Node: harness.New(t).Add(engine), dir: t.TempDir(), project: "shop"}
 	write(t, filepath.Join(p.dir, "site.env"), "")
 	handler := registry.New(registry.Logger(log.New(io.Discard, "", 0)))
-	var inside net.Listener
-	check(t, p.Do(func() (err error) { inside, err = net.Listen("tcp4", localRegistry); return err }))
+	inside := p.Listen(localRegistry)
 	server, outside := &http.Server{Handler: handler, ReadHeaderTimeout: harness.Timeout}, httptest.NewServer(handler)
 	go func() { _ = server.Serve(inside) }()
 	t.Cleanup(func() { _ = server.Close(); outside.Close() })
@@ -58,17 +56,17 @@ func (r releases) push(tag, version, port string) {
 	r.T.Helper()
 	image := artifacts.HelloImage(r.T)
 	file, err := image.ConfigFile()
-	check(r.T, err)
+	harness.Must(r.T, err)
 	config := *file.Config.DeepCopy()
 	config.Env, config.Healthcheck = append(config.Env, "VERSION="+version), nil
 	if port != "" {
 		config.Healthcheck = &ggcr.HealthConfig{Test: []string{"CMD", "/hello", "-ask", port}, Interval: time.Second, Retries: 3}
 	}
 	image, err = mutate.Config(image, config)
-	check(r.T, err)
+	harness.Must(r.T, err)
 	ref, err := name.ParseReference(r.pushTo + "/" + tag)
-	check(r.T, err)
-	check(r.T, remote.Write(ref, image))
+	harness.Must(r.T, err)
+	harness.Must(r.T, remote.Write(ref, image))
 }
 
 // up applies a project, and waits for it. It returns what the command has printed.
@@ -78,8 +76,8 @@ func (r releases) up(services string) (string, error) {
 	if r.Name == "docker" && !strings.Contains(services, "disable: true") { // for which its --wait fails
 		command = append(command, "--wait")
 	}
-	out, err := r.Program(command[0], command[1:]...).CombinedOutput()
-	return string(out), err
+	ran := r.Run("", command[0], command[1:]...)
+	return ran.Text(), ran.Err
 }
 
 func (r releases) mustUp(services string) string {
@@ -96,7 +94,7 @@ var versionVariable = regexp.MustCompile(`VERSION=(\w+)`)
 // version returns which version answers at a published port, or "".
 func (r releases) version(port int) string {
 	script := fmt.Sprintf(`exec 3<>/dev/tcp/%s/%d && printf 'GET /env HTTP/1.0\r\n\r\n' >&3 && cat <&3`, r.Address.Addr(), port)
-	out, _, _ := r.Run("", "timeout", "5", "bash", "-c", script) // a failure shows in what it prints
+	out := r.Run("", "timeout", "5", "bash", "-c", script).Out // a failure shows in what it prints
 	if found := versionVariable.FindStringSubmatch(out); found != nil {
 		return found[1]
 	}

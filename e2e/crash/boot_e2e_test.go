@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/testbed"
 )
 
@@ -17,16 +16,14 @@ func TestFirstBoot(t *testing.T) {
 	for after := time.Duration(0); after < 120*time.Millisecond; after += 10 * time.Millisecond {
 		n := bareNode(t)
 		for range 2 {
-			n.start()
+			n.StartAlone()
 			time.Sleep(after)
 			n.KillWarren()
 		}
-		n.start()
+		n.StartAlone()
 		w := &nodeLife{node: n, model: model{now: services{}}}
 		w.model.begin()
-		if err := n.ready(t.Context()); err != nil {
-			t.Fatalf("killed after %s: %v", after, err)
-		}
+		n.ready()
 		if w.settle(t, nil); t.Failed() {
 			t.Fatalf("killed after %s", after)
 		}
@@ -38,19 +35,14 @@ func TestFirstBoot(t *testing.T) {
 func TestImport(t *testing.T) {
 	for after := time.Millisecond; after < 150*time.Millisecond; after = after*3/2 + time.Millisecond {
 		n := bareNode(t)
-		n.start()
-		if err := n.ready(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		n.StartAlone()
+		n.ready()
 		done := make(chan error, 1)
 		go func() { done <- n.importImage(t.Context()) }()
 		time.Sleep(after)
-		if err := n.Reboot(); err != nil {
-			t.Fatal(err)
-		}
-		<-n.Exited
+		n.CutPower()
 		acknowledged := <-done == nil
-		n.start()
+		n.StartAlone()
 		w := &nodeLife{node: n, model: model{now: services{}}}
 		if w.settle(t, nil); t.Failed() {
 			t.Fatalf("cut after %s", after)
@@ -92,7 +84,7 @@ func TestTwice(t *testing.T) {
 		"run directory":  {filepath.Join(other, "d"), n.RunDir},
 		"both":           {n.DataDir, n.RunDir},
 	} {
-		out, err := n.Command(t.Context(), artifacts.Warren, "run", "--data-dir", dirs[0], "--run-dir", dirs[1]).CombinedOutput()
+		out, err := n.Program(n.Binary("warren"), "run", "--data-dir", dirs[0], "--run-dir", dirs[1]).CombinedOutput()
 		lines := strings.Split(strings.TrimSpace(string(out)), "\n")
 		if last := lines[len(lines)-1]; err == nil || !strings.Contains(last, "another warren") {
 			t.Errorf("second warren on the same %s: %v: %s", what, err, out)

@@ -9,13 +9,13 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"warren.io/warren/e2e/harness"
 )
 
 const (
-	roundsOfLife  = 20               // rounds before a fresh node is used
-	settleLimit   = 90 * time.Second // far more than any round needs
-	settleSlow    = 5 * time.Second  // is worth a log line
-	settledPasses = 2                // consecutive passes without a problem, at the same revision
+	roundsOfLife  = 20 // rounds before a fresh node is used
+	settledPasses = 2  // consecutive passes without a problem, at the same revision
 )
 
 // TestMatrix runs the matrix on one node.
@@ -120,28 +120,18 @@ func (w *nodeLife) round(t *testing.T, r *round) {
 // settle waits until there are no problems, and then compares with the state before.
 func (w *nodeLife) settle(t *testing.T, victims map[string]bool) {
 	t.Helper()
-	deadline, slow := time.Now().Add(settleLimit), time.Now().Add(settleSlow)
-	var last int64
-	for passes := 0; passes < settledPasses; {
-		s := w.observe(t.Context())
-		switch {
-		case len(s.problems) > 0 && time.Now().After(deadline):
-			t.Errorf("not settled after %s:\n\t%s", settleLimit, strings.Join(s.problems, "\n\t"))
-			return
-		case len(s.problems) > 0 && time.Now().After(slow):
-			t.Logf("not settled after %s, waiting on:\n\t%s", settleSlow, strings.Join(s.problems, "\n\t"))
-			slow = deadline
-		case len(s.problems) > 0 || s.revision != last:
+	var s *observation
+	passes, last := 0, int64(0)
+	harness.Waiter{T: t}.AwaitSeeing("the node has settled", func() (string, bool) {
+		if s = w.observe(t.Context()); len(s.problems) > 0 || s.revision != last {
 			passes, last = 0, s.revision
-		default:
+		} else {
 			passes++
 		}
-		if passes == settledPasses {
-			w.compare(t, s, victims)
-			w.seen = s.tasks
-		}
-		time.Sleep(20 * time.Millisecond) // between two observations, parts of which cannot be watched
-	}
+		return strings.Join(s.problems, "\n"), passes == settledPasses
+	})
+	w.compare(t, s, victims)
+	w.seen = s.tasks
 }
 
 // compare checks that everything that was left alone is unchanged.

@@ -14,6 +14,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/store"
 )
@@ -194,7 +195,7 @@ func (w *nodeLife) write(r *round, begun chan<- int) error {
 
 // apply applies or deletes services in one commit, as warrenctl does.
 func (n *node) apply(c change, now services) error {
-	ctx, cancel := context.WithTimeout(context.Background(), settleLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), harness.Timeout)
 	defer cancel()
 	var objects []meta.Object
 	var remove []store.Op

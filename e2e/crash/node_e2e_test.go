@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"syscall"
 	"testing"
@@ -20,8 +19,6 @@ import (
 	"warren.io/warren/runtime/host"
 )
 
-func TestMain(m *testing.M) { artifacts.Main(m) }
-
 // node is a node that is killed and restarted.
 type node struct {
 	*harness.Node
@@ -32,10 +29,8 @@ type node struct {
 func newNode(t *testing.T) *node {
 	t.Helper()
 	n := bareNode(t)
-	n.start()
-	if err := n.ready(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	n.StartAlone()
+	n.ready()
 	if err := n.importImage(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -46,10 +41,7 @@ func newNode(t *testing.T) *node {
 func bareNode(t *testing.T) *node {
 	t.Helper()
 	n := &node{Node: harness.New(t).Add("n")}
-	var err error
-	if n.store, err = client.Dial("unix://"+filepath.Join(n.RunDir, "warren.sock"), client.Options{}); err != nil {
-		t.Fatal(err)
-	}
+	n.store = n.Store()
 	t.Cleanup(func() { _ = n.store.Close() })
 	return n
 }
@@ -64,23 +56,13 @@ func (n *node) importImage(ctx context.Context) error {
 	return err
 }
 
-func (n *node) start() { n.Start("run", "--node-name", "n1") }
-
-// ready waits until all checks of the node pass.
-func (n *node) ready(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, settleLimit)
-	defer cancel()
-	for {
-		why := n.unready(ctx)
-		if why == "" {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("wait for warren: %s", why)
-		case <-time.After(10 * time.Millisecond):
-		}
-	}
+// ready waits until the node leads and all its checks pass.
+func (n *node) ready() {
+	n.T.Helper()
+	n.AwaitSeeing("warren is ready", func() (string, bool) {
+		why := n.unready(n.T.Context())
+		return why, why == ""
+	})
 }
 
 func (n *node) unready(ctx context.Context) string {
@@ -159,7 +141,7 @@ func (n *node) killAll(r *round) error {
 		end = func(...testbed.Kind) error { return n.Reboot() }
 	}
 	err := end()
-	<-n.Exited
+	n.AwaitExit()
 	return err
 }
 
@@ -190,23 +172,11 @@ func (n *node) targets(r *round, all []testbed.Process) (targets []testbed.Proce
 // startAgain starts warren with the same directories, and in some rounds kills it once more during its start.
 func (n *node) startAgain(t *testing.T, r *round) {
 	t.Helper()
-	n.start()
+	n.StartAlone()
 	if r.again > 0 {
 		time.Sleep(r.again) // its progress by then is the subject of the test
 		n.KillWarren()
-		n.start()
+		n.StartAlone()
 	}
-	if err := n.ready(t.Context()); err != nil {
-		t.Error(err)
-	}
-}
-
-// died reports why warren does not run, or "".
-func (n *node) died() string {
-	select {
-	case err := <-n.Exited:
-		return fmt.Sprintf("warren has ended by itself: %v", err)
-	default:
-		return ""
-	}
+	n.ready()
 }

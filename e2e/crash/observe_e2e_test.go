@@ -45,7 +45,8 @@ func (w *nodeLife) observe(ctx context.Context) *observation {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	s := &observation{services: map[string]*v1.Service{}, tasks: map[string]taskState{}}
-	if why := w.node.died(); why != "" {
+	if w.node.HasExited() {
+		why := fmt.Sprintf("warren has ended by itself: %v", w.node.AwaitExit())
 		s.complain("%s", why)
 		return s
 	}

@@ -5,6 +5,8 @@ package crash
 import (
 	"testing"
 	"time"
+
+	"warren.io/warren/e2e/harness"
 )
 
 // TestStopOfTheYoung deletes tasks right after their start. They must not take their whole grace period, which is longer than anything may take to
@@ -14,7 +16,7 @@ func TestStopOfTheYoung(t *testing.T) {
 	w := &nodeLife{node: n, model: model{now: services{}}}
 	for i := range 20 {
 		w.model.begin()
-		r := &round{changes: []change{{"web": {replicas: 3, version: i, grace: 2 * settleLimit}}, {"web": nil}}, pause: time.Duration(60+10*i) * time.Millisecond}
+		r := &round{changes: []change{{"web": {replicas: 3, version: i, grace: 2 * harness.Timeout}}, {"web": nil}}, pause: time.Duration(60+10*i) * time.Millisecond}
 		if err := w.write(r, make(chan int, 2)); err != nil {
 			t.Fatal(err)
 		}

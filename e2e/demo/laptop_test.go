@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/testbed"
 )
 
@@ -25,15 +26,14 @@ const hangGuard = 15 * time.Minute
 
 // laptop is a machine with a fresh clone at /mnt/clone. It has a network, a mount table and temporary directories of its own.
 type laptop struct {
-	t      *testing.T
+	harness.Waiter
 	host   *testbed.Host
 	dir    string   // which is /mnt inside
 	mounts string   // the path of its mount namespace
 	user   []string // the command that makes root the user who types
 	env    []string
 
-	make   *exec.Cmd
-	exited chan error
+	make   *harness.Process
 	before string // the traces that were there before make run
 }
 
@@ -44,7 +44,7 @@ func newLaptop(t *testing.T) *laptop {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := &laptop{t: t, host: host, dir: t.TempDir(), env: []string{"PATH=" + os.Getenv("PATH"), "HOME=/mnt/home",
+	l := &laptop{Waiter: harness.Waiter{T: t, Limit: hangGuard}, host: host, dir: t.TempDir(), env: []string{"PATH=" + os.Getenv("PATH"), "HOME=/mnt/home",
 		"GOCACHE=/mnt/cache", "GOMODCACHE=/mnt/modules", "GOPROXY=off", "GOTOOLCHAIN=local", "WARREN_KVM=" + os.Getenv("WARREN_KVM")}}
 	holder := host.Command(t.Context(), "unshare", "--mount", "sh", "-ec", `
 		mkdir "$0/clone" "$0/home" "$0/cache" "$0/modules"
@@ -82,7 +82,7 @@ func (l *laptop) reuse(dirs ...string) {
 		to := filepath.Join(l.dir, "clone/.build", dir)
 		cp := exec.Command("sh", "-c", `mkdir -p "$1" && cp -a --reflink=auto "$0/." "$1"`, "../../.build/"+dir, to)
 		if out, err := cp.CombinedOutput(); err != nil {
-			l.t.Fatalf("%s(try: make build; hack/vm/image demo)", out)
+			l.T.Fatalf("%s(try: make build; hack/vm/image demo)", out)
 		}
 	}
 }
@@ -96,12 +96,8 @@ func (l *laptop) command(user []string, script string) *exec.Cmd {
 
 // root runs a script as root, which must succeed.
 func (l *laptop) root(script string) string {
-	l.t.Helper()
-	out, err := l.command(nil, script).CombinedOutput()
-	if err != nil {
-		l.t.Fatalf("%s: %v\n%s", script, err, out)
-	}
-	return string(out)
+	l.T.Helper()
+	return harness.Run(l.T, l.command(nil, script)).Must().Text()
 }
 
 // try types a command. Like a reader, it looks only at the output.
@@ -112,21 +108,22 @@ func (l *laptop) try(script string) string {
 
 // await waits until ok is true of what get returns, for as long as make runs.
 func (l *laptop) await(what string, get func() string, ok func(string) bool) string {
-	l.t.Helper()
-	for began := time.Now(); ; time.Sleep(min(50*time.Millisecond+time.Since(began)/10, 2*time.Second)) {
-		got := get()
+	l.T.Helper()
+	return l.AwaitSeeing(what, func() (string, bool) {
+		hasEnded, got := l.make != nil && l.make.HasEnded(), get()
 		if ok(got) {
-			return got
+			return got, true
 		}
-		if len(l.exited) > 0 || time.Since(began) > hangGuard {
-			l.t.Fatalf("want %s, got:\n%s", what, got)
+		if hasEnded {
+			l.T.Fatalf("make has ended; want %s, got:\n%s", what, got)
 		}
-	}
+		return got, false
+	})
 }
 
 // expect repeats a command until its output matches.
 func (l *laptop) expect(script, pattern string) string {
-	l.t.Helper()
+	l.T.Helper()
 	return l.await(pattern+" from "+script, func() string { return l.try(script) }, regexp.MustCompile(pattern).MatchString)
 }
 
@@ -137,31 +134,28 @@ func (l *laptop) output() string {
 
 // printed waits until make has printed a pattern, and returns the submatches.
 func (l *laptop) printed(pattern string) []string {
-	l.t.Helper()
+	l.T.Helper()
 	re := regexp.MustCompile(pattern)
 	return re.FindStringSubmatch(l.await(pattern+" from make", l.output, re.MatchString))
 }
 
 // start runs a command in a process group of its own, as a terminal does.
 func (l *laptop) start(script string) {
-	l.t.Helper()
+	l.T.Helper()
 	out, err := os.Create(l.dir + "/output")
 	if err != nil {
-		l.t.Fatal(err)
+		l.T.Fatal(err)
 	}
 	defer out.Close()
 	if l.before == "" {
 		l.before = l.traces()
 	}
-	cmd, exited := l.command(l.user, "exec "+script), make(chan error, 1)
+	cmd := l.command(l.user, "exec "+script)
 	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = out, out, &syscall.SysProcAttr{Setpgid: true}
-	if err := cmd.Start(); err != nil {
-		l.t.Fatal(err)
-	}
-	l.make, l.exited = cmd, exited
-	go func() { exited <- cmd.Wait() }()
-	l.t.Cleanup(func() {
-		if l.make == cmd {
+	started := harness.Begin(l.T, cmd)
+	started.Waiter, l.make = l.Waiter, started
+	l.T.Cleanup(func() {
+		if l.make == started {
 			l.signal(syscall.SIGINT)
 		}
 	})
@@ -169,22 +163,18 @@ func (l *laptop) start(script string) {
 
 // signal sends a signal to the terminal's processes, and waits for the end of make.
 func (l *laptop) signal(s syscall.Signal) {
-	l.t.Helper()
-	if len(l.exited) == 0 {
-		syscall.Kill(-l.make.Process.Pid, s)
+	l.T.Helper()
+	if !l.make.HasEnded() {
+		syscall.Kill(-l.make.Cmd.Process.Pid, s)
 	}
 	l.wait()
 }
 
 func (l *laptop) wait() {
-	l.t.Helper()
-	select {
-	case <-l.exited:
-	case <-time.After(hangGuard):
-		l.t.Error("make run does not end")
-	}
+	l.T.Helper()
+	l.make.Wait()
 	l.make = nil
-	l.t.Logf("make run:\n%s", l.output())
+	l.T.Logf("make run:\n%s", l.output())
 }
 
 // traces lists what make run could leave on the laptop. The lock of iptables belongs to all its users.
@@ -222,36 +212,36 @@ func (l *laptop) cgroups() (found []string) {
 
 // interrupt presses Ctrl-C, and checks that nothing is left.
 func (l *laptop) interrupt() {
-	l.t.Helper()
+	l.T.Helper()
 	if log := l.root("cat .build/run.log"); strings.Contains(log, "panic: ") {
-		l.t.Errorf("a node has crashed:\n%s", log)
+		l.T.Errorf("a node has crashed:\n%s", log)
 	}
 	cgroups := l.cgroups()
 	l.signal(syscall.SIGINT)
 	if _, err := l.command(nil, "test ! -e .build/run.log").Output(); err != nil {
-		l.t.Error("the log is kept, as after a failure")
+		l.T.Error("the log is kept, as after a failure")
 	}
 	l.checkNothingLeft(cgroups)
 }
 
 func (l *laptop) checkNothingLeft(cgroups []string) {
-	l.t.Helper()
+	l.T.Helper()
 	l.await("no process", func() string { return strings.Join(l.processes(), "\n") }, func(left string) bool { return left == "" })
 	for trace := range strings.Lines(l.traces()) {
 		if !strings.Contains("\n"+l.before, "\n"+trace) {
-			l.t.Errorf("%s is left", strings.TrimSpace(trace))
+			l.T.Errorf("%s is left", strings.TrimSpace(trace))
 		}
 	}
 	for _, dir := range cgroups {
 		if _, err := os.Stat(dir); err == nil {
-			l.t.Errorf("%s is left", dir)
+			l.T.Errorf("%s is left", dir)
 		}
 	}
 }
 
 // useDemo follows what make run has printed, and returns the command that calls hello.
 func (l *laptop) useDemo() (curl string) {
-	l.t.Helper()
+	l.T.Helper()
 	l.printed("Ctrl-C ends the demo")
 	l.env = append(l.env, l.printed(`\n  export (\S+)\n`)[1])
 	curl = l.printed(`\n  (curl \S+)`)[1]
@@ -264,7 +254,7 @@ func (l *laptop) useDemo() (curl string) {
 
 // editKiosk checks that the demo follows an edit.
 func (l *laptop) editKiosk(curl string) {
-	l.t.Helper()
+	l.T.Helper()
 	l.root("sed -i 's/good day/good night/' manifests/kiosk/hello.yaml")
 	l.expect(curl+"env", "GREETING=good night")
 }

@@ -56,39 +56,39 @@ func TestCluster(t *testing.T) {
 
 // checkRegistryIsReached requires that a node asks a server outside its switch for an image.
 func (l *laptop) checkRegistryIsReached() {
-	l.t.Helper()
+	l.T.Helper()
 	address := l.host.Address.Addr().String() + ":5000"
 	var registry net.Listener
 	if err := l.host.Do(func() (err error) { registry, err = net.Listen("tcp", address); return err }); err != nil {
-		l.t.Fatal(err)
+		l.T.Fatal(err)
 	}
 	defer registry.Close()
 	l.expect("bin/warrenctl service create far --detach --image "+address+"/far:1", "created")
 	registry.(*net.TCPListener).SetDeadline(time.Now().Add(hangGuard))
 	c, err := registry.Accept()
 	if err != nil {
-		l.t.Fatalf("no node asks the registry: %v", err)
+		l.T.Fatalf("no node asks the registry: %v", err)
 	}
 	c.Close()
 }
 
 func (l *laptop) cutAndReturn(curl string) {
-	l.t.Helper()
+	l.T.Helper()
 	l.expect("bin/warrenctl get nodes", `(?s)node1 +Ready.*node2 +Ready.*node3 +Ready`)
 	if tasks := l.expect("bin/warrenctl get tasks", `hello-`); !strings.Contains(tasks, "node2") {
-		l.t.Errorf("node2 has no task, so its cut shows nothing:\n%s", tasks)
+		l.T.Errorf("node2 has no task, so its cut shows nothing:\n%s", tasks)
 	}
 	// The printed commands, and then the same for the node that warrenctl talks to.
 	cut, back := l.printed(`\n  (bin/demo cut \S+)`)[1], l.printed(`\n  (bin/demo return \S+)`)[1]
 	for _, node := range []string{"node2", "node1"} {
 		if out := l.try(strings.Replace(cut, "node2", node, 1)); out != "" {
-			l.t.Fatalf("cut %s: %s", node, out)
+			l.T.Fatalf("cut %s: %s", node, out)
 		}
 		l.expect("bin/warrenctl get nodes", node+` +Down`)
 		l.expect("bin/warrenctl get services", `hello .* 2/2 `)
 		l.expect(curl, "Hello from hello")
 		if out := l.try(strings.Replace(back, "node2", node, 1)); out != "" {
-			l.t.Fatalf("return %s: %s", node, out)
+			l.T.Fatalf("return %s: %s", node, out)
 		}
 		l.expect("bin/warrenctl get nodes", node+` +Ready`)
 	}
@@ -136,22 +136,22 @@ func TestWithoutCapabilities(t *testing.T) {
 
 // checkClosedToOthers requires that only this machine reaches the demo, and only this user its API.
 func (l *laptop) checkClosedToOthers() {
-	l.t.Helper()
+	l.T.Helper()
 	for address := range strings.FieldsSeq(l.root("ss -Hltn | awk '{ print $4 }'")) {
 		if !strings.HasPrefix(address, "127.0.0.1:") {
-			l.t.Errorf("it listens on %s", address)
+			l.T.Errorf("it listens on %s", address)
 		}
 	}
 	gate := regexp.MustCompile(`hostfwd=tcp:127.0.0.1:(\d+)`).FindStringSubmatch(strings.Join(l.processes(), "\n"))
 	if gate == nil {
-		l.t.Fatal("no virtual machine runs")
+		l.T.Fatal("no virtual machine runs")
 	}
 	out, _ := l.command(nobody, `bash -c 'exec 3<>/dev/tcp/127.0.0.1/`+gate[1]+`; printf "wrong api\nGET /v1/nodes HTTP/1.0\r\n\r\n" >&3; cat <&3'`).Output()
 	if len(out) > 0 {
-		l.t.Errorf("without the secret, the virtual machine answers %s", out)
+		l.T.Errorf("without the secret, the virtual machine answers %s", out)
 	}
 	if out, _ := l.command(nobody, "bin/warrenctl get nodes").CombinedOutput(); !strings.Contains(strings.ToLower(string(out)), "permission denied") {
-		l.t.Errorf("another user gets from warrenctl: %s", out)
+		l.T.Errorf("another user gets from warrenctl: %s", out)
 	}
 }
 

@@ -56,11 +56,11 @@ var onlyReads = regexp.MustCompile(`^(curl|bin/warrenctl (get|describe|diff|why)
 
 // follow runs a command in a shell. It compares only the output, as a reader does: some commands of the tour are meant to fail.
 func (l *laptop) follow(command, want string) {
-	l.t.Helper()
+	l.T.Helper()
 	l.await("for $ "+command+"\n"+want+"\n", func() string { return l.try(command) }, func(out string) bool {
 		ok := showsOutput(want, out)
 		if !ok && !onlyReads.MatchString(command) {
-			l.t.Fatalf("$ %s\n%s\nthe README shows:\n%s", command, out, want)
+			l.T.Fatalf("$ %s\n%s\nthe README shows:\n%s", command, out, want)
 		}
 		return ok
 	})

@@ -121,25 +121,18 @@ func (x *experiment) start(services ...service) {
 // leaveDisk fills the disk except for so many MiB.
 func (x *experiment) leaveDisk(free int) {
 	x.t.Helper()
-	x.sh(x.t, fmt.Sprintf("cd $WARREN_DATA_DIR && fallocate -l $(($(df -BM --output=avail . | tr -dc 0-9) - %d))M filler", free))
+	x.in(x.t).Sh(fmt.Sprintf("cd $WARREN_DATA_DIR && fallocate -l $(($(df -BM --output=avail . | tr -dc 0-9) - %d))M filler", free))
 }
 
 // clear leaves the twin empty for the next workload.
 func (x *experiment) clear() {
 	if x.t.Failed() {
-		x.t.Log(x.state(x.t))
+		x.t.Log(x.in(x.t).State())
 	}
-	x.sh(x.t, "rm -f $WARREN_DATA_DIR/filler; warrenctl get services -o name | xargs -r warrenctl delete")
-	x.await("the tasks are gone", func() bool { return len(x.tasks()) == 0 })
-	x.sh(x.t, "warrenctl get volumes -o name | xargs -r warrenctl delete")
-	x.await("the volumes are gone", func() bool { return len(harness.Items[v1.Volume](x.node, "volumes")) == 0 })
-}
-
-func (x *experiment) await(what string, ok func() bool) {
-	x.t.Helper()
-	if !eventually(x.Timeout, ok) {
-		x.t.Fatalf("not within %s: %s", x.Timeout, what)
-	}
+	x.in(x.t).Sh("rm -f $WARREN_DATA_DIR/filler; warrenctl get services -o name | xargs -r warrenctl delete")
+	x.in(x.t).Await("the tasks are gone", func() bool { return len(x.tasks()) == 0 })
+	x.in(x.t).Sh("warrenctl get volumes -o name | xargs -r warrenctl delete")
+	x.in(x.t).Await("the volumes are gone", func() bool { return len(harness.Items[v1.Volume](x.node, "volumes")) == 0 })
 }
 
 func (x *experiment) tasks() []v1.Task { return harness.Items[v1.Task](x.node, "tasks") }
@@ -162,7 +155,7 @@ func (x *experiment) status(service string) (status v1.TaskStatus) {
 
 func (x *experiment) cue(service string) {
 	x.t.Helper()
-	x.sh(x.t, "warrenctl exec service/"+service+" -- touch /tmp/cue")
+	x.in(x.t).Sh("warrenctl exec service/" + service + " -- touch /tmp/cue")
 }
 
 // reaches waits for a line in the log of a service. No process of any service may end before.
@@ -172,8 +165,8 @@ func (x *experiment) reaches(service, line string) {
 		if task.Spec.Service != service {
 			continue
 		}
-		x.await(service+" logs "+line, func() bool {
-			log, _ := x.try(x.t, "warrenctl logs task/"+task.Metadata.Name)
+		x.in(x.t).Await(service+" logs "+line, func() bool {
+			log := x.in(x.t).Try("warrenctl logs task/" + task.Metadata.Name).Out
 			x.checkNoneEnded()
 			return strings.Contains(log, line)
 		})
@@ -195,7 +188,7 @@ func (x *experiment) comesBack(service string) {
 	before := x.status(service)
 	x.cue(service)
 	var after v1.TaskStatus
-	x.await(service+" runs again", func() bool {
+	x.in(x.t).Await(service+" runs again", func() bool {
 		after = x.status(service)
 		return after.Restarts > before.Restarts && after.Ready
 	})
@@ -223,7 +216,7 @@ func (x *experiment) checkNoneEnded() {
 // checkProtected checks that a service runs. With eviction, it must never have ended.
 func (x *experiment) checkProtected(service string) {
 	x.t.Helper()
-	x.await(service+" runs", func() bool { return x.status(service).Ready })
+	x.in(x.t).Await(service+" runs", func() bool { return x.status(service).Ready })
 	if s := x.status(service); hasEnded(s) && x.eviction != "off" {
 		x.t.Errorf("%s has ended: %s %s", service, s.ExitReason, s.Message)
 	}

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 )
 
 // Port is where the shop answers.
@@ -76,58 +77,32 @@ spec: {site: %[1]s, url: "http://127.0.0.1:%d/alerts", %s}}`, site, Port, delay)
 	return s
 }
 
-func (m Machine) try(t *testing.T, script string) (string, error) {
-	ctx, cancel := context.WithTimeout(t.Context(), m.Timeout)
-	defer cancel()
-	return m.Sh(ctx, script)
+// in returns the machine's shell for a test.
+func (m Machine) in(t *testing.T) harness.Shell {
+	shell := harness.Shell{Waiter: harness.Waiter{T: t, Limit: m.Timeout}, Exec: m.Sh}
+	shell.State = func() string { return shell.Try(stateScript).Out }
+	return shell
 }
 
-func (m Machine) sh(t *testing.T, script string) string {
-	t.Helper()
-	out, err := m.try(t, script)
-	if err != nil {
-		t.Fatalf("%.100s: %v\n%s", script, err, out)
-	}
-	return out
-}
+const stateScript = `warrenctl get tasks -o wide
+warrenctl get nodes -o yaml | grep -A9 shortages:
+warrenctl events | tail -n 20`
 
 func (m Machine) apply(t *testing.T, file string, flags ...string) {
 	t.Helper()
-	m.sh(t, "warrenctl apply -f - "+strings.Join(flags, " ")+" <<'END'\n"+file+"\nEND")
-}
-
-// await waits for a condition, and shows the state of the node if it does not come true.
-func (s *Shop) await(t *testing.T, what string, timeout time.Duration, ok func() bool) {
-	t.Helper()
-	if !eventually(timeout, ok) {
-		t.Fatalf("not within %s: %s; the customer has waited for up to %s\n%s", timeout, what, s.customer.longestWait(), s.state(t))
-	}
-}
-
-func (m Machine) state(t *testing.T) string {
-	state, _ := m.try(t, "warrenctl get tasks -o wide; warrenctl get nodes -o yaml | grep -A9 shortages:; warrenctl events | tail -n 20")
-	return state
-}
-
-func eventually(timeout time.Duration, ok func() bool) bool {
-	for began := time.Now(); !ok(); time.Sleep(250 * time.Millisecond) {
-		if time.Since(began) > timeout {
-			return false
-		}
-	}
-	return true
+	m.in(t).Sh("warrenctl apply -f - " + strings.Join(flags, " ") + " <<'END'\n" + file + "\nEND")
 }
 
 func (s *Shop) awaitSales(t *testing.T, n int) {
 	t.Helper()
 	goal := s.customer.acknowledged() + n
-	s.await(t, "the shop sells", s.Timeout, func() bool { return s.customer.acknowledged() >= goal })
+	s.in(t).Await("the shop sells", func() bool { return s.customer.acknowledged() >= goal })
 }
 
 func (s *Shop) tasks(t *testing.T) []v1.Task {
 	t.Helper()
 	var list struct{ Items []v1.Task }
-	if out := s.sh(t, "warrenctl get tasks -o json"); json.Unmarshal([]byte(out), &list) != nil {
+	if out := s.in(t).Sh("warrenctl get tasks -o json"); json.Unmarshal([]byte(out), &list) != nil {
 		t.Fatalf("get tasks: %s", out)
 	}
 	return list.Items
@@ -177,8 +152,8 @@ func (n Neighbour) writes() bool {
 
 func (s *Shop) awaitLog(t *testing.T, service, line string) {
 	t.Helper()
-	s.await(t, service+" logs "+line, s.Timeout, func() bool {
-		out, _ := s.try(t, "warrenctl logs service/"+service)
+	s.in(t).Await(service+" logs "+line, func() bool {
+		out := s.in(t).Try("warrenctl logs service/" + service).Out
 		return strings.Contains(out, line)
 	})
 }
@@ -191,10 +166,10 @@ func (s *Shop) beside(t *testing.T, n Neighbour, meanwhile func(service string))
 	service := s.start(t, project, n)
 	meanwhile(service)
 	if n.writes() { // as help troubleshooting says
-		s.sh(t, "warrenctl scale service/"+service+" --replicas 0")
-		s.sh(t, "warrenctl run --rm -u 0 -v "+project+"-film:/film --entrypoint find warren.io/notes:1 /film -mindepth 1 -delete")
+		s.in(t).Sh("warrenctl scale service/" + service + " --replicas 0")
+		s.in(t).Sh("warrenctl run --rm -u 0 -v " + project + "-film:/film --entrypoint find warren.io/notes:1 /film -mindepth 1 -delete")
 	}
-	s.sh(t, "warrenctl delete service/"+service)
+	s.in(t).Sh("warrenctl delete service/" + service)
 	s.awaitSales(t, 2)
 	s.check(t)
 }
@@ -211,7 +186,7 @@ func (s *Shop) check(t *testing.T) {
 			t.Errorf("task %s has %d restarts: %s %s", task.Metadata.Name, task.Status.Restarts, task.Status.ExitReason, task.Status.Message)
 		}
 	}
-	if log := s.sh(t, "warrenctl logs service/shop-db"); strings.Count(log, "ready to accept connections") != 1 {
+	if log := s.in(t).Sh("warrenctl logs service/shop-db"); strings.Count(log, "ready to accept connections") != 1 {
 		t.Errorf("PostgreSQL has started more than once:\n%s", log)
 	}
 	sales := strconv.Itoa(s.customer.acknowledged())
@@ -225,7 +200,7 @@ func (s *Shop) Exhaust(t *testing.T, n Neighbour) {
 	s.beside(t, n, func(service string) {
 		posted := s.awaitPost(t, service, s.neighbours == 1)
 		var hog v1.TaskStatus
-		s.await(t, "the neighbour's second try has ended", s.Timeout, func() bool {
+		s.in(t).Await("the neighbour's second try has ended", func() bool {
 			hog = s.statusOf(t, service)
 			return hog.PID == 0 && (hog.Failures > 1 || hog.Restarts > 1) // a long run resets the failures
 		})
@@ -234,7 +209,7 @@ func (s *Shop) Exhaust(t *testing.T, n Neighbour) {
 		if delay >= maxDelay {
 			t.Errorf("posted after %s, want less than %s", delay, maxDelay)
 		}
-		if why, _ := s.try(t, "warrenctl why service/"+service); !strings.Contains(why, service) || !strings.Contains(why, "shop-") {
+		if why := s.in(t).Try("warrenctl why service/" + service).Out; !strings.Contains(why, service) || !strings.Contains(why, "shop-") {
 			t.Errorf("why does not name the offender and the shop:\n%s", why)
 		}
 	})
@@ -244,7 +219,7 @@ func (s *Shop) Exhaust(t *testing.T, n Neighbour) {
 func (s *Shop) firstWarning(t *testing.T, service string) time.Time {
 	t.Helper()
 	var list struct{ Items []v1.Event }
-	out := s.sh(t, "warrenctl get events -o json")
+	out := s.in(t).Sh("warrenctl get events -o json")
 	if err := json.Unmarshal([]byte(out), &list); err != nil {
 		t.Fatalf("get events: %v\n%s", err, out)
 	}
@@ -255,7 +230,7 @@ func (s *Shop) firstWarning(t *testing.T, service string) time.Time {
 		}
 	}
 	if len(times) == 0 {
-		t.Fatalf("no warning about %s:\n%s", service, s.state(t))
+		t.Fatalf("no warning about %s:\n%s", service, s.in(t).State())
 	}
 	return slices.MinFunc(times, time.Time.Compare)
 }
@@ -295,18 +270,18 @@ func (s *Shop) Restart(t *testing.T, crash func()) {
 	s.beside(t, Neighbour{Resource: "disk"}, func(service string) {
 		s.awaitPost(t, service, false)
 		// Nothing would stop a try while warren is dead.
-		s.await(t, "the neighbour is held back", s.Timeout, func() bool { return isHeldFor(s.statusOf(t, service), 3*time.Second) })
+		s.in(t).Await("the neighbour is held back", func() bool { return isHeldFor(s.statusOf(t, service), 3*time.Second) })
 		const data = "$WARREN_DATA_DIR"
-		s.sh(t, "free=$(df -BM --output=avail "+data+" | tr -dc 0-9); fallocate -l $((free > 60 ? free - 60 : 1))M "+data+"/filler")
+		s.in(t).Sh("free=$(df -BM --output=avail " + data + " | tr -dc 0-9); fallocate -l $((free > 60 ? free - 60 : 1))M " + data + "/filler")
 		crash()
-		s.await(t, "the node is back", s.Timeout, func() bool {
-			why, _ := s.try(t, "warrenctl why service/"+service)
+		s.in(t).Await("the node is back", func() bool {
+			why := s.in(t).Try("warrenctl why service/" + service).Out
 			return strings.Contains(why, "of disk space")
 		})
 		s.awaitSales(t, 30)
 		tries := s.statusOf(t, service).Restarts
-		s.sh(t, "find "+data+"/volumes -path '*film*' -size +1M -delete; rm "+data+"/filler")
-		s.await(t, "the neighbour runs again", s.Timeout, func() bool { return s.statusOf(t, service).Restarts > tries })
+		s.in(t).Sh("find " + data + "/volumes -path '*film*' -size +1M -delete; rm " + data + "/filler")
+		s.in(t).Await("the neighbour runs again", func() bool { return s.statusOf(t, service).Restarts > tries })
 	})
 }
 
@@ -326,12 +301,12 @@ func isHeldFor(status v1.TaskStatus, least time.Duration) bool {
 // Overrun checks that the files of a neighbour can be removed that was quick enough to take the last inode.
 func (s *Shop) Overrun(t *testing.T) {
 	// PostgreSQL would not survive its next checkpoint without an inode. This one puts that off for five minutes.
-	s.sh(t, "warrenctl exec service/shop-db -- psql -c CHECKPOINT")
+	s.in(t).Sh("warrenctl exec service/shop-db -- psql -c CHECKPOINT")
 	s.beside(t, Neighbour{Resource: "inodes", Rate: 12000}, func(service string) {
 		s.awaitPost(t, service, false)
 		volume := strings.TrimSuffix(service, "hog") + "film"
-		s.sh(t, "cd $WARREN_DATA_DIR/volumes/"+volume+"-*/data && i=0 && while true >$((i += 1)); do :; done")
-		s.sh(t, "warrenctl wait node/gateway --for 'jsonpath={.status.diskFault.reason}=NoInodes'")
+		s.in(t).Sh("cd $WARREN_DATA_DIR/volumes/" + volume + "-*/data && i=0 && while true >$((i += 1)); do :; done")
+		s.in(t).Sh("warrenctl wait node/gateway --for 'jsonpath={.status.diskFault.reason}=NoInodes'")
 	})
 }
 
@@ -339,7 +314,7 @@ func (s *Shop) Overrun(t *testing.T) {
 func (s *Shop) Spare(t *testing.T, n Neighbour) {
 	s.beside(t, n, func(service string) {
 		s.awaitPost(t, service, false)
-		s.await(t, "the neighbour starts again", s.Timeout, func() bool {
+		s.in(t).Await("the neighbour starts again", func() bool {
 			s.awaitSales(t, 3)
 			return s.statusOf(t, service).Restarts > 0
 		})
@@ -360,7 +335,7 @@ func (s *Shop) statusOf(t *testing.T, service string) (status v1.TaskStatus) {
 // machine's clock.
 func (s *Shop) awaitPost(t *testing.T, service string, withDelay bool) (at time.Time) {
 	t.Helper()
-	s.await(t, "the end of the neighbour is posted", s.Timeout, func() bool {
+	s.in(t).Await("the end of the neighbour is posted", func() bool {
 		s.awaitSales(t, 3)
 		alerts, _ := s.customer.request(t.Context(), http.MethodGet, "alerts")
 		for alert := range strings.Lines(alerts) {

@@ -13,13 +13,10 @@ import (
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/postgres"
 	"warren.io/warren/e2e/testbed"
 )
-
-func TestMain(m *testing.M) { artifacts.Main(m) }
 
 // twin returns a host whose tasks have the memory and the disk of a gateway.
 func twin(t *testing.T, disk string, flags ...string) (*harness.Node, Machine) {
@@ -31,18 +28,18 @@ func twin(t *testing.T, disk string, flags ...string) (*harness.Node, Machine) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.Env = []string{"PATH=" + filepath.Dir(artifacts.Warrenctl) + ":" + os.Getenv("PATH")}
+	n.Env = []string{"PATH=" + filepath.Dir(n.Binary("warrenctl")) + ":" + os.Getenv("PATH")}
 	n.StartManager(flags...)
 	n.AwaitNodes(v1.NodeReady, n.Name)
 	n.Ctl("image", "import", postgres.Image)
 	return n, Machine{
 		Timeout: harness.Timeout,
 		Sh: func(_ context.Context, script string) (string, error) {
-			out, errs, err := n.Run("", "sh", "-c", script)
-			if err != nil {
-				out += errs
+			r := n.Run("", "sh", "-c", script)
+			if !r.OK() {
+				return r.Text(), r.Err
 			}
-			return out, err
+			return r.Out, nil
 		},
 		Dial: func(ctx context.Context) (net.Conn, error) {
 			return outside.Dial(ctx, "tcp", fmt.Sprintf("%s:%d", n.Address.Addr(), Port))
@@ -73,7 +70,7 @@ func TestGateway(t *testing.T) {
 	}
 	t.Run("a crash of the node", func(t *testing.T) {
 		shop.Restart(t, func() {
-			if _, metrics := node.Get("/metrics"); !strings.Contains(metrics, "\nwarren_shortage{") {
+			if metrics := node.Get("/metrics").Body; !strings.Contains(metrics, "\nwarren_shortage{") {
 				t.Error("the metric warren_shortage is missing")
 			}
 			node.KillWarren()

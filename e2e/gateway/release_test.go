@@ -8,13 +8,11 @@ import (
 	"compress/gzip"
 	"io"
 	"log"
-	"net"
 	"net/http"
 	"runtime"
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-containerregistry/pkg/name"
 	"github.com/google/go-containerregistry/pkg/registry"
@@ -39,7 +37,7 @@ func TestReleaseThatDoesNotFit(t *testing.T) {
 	const release = registryAddress + "/till:2"
 	count, layerSize := publish(t, node, release, 1500<<20)
 	free := func() int {
-		n, _ := strconv.Atoi(shop.sh(t, "df -BM --output=avail $WARREN_DATA_DIR | tr -dc 0-9"))
+		n, _ := strconv.Atoi(shop.in(t).Sh("df -BM --output=avail $WARREN_DATA_DIR | tr -dc 0-9"))
 		return n
 	}
 	before := free()
@@ -48,7 +46,7 @@ func TestReleaseThatDoesNotFit(t *testing.T) {
 	shop.apply(t, strings.Replace(shopFile, old, "till:\n    deploy: {update_config: {failure_action: rollback}}\n    image: "+release, 1))
 	least := before
 	var rollout v1.Rollout
-	shop.await(t, "the release is rolled back", shop.Timeout, func() bool {
+	shop.in(t).Await("the release is rolled back", func() bool {
 		least = min(least, free())
 		for _, svc := range harness.Items[v1.Service](node, "services") {
 			if svc.Metadata.Name == "shop-till" && svc.Status.Rollout != nil {
@@ -60,7 +58,7 @@ func TestReleaseThatDoesNotFit(t *testing.T) {
 	shop.awaitSales(t, 50)
 	shop.check(t)
 
-	why, _ := shop.try(t, "warrenctl why service/shop-till")
+	why := shop.in(t).Try("warrenctl why service/shop-till").Out
 	t.Logf("%d MiB were free, at least %d meanwhile, and %d are now\n%s", before, least, free(), why)
 	if !strings.Contains(why, "it needs at least 150") || !strings.Contains(why, "of free disk space") || strings.Contains(why, "volumes") {
 		t.Errorf("why does not give the sizes, or blames the volumes:\n%s", why)
@@ -71,7 +69,7 @@ func TestReleaseThatDoesNotFit(t *testing.T) {
 	if sent := count.Sent(""); sent > layerSize*11/10 {
 		t.Errorf("%d bytes were downloaded for a layer of %d", sent, layerSize)
 	}
-	if events := shop.sh(t, "warrenctl events"); strings.Contains(events, "RolledForward") {
+	if events := shop.in(t).Sh("warrenctl events"); strings.Contains(events, "RolledForward") {
 		t.Errorf("the release was tried again without more room:\n%s", events)
 	}
 }
@@ -86,11 +84,7 @@ func publish(t *testing.T, n *harness.Node, image string, size int64) (_ *regist
 		}
 	}
 	count := registrytest.New(registry.New(registry.Logger(log.New(io.Discard, "", 0))))
-	var l net.Listener
-	check(n.Do(func() (err error) { l, err = net.Listen("tcp4", registryAddress); return err }))
-	server := &http.Server{Handler: count, ReadHeaderTimeout: time.Minute}
-	go server.Serve(l)
-	t.Cleanup(func() { server.Close() })
+	n.Serve(registryAddress, count)
 
 	// A gzip file may have many members, so that a mebibyte has to be compressed only once.
 	compress := func(data []byte) []byte {

@@ -98,9 +98,9 @@ func loadDump(x *experiment) {
 func writeToPool(x *experiment) {
 	x.start(program("app", "export", 1400, x.draw(100, 300)).withVolume(""), x.bystander())
 	x.leaveDisk(2400)
-	x.sh(x.t, "warrenctl volume convert app")
-	x.await("app runs again", func() bool { return x.status("app").Ready })
-	x.sh(x.t, "warrenctl exec service/app -- grep ' /v xfs ' /proc/mounts")
+	x.in(x.t).Sh("warrenctl volume convert app")
+	x.in(x.t).Await("app runs again", func() bool { return x.status("app").Ready })
+	x.in(x.t).Sh("warrenctl exec service/app -- grep ' /v xfs ' /proc/mounts")
 	x.completes("app")
 }
 
@@ -122,7 +122,7 @@ func loadModel(x *experiment) {
 	const left = 41 // MiB
 	x.start(server("web", 0))
 	x.start(program("model", "model", x.draw(10, 40)))
-	x.sh(x.t, fmt.Sprintf("warrenctl exec service/model -- sh -c 'echo %d >/tmp/size'", x.FreeMemory()-left))
+	x.in(x.t).Sh(fmt.Sprintf("warrenctl exec service/model -- sh -c 'echo %d >/tmp/size'", x.FreeMemory()-left))
 	x.completes("model")
 	x.t.Logf("%d MiB are free", x.FreeMemory())
 	x.checkProtected("web")
@@ -139,9 +139,9 @@ func leakingDisplay(x *experiment) {
 func leakBesideTill(x *experiment) {
 	x.start(program("sign", "grow", 0, endless, x.draw(50, 200)), server("till", x.draw(520, 650)))
 	x.cue("sign")
-	x.await("a service has restarted", func() bool { return x.status("sign").Restarts+x.status("till").Restarts > 0 })
+	x.in(x.t).Await("a service has restarted", func() bool { return x.status("sign").Restarts+x.status("till").Restarts > 0 })
 	x.checkProtected("till")
-	x.await("both run", func() bool { return x.status("sign").Ready && x.status("till").Ready })
+	x.in(x.t).Await("both run", func() bool { return x.status("sign").Ready && x.status("till").Ready })
 }
 
 func floodBesideJournal(x *experiment) {
@@ -150,7 +150,7 @@ func floodBesideJournal(x *experiment) {
 	x.leaveDisk(x.draw(450, 600))
 	if x.eviction == "off" { // on a full disk it may never start again
 		x.cue("recorder")
-		x.await("the recorder has ended", func() bool { return hasEnded(x.status("recorder")) })
+		x.in(x.t).Await("the recorder has ended", func() bool { return hasEnded(x.status("recorder")) })
 		return
 	}
 	x.comesBack("recorder")
@@ -165,7 +165,7 @@ func floodBesideIdleTill(x *experiment) {
 	x.start(program("recorder", "record", x.draw(30, 60)).withVolume(""), server("till", 0).withVolume(""))
 	x.leaveDisk(x.draw(200, 300))
 	x.comesBack("recorder")
-	x.sh(x.t, `warrenctl exec service/till -- python3 -c 'open("/v/sales", "wb").write(bytes(16 << 20))'`)
+	x.in(x.t).Sh(`warrenctl exec service/till -- python3 -c 'open("/v/sales", "wb").write(bytes(16 << 20))'`)
 	x.checkProtected("till")
 	if reason := x.status("recorder").ExitReason; reason != v1.ReasonEvicted {
 		x.t.Errorf("the recorder has ended as %s, want %s", reason, v1.ReasonEvicted)
@@ -181,8 +181,8 @@ func exportBesideJournal(x *experiment) {
 		x.comesBack("export")
 	}
 	x.cue("export")
-	x.await("the export is done", func() bool {
-		log, _ := x.try(x.t, "warrenctl logs service/export")
+	x.in(x.t).Await("the export is done", func() bool {
+		log := x.in(x.t).Try("warrenctl logs service/export").Out
 		return strings.Contains(log, "done")
 	})
 	x.checkProtected("journal")
@@ -193,7 +193,7 @@ func updateWithoutRoom(x *experiment) {
 	x.start(server("large", size), x.bystander())
 	x.start(server("large", size+1))
 	x.checkNoneEnded()
-	if events := x.sh(x.t, "warrenctl events"); !strings.Contains(events, "large-1-1 has stopped: it needs about") {
+	if events := x.in(x.t).Sh("warrenctl events"); !strings.Contains(events, "large-1-1 has stopped: it needs about") {
 		x.t.Errorf("no event says why the old task stopped first:\n%s", events)
 	}
 }
@@ -210,7 +210,7 @@ func updatesWithRoom(x *experiment) {
 		_, err := visitor.request(x.t.Context(), http.MethodGet, "")
 		return err
 	}
-	x.await("web answers", func() bool { return visit() == nil })
+	x.in(x.t).Await("web answers", func() bool { return visit() == nil })
 	var visiting sync.WaitGroup
 	defer visiting.Wait()
 	ctx, leave := context.WithCancel(x.t.Context())
@@ -230,10 +230,10 @@ func updatesWithRoom(x *experiment) {
 func badRelease(x *experiment) {
 	size := x.draw(580, 680)
 	x.start(server("app", size), x.bystander())
-	x.await("no shortage excuses a failure", func() bool { return !x.hasAcuteShortage() })
+	x.in(x.t).Await("no shortage excuses a failure", func() bool { return !x.hasAcuteShortage() })
 	x.apply(x.t, program("app", "crash", size).listening(8080).manifest())
-	x.await("the good release runs again", func() bool {
-		phase := x.sh(x.t, "warrenctl get service/app -o 'jsonpath={.status.rollout.phase}' || true")
+	x.in(x.t).Await("the good release runs again", func() bool {
+		phase := x.in(x.t).Sh("warrenctl get service/app -o 'jsonpath={.status.rollout.phase}' || true")
 		return strings.Contains(phase, string(v1.RolledBack)) && x.status("app").Ready
 	})
 	x.checkProtected("app")

@@ -42,15 +42,15 @@ func TestEgress(t *testing.T) {
 	first := f.awaitTask("node-red")
 	f.expect("in the mode Report", map[string]bool{erpByName: true, plcAddress: true})
 	open, err := f.dial(first, plcAddress)
-	must(t, err)
+	harness.Must(t, err)
 	defer open.Close()
-	must(t, echo(open))
+	harness.Must(t, echo(open))
 	f.follow("Read what it reaches", "Enforce the rules")
 
 	if err := echo(open); !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("the open connection to the PLC: %v, want a reset", err)
 	}
-	must(t, open.Close())
+	harness.Must(t, open.Close())
 	fenced := map[string]bool{erpByName: true, "erp.example.com:80": false, plcAddress: false}
 	f.expect("with the rules", fenced)
 	if now := f.awaitTask("node-red"); now.Metadata.Name != first.Metadata.Name || now.Status.PID != first.Status.PID {
@@ -59,8 +59,8 @@ func TestEgress(t *testing.T) {
 	f.checkDebug()
 	f.awaitOutput("warrenctl why service/node-red", "refused 192.168.10.7:502:")
 	editor, err := f.erp.Dial(t.Context(), "tcp", net.JoinHostPort(n.Address.Addr().String(), "1880"))
-	must(t, err)
-	must(t, editor.Close())
+	harness.Must(t, err)
+	harness.Must(t, editor.Close())
 
 	n.Ctl("patch", "service/node-red", "--type=merge", "-p", `{"spec": {"args": ["-exit=1"], "update": {"failureAction": "Rollback"}}}`)
 	n.Await("the update is rolled back", func() bool {
@@ -83,10 +83,10 @@ func TestEgress(t *testing.T) {
 	n.KillWarren()
 	f.expectPackets("while warren is dead", nodeRED, poller)
 
-	must(t, n.Reboot())
+	n.CutPower()
 	f.plugPLC()
 	rebooted := time.Now()
-	must(t, f.start(n))
+	harness.Must(t, f.start(n))
 	nodeRED, poller = f.awaitTaskSince("node-red", rebooted), f.awaitTaskSince("plc-poller", rebooted)
 	f.expect("after a reboot", fenced)
 	f.expectPackets("after a reboot", nodeRED, poller)
@@ -108,17 +108,17 @@ func newWorkshop(t *testing.T) *workshop {
 	serveName(f.erp, "erp.example.com.")
 	r.replace("192.168.1.20", erp)
 	r.replace("nodered/node-red:4.0", hello+"\n  env: {PORT: '1880'}\n  dns: {forwarders: ["+erp+"]}")
-	must(t, r.start(f.gateway))
+	harness.Must(t, r.start(f.gateway))
 	f.gateway.ImportImage(f.gateway)
 	return f
 }
 
 // plugPLC gives the gateway its second card, which a reboot of the testbed removes.
 func (f *workshop) plugPLC() {
-	must(f.T, f.shell(f.plc, "ip link delete eth1 2>/dev/null || true"))
-	must(f.T, f.shell(f.gateway, "ip link add eth1 type veth peer name eth1 netns "+f.plc.NetNS))
-	must(f.T, f.shell(f.gateway, "ip address add 192.168.10.1/24 dev eth1; ip link set eth1 up"))
-	must(f.T, f.shell(f.plc, "ip address add 192.168.10.7/24 dev eth1; ip link set eth1 up"))
+	harness.Must(f.T, f.shell(f.plc, "ip link delete eth1 2>/dev/null || true"))
+	harness.Must(f.T, f.shell(f.gateway, "ip link add eth1 type veth peer name eth1 netns "+f.plc.NetNS))
+	harness.Must(f.T, f.shell(f.gateway, "ip address add 192.168.10.1/24 dev eth1; ip link set eth1 up"))
+	harness.Must(f.T, f.shell(f.plc, "ip address add 192.168.10.7/24 dev eth1; ip link set eth1 up"))
 }
 
 func (f *workshop) awaitTask(service string) v1.Task { return f.awaitTaskSince(service, time.Time{}) }
@@ -142,24 +142,24 @@ func (f *workshop) expect(when string, reaches map[string]bool) {
 	f.T.Helper()
 	task := f.awaitTask("node-red").Metadata.Name
 	for address, want := range reaches {
-		_, errs, err := f.gateway.Try("exec", task, "--", "/hello", "-connect", address, "-exit=0")
-		if want && err != nil || !want && !strings.Contains(errs, "connection refused") {
-			f.T.Errorf("%s, %s: %v %s, want reachable: %v", when, address, err, errs, want)
+		r := f.gateway.Try("exec", task, "--", "/hello", "-connect", address, "-exit=0")
+		if want && !r.OK() || !want && !strings.Contains(r.Stderr, "connection refused") {
+			f.T.Errorf("%s, %s: %v, want reachable: %v", when, address, r, want)
 		}
 		doubts := 0
 		if f.isClosed && address == erpByName { // the name might lead into the range
 			doubts = 1
 		}
-		if out, _, err := f.gateway.Try("network", "reach", task, address); want != (err == nil) || strings.Count(out, "\n  uncertain: ") != doubts {
-			f.T.Errorf("%s, network reach says of %s: %s", when, address, out)
+		if r := f.gateway.Try("network", "reach", task, address); want != (r.OK()) || strings.Count(r.Out, "\n  uncertain: ") != doubts {
+			f.T.Errorf("%s, network reach says of %s: %s", when, address, r.Out)
 		}
 	}
 }
 
 func (f *workshop) checkDebug() {
 	debug := func(address string) (string, error) {
-		_, errs, err := f.gateway.Try("debug", "task", "service/node-red", "--image", hello, "--", "/hello", "-connect", address, "-exit=0")
-		return errs, err
+		r := f.gateway.Try("debug", "task", "service/node-red", "--image", hello, "--", "/hello", "-connect", address, "-exit=0")
+		return r.Stderr, r.Err
 	}
 	if errs, err := debug(erpByName); err != nil {
 		f.T.Errorf("debug does not reach the ERP: %v %s", err, errs)
@@ -209,7 +209,7 @@ func echo(conn net.Conn) error {
 // serveEcho returns the number of connections so far.
 func serveEcho(n *harness.Node, address string) *atomic.Int64 {
 	var listener net.Listener
-	must(n.T, n.Do(func() (err error) {
+	harness.Must(n.T, n.Do(func() (err error) {
 		listener, err = net.Listen("tcp", address)
 		return err
 	}))
@@ -246,7 +246,7 @@ func serveName(n *harness.Node, name string) {
 		}
 		_ = w.WriteMsg(reply)
 	})}
-	must(n.T, n.Do(func() (err error) {
+	harness.Must(n.T, n.Do(func() (err error) {
 		server.PacketConn, err = net.ListenPacket("udp", n.Address.Addr().String()+":53")
 		return err
 	}))
@@ -270,7 +270,7 @@ func (r *reader) awaitOutput(command string, want ...string) {
 	last := ""
 	defer func() { r.T.Logf("n1$ %s\n%s", command, last) }()
 	r.Await(command+" prints "+strings.Join(want, "\n"), func() bool {
-		last, _, _ = r.machines["n1"].Run("", "sh", "-c", command)
+		last = r.machines["n1"].Run("", "sh", "-c", command).Out
 		got := countsAndAges.ReplaceAllString(last, "")
 		return !slices.ContainsFunc(want, func(line string) bool { return !strings.Contains(got, countsAndAges.ReplaceAllString(line, "")) })
 	})

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -48,34 +47,31 @@ func TestProductionAndDeadMachine(t *testing.T) {
 	n1.Ctl("volume", "import", "db", dataWithRow(t))
 	r.follow("Add backups and alerts", "Work from your laptop")
 
-	must(t, n3.Reboot())
+	n3.CutPower()
 	n1.AwaitNodes(v1.NodeDown, "n3")
 	r.follow("See what is lost", "Remove the node")
 	awaitRow(n1, "db")
 
-	must(t, n2.Reboot())
+	n2.CutPower()
 	n1.Await("n1 has lost its majority", func() bool {
-		code, _ := n1.Get("/readyz")
+		code := n1.Get("/readyz").Code
 		return code != http.StatusOK
 	})
 	r.follow("Take over")
 	n1.AwaitNodes(v1.NodeDown, "n2")
 
-	must(t, n1.Reboot())
-	must(t, errors.Join(n1.Cut(), n2.Cut()))
+	n1.CutPower()
+	harness.Must(t, errors.Join(n1.Cut(), n2.Cut()))
 	r.follow("Restore the site")
 	awaitRow(spare, "db")
-	spare.Await("the restored site backs itself up", func() bool {
-		_, _, err := spare.Try("backup", "run", "offsite")
-		return err == nil
-	})
+	spare.AwaitCtl("backup", "run", "offsite")
 }
 
 func TestFromDocker(t *testing.T) {
 	t.Parallel()
 	r := newReader(t, "from-docker")
 	n := r.add("n1")
-	must(t, r.start(n))
+	harness.Must(t, r.start(n))
 	n.AwaitNodes(v1.NodeReady, "n1")
 	r.replace("shop/web:1", hello)
 	r.replace("/var/lib/docker/volumes/shop_data/_data", dataWithRow(t))
@@ -119,7 +115,7 @@ func TestMigrations(t *testing.T) {
 	t.Parallel()
 	r := newReader(t, "migrations")
 	n := r.add("n1")
-	must(t, r.start(n))
+	harness.Must(t, r.start(n))
 	n.ImportImage(n)
 	n.Ctl("image", "tag", hello, "registry.example.org/shop:7")
 	n.Ctl("image", "tag", hello, "registry.example.org/shop:8")
@@ -166,15 +162,15 @@ const row = "an order\n"
 // dataWithRow returns a directory with the data that awaitRow looks for.
 func dataWithRow(t *testing.T) string {
 	dir := t.TempDir()
-	must(t, os.WriteFile(filepath.Join(dir, "rows"), []byte(row), 0o600))
+	harness.Must(t, os.WriteFile(filepath.Join(dir, "rows"), []byte(row), 0o600))
 	return dir
 }
 
 func awaitRow(n *harness.Node, service string) {
 	n.T.Helper()
 	n.Await(service+" runs with its data", func() bool {
-		out, _, err := n.Try("cp", "service/"+service+":/data/rows", "-")
-		return err == nil && strings.Contains(out, row)
+		r := n.Try("cp", "service/"+service+":/data/rows", "-")
+		return r.OK() && strings.Contains(r.Out, row)
 	})
 }
 
@@ -182,13 +178,6 @@ const webhookPort = "8000"
 
 // serveWebhook accepts all requests on a machine, and returns the URL.
 func serveWebhook(n *harness.Node) string {
-	server := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
-	must(n.T, server.Listener.Close())
-	must(n.T, n.Do(func() (err error) {
-		server.Listener, err = net.Listen("tcp", net.JoinHostPort(n.Address.Addr().String(), webhookPort))
-		return err
-	}))
-	server.Start()
-	n.T.Cleanup(server.Close)
-	return server.URL
+	address := net.JoinHostPort(n.Address.Addr().String(), webhookPort)
+	return "http://" + n.Serve(address, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 }

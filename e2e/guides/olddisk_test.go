@@ -34,20 +34,20 @@ type oldDisk struct {
 func copyDisk(n *harness.Node) oldDisk {
 	t := n.T
 	d := oldDisk{t: t, node: n.Name, keys: t.TempDir()}
-	must(t, os.CopyFS(d.keys, os.DirFS(filepath.Join(n.DataDir, "keys"))))
+	harness.Must(t, os.CopyFS(d.keys, os.DirFS(filepath.Join(n.DataDir, "keys"))))
 	text, err := os.ReadFile(filepath.Join(d.keys, "unlock.key"))
-	must(t, err)
+	harness.Must(t, err)
 	d.unlockKey = strings.TrimSpace(string(text))
 	text, err = os.ReadFile(filepath.Join(d.keys, "secrets.key"))
-	must(t, err)
+	harness.Must(t, err)
 	d.nodeKey, err = encryption.ParseNodeKey(text)
-	must(t, err)
+	harness.Must(t, err)
 
 	config := etcd.Config{DataDir: filepath.Join(n.DataDir, "etcd"), Name: n.Name, Kinds: v1.Kinds, Log: logr.Discard()}
 	objects, _, err := etcd.ReadOffline(t.Context(), config, filepath.Join(t.TempDir(), "etcd"))
-	must(t, err)
+	harness.Must(t, err)
 	d.dataKeys, err = dataKeys(objects, d.unlockKey)
-	must(t, err)
+	harness.Must(t, err)
 	d.secrets = plainSecrets(objects, d.dataKeys)
 	return d
 }
@@ -68,7 +68,7 @@ func (d oldDisk) opens(objects []meta.Object, unlockKey string) []string {
 		opened = append(opened, "the data key")
 	}
 	present, err := dataKeys(objects, unlockKey)
-	must(d.t, err)
+	harness.Must(d.t, err)
 	for name, value := range plainSecrets(objects, present) {
 		if d.secrets[name] == value {
 			opened = append(opened, "the unchanged "+name)

@@ -16,23 +16,14 @@ import (
 	"warren.io/warren/e2e/harness"
 )
 
-func TestMain(m *testing.M) { artifacts.Main(m) }
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // reader does what guides say.
 type reader struct {
 	*harness.Cluster
-	dir      string // the working directory on all machines
-	machines map[string]*harness.Node
-	examples []string          // pairs of a value in the guide and the one to use
-	token    string            // the last one that was printed
-	sections map[string]string // those with code that are still to be followed, by their headings
+	dir      string                   // the working directory on all machines
+	machines map[string]*harness.Node // by their names in the guide
+	examples []string                 // pairs of a value in the guide and the one to use
+	token    string                   // the last one that was printed
+	sections map[string]string        // those with code that are still to be followed, by their headings
 }
 
 var codeBlock = regexp.MustCompile("(?s)```(\\w+)\n(.*?)\n *```")
@@ -46,7 +37,7 @@ func newReader(t *testing.T, guides ...string) *reader {
 	}
 	for _, guide := range guides {
 		page, err := os.ReadFile("../../cmd/warrenctl/help/" + guide + ".md")
-		must(t, err)
+		harness.Must(t, err)
 		for section := range strings.SplitSeq(string(page), "\n## ") {
 			if heading, text, _ := strings.Cut(section, "\n"); codeBlock.MatchString(text) {
 				r.sections[heading] = text
@@ -66,7 +57,7 @@ func (r *reader) add(name string) *harness.Node {
 	n := r.Add(name)
 	n.Env = []string{
 		"WARREN_NODE_CONFIG=" + r.configFile(n), "HOME=" + r.T.TempDir(), "no_proxy=*", "NO_PROXY=*",
-		"PATH=" + filepath.Dir(artifacts.Warren) + ":" + os.Getenv("PATH"),
+		"PATH=" + filepath.Dir(n.Binary("warren")) + ":" + os.Getenv("PATH"),
 	}
 	r.write(name+".config", "node-name: "+name) // all machines have the same host name
 	r.machines[name] = n
@@ -76,7 +67,7 @@ func (r *reader) add(name string) *harness.Node {
 func (r *reader) configFile(n *harness.Node) string { return filepath.Join(r.dir, n.Name+".config") }
 
 func (r *reader) write(name, text string) {
-	must(r.T, os.WriteFile(filepath.Join(r.dir, name), []byte(text+"\n"), 0o600))
+	harness.Must(r.T, os.WriteFile(filepath.Join(r.dir, name), []byte(text+"\n"), 0o600))
 }
 
 func (r *reader) replace(example, value string) { r.examples = append(r.examples, example, value) }
@@ -85,7 +76,7 @@ func (r *reader) replace(example, value string) { r.examples = append(r.examples
 func (r *reader) follow(headings ...string) {
 	r.T.Helper()
 	for _, heading := range headings {
-		must(r.T, r.try(heading))
+		harness.Must(r.T, r.try(heading))
 	}
 }
 
@@ -168,17 +159,17 @@ func (r *reader) stop(n *harness.Node) error {
 	if err := r.shell(n, "warren stop"); err != nil {
 		return err
 	}
-	return <-n.Exited
+	return n.AwaitExit()
 }
 
 // prelude enters the working directory, and defines a docker that has the demo image and a secret.
 const prelude = `cd "$0"; image=$1; docker() { case $1 in save) cat "$image";; exec) echo secret;; esac; }; `
 
 func (r *reader) shell(n *harness.Node, line string) error {
-	out, errs, err := n.Run("", "sh", "-ec", prelude+line, r.dir, artifacts.HelloTar)
-	r.T.Logf("%s$ %s\n%s%s", n.Name, line, out, errs)
+	ran := n.Run("", "sh", "-ec", prelude+line, r.dir, artifacts.HelloTar)
+	r.T.Logf("%s$ %s\n%s%s", n.Name, line, ran.Out, ran.Stderr)
 	if strings.HasPrefix(line, "warrenctl token create") {
-		r.token = strings.TrimSpace(out)
+		r.token = strings.TrimSpace(ran.Out)
 	}
-	return err
+	return ran.Err
 }

@@ -4,7 +4,6 @@ package guides
 
 import (
 	"encoding/json"
-	"errors"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -55,7 +54,7 @@ func TestStolenManagerOfThree(t *testing.T) {
 	s.lose(s.machines["n3"])
 
 	n1.AwaitNodes(v1.NodeDown, "n3")
-	if _, errs, _ := n1.Try("cluster", "unlock-key", "--rotate"); !strings.Contains(errs, "node rm n3") {
+	if errs := n1.Try("cluster", "unlock-key", "--rotate").Stderr; !strings.Contains(errs, "node rm n3") {
 		t.Errorf("a new unlock key while n3 is a manager: got %q, want a refusal", errs)
 	}
 	s.follow("If a manager is left")
@@ -63,10 +62,7 @@ func TestStolenManagerOfThree(t *testing.T) {
 
 	n2.KillWarren()
 	n2.Start("run")
-	n2.Await("the other manager starts unattended with the new key", func() bool {
-		_, _, err := n2.Try("create", "secret", "db", "--overwrite", "--from-literal", "password=third")
-		return err == nil
-	})
+	n2.AwaitCtl("create", "secret", "db", "--overwrite", "--from-literal", "password=third")
 }
 
 // theft is the production site, which loses a manager.
@@ -108,7 +104,8 @@ func (s *theft) lose(n *harness.Node) {
 	n1.Ctl("volume", "import", "db", dataWithRow(s.T))
 	n1.Ctl("create", "secret", "db", "--from-literal", "password=first")
 	s.follow("Add backups and alerts")
-	must(s.T, errors.Join(n.Reboot(), n.Cut()))
+	n.CutPower()
+	harness.Must(s.T, n.Cut())
 	s.disk = copyDisk(n)
 	if len(s.backups(s.disk.bucketLogin(), s.disk.passphrase())) == 0 {
 		s.T.Fatal("the old disk opens no backups to begin with")
@@ -166,7 +163,7 @@ func (s *theft) checkBackups(m *harness.Node) {
 	m.Ctl("backup", "run", "offsite")
 
 	s.useBucket(s.disk.bucketLogin(), s.disk.passphrase())
-	if _, _, err := s.office.Try("backup", "list", url); err == nil {
+	if s.office.Try("backup", "list", url).OK() {
 		t.Error("the old key still reads the bucket")
 	}
 	// The rest holds even for a thief who has got a copy of the bucket.
@@ -193,7 +190,7 @@ func (s *theft) backups(login []string, passphrase string) (ids []string) {
 	var list struct {
 		Backups []struct{ ID, Problem string }
 	}
-	must(s.T, json.Unmarshal([]byte(s.office.Ctl("backup", "list", s.bucket.Office.URL, "--all", "-o", "json")), &list))
+	harness.Must(s.T, json.Unmarshal([]byte(s.office.Ctl("backup", "list", s.bucket.Office.URL, "--all", "-o", "json")), &list))
 	for _, b := range list.Backups {
 		if b.Problem == "" {
 			ids = append(ids, b.ID)
@@ -205,7 +202,7 @@ func (s *theft) backups(login []string, passphrase string) (ids []string) {
 
 func (s *theft) unchanged(m *harness.Node) (keys []string) {
 	var list struct{ Items []exposure.Exposure }
-	must(s.T, json.Unmarshal([]byte(m.Ctl("node", "secrets", s.disk.node, "-o", "json")), &list))
+	harness.Must(s.T, json.Unmarshal([]byte(m.Ctl("node", "secrets", s.disk.node, "-o", "json")), &list))
 	for _, e := range list.Items {
 		if e.IsOpen() {
 			keys = append(keys, e.Object.Kind+" "+e.Key)
@@ -217,10 +214,10 @@ func (s *theft) unchanged(m *harness.Node) (keys []string) {
 // logsIn reports whether a manager accepts a certificate in a directory. warrenctl would not even send an outdated one.
 func (s *theft) logsIn(m *harness.Node, keys, name string) bool {
 	pair := filepath.Join(keys, name)
-	_, errs, err := s.office.Run("", "curl", "--fail", "--no-progress-meter", "--insecure",
+	r := s.office.Run("", "curl", "--fail", "--no-progress-meter", "--insecure",
 		"--cert", pair+".crt", "--key", pair+".key", "https://"+m.APIAddress()+"/v1/nodes")
-	s.T.Logf("login with %s: %v %s", pair, err, errs)
-	return err == nil
+	s.T.Logf("login with %s: %v", pair, r)
+	return r.OK()
 }
 
 // state returns the objects as they are stored, and their unlock key.
@@ -229,9 +226,9 @@ func (s *theft) state(m *harness.Node) (objects []meta.Object, unlockKey string)
 	s.write("passphrase", newPassphrase)
 	m.Ctl("backup", "create", "-o", file, "--passphrase-file", filepath.Join(s.dir, "passphrase"))
 	b, err := backup.Open(file, newPassphrase)
-	must(s.T, err)
+	harness.Must(s.T, err)
 	objects, err = b.Decode(v1.Kinds)
-	must(s.T, err)
+	harness.Must(s.T, err)
 	at := slices.IndexFunc(b.Files, func(f backup.File) bool { return f.Name == "unlock.key" })
 	return objects, strings.TrimSpace(string(b.Files[at].Data))
 }

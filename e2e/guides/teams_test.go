@@ -23,25 +23,22 @@ func TestTeams(t *testing.T) {
 	}
 	r.write("n1.config", "node-name: n1\nlisten: :7070")
 	r.replace("192.0.2.1", n.Address.Addr().String())
-	must(t, r.start(n))
+	harness.Must(t, r.start(n))
 	n.ImportImage(n)
 	for _, name := range []string{"shop/web:1", "shop/db:1", "blog/web:1"} {
 		n.Ctl("image", "tag", hello, name)
 	}
 	refuses := func(who *harness.Node, input, command, want string) {
 		t.Helper()
-		out, errs, err := who.Run(input, "sh", "-c", `cd "$0"; warrenctl `+command, r.dir)
-		if err == nil || !strings.Contains(errs, want) {
-			t.Errorf("%s: %s: %v, want a refusal with %q:\n%s%s", who.Name, command, err, want, out, errs)
+		ran := who.Run(input, "sh", "-c", `cd "$0"; warrenctl `+command, r.dir)
+		if ran.OK() || !strings.Contains(ran.Stderr, want) {
+			t.Errorf("%s: %s: %v, want a refusal with %q:\n%s%s", who.Name, command, ran.Err, want, ran.Out, ran.Stderr)
 		}
 	}
 	prints := func(who *harness.Node, input, command string) string {
 		t.Helper()
-		out, errs, err := who.Run(input, "sh", "-c", `cd "$0"; warrenctl `+command, r.dir)
-		if err != nil {
-			t.Fatalf("%s: %s: %v\n%s%s", who.Name, command, err, out, errs)
-		}
-		return out + errs
+		ran := who.Run(input, "sh", "-c", `cd "$0"; warrenctl `+command, r.dir).Must()
+		return ran.Text()
 	}
 
 	r.follow("Invite the teams", "Deploy")
@@ -81,7 +78,7 @@ func TestTeams(t *testing.T) {
 	prints(anna, "", "exec shop-mailer -- /hello -exit=0")
 	n.Ctl("user", "set-role", "ben", "operator", "--project", "blog,wiki")
 	r.write("wiki.yaml", "{name: wiki, services: {web: {image: 'wiki/web:1'}, db: {image: 'wiki/web:1'}}}")
-	must(t, r.shell(n, "warrenctl image tag "+hello+" wiki/web:1; warrenctl apply -f wiki.yaml --wait"))
+	harness.Must(t, r.shell(n, "warrenctl image tag "+hello+" wiki/web:1; warrenctl apply -f wiki.yaml --wait"))
 	prints(ben, "", "exec wiki-web -- /hello -connect db:8080 -exit=0")
 	if out := prints(ben, "", "apply -f wiki.yaml") + prints(n, "", "apply -f wiki.yaml"); strings.Contains(out, "configured") {
 		t.Errorf("the same file changes what an admin has deployed:\n%s", out)

@@ -18,6 +18,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
@@ -65,14 +66,14 @@ func TestWaves(t *testing.T) {
 	}
 	for _, shop := range shops {
 		shop.Await("the shop has backed itself up", func() bool {
-			out, _, _ := shop.Try("backup", "list", "offsite")
+			out := shop.Try("backup", "list", "offsite").Out
 			return regexp.MustCompile(`state +Restorable`).MatchString(out)
 		})
 	}
 	pilot, others, absent := shops[0], shops[1:4], shops[4]
 	c.awaitRow(pilot, first+".* Healthy +Yes ")
 	c.admitPipeline(role)
-	must(t, absent.Reboot())
+	absent.CutPower()
 	before := tills(others)
 
 	t.Log("a release that fails after a minute")
@@ -96,7 +97,7 @@ func TestWaves(t *testing.T) {
 
 	t.Log("a good release")
 	good := commit("hostname: good")
-	must(t, c.begin(pipeline)())
+	harness.Must(t, c.begin(pipeline)())
 	for _, shop := range shops[:4] {
 		c.awaitRow(shop, good+".* Yes ")
 		shop.Ctl("wait", "gitsource/shop", "--proven")
@@ -133,7 +134,7 @@ func TestOneImageAndADeadBox(t *testing.T) {
 		}
 	}
 	config, err := os.ReadFile(c.configFile(c.image))
-	must(t, err)
+	harness.Must(t, err)
 	for _, secret := range []string{"passphrase", "secret", string(c.bucket.Credentials["secretAccessKey"]), "shop"} {
 		if strings.Contains(string(config), secret) {
 			t.Errorf("the image has %q:\n%s", secret, config)
@@ -145,7 +146,8 @@ func TestOneImageAndADeadBox(t *testing.T) {
 
 	dead := shops[0]
 	c.laptop.Ctl("--context", dead.Name, "backup", "run", "offsite")
-	must(t, errors.Join(dead.Reboot(), dead.Cut()))
+	dead.CutPower()
+	harness.Must(t, dead.Cut())
 	c.awaitRow(dead, " Silent ")
 	spare := c.copyImage("spare")
 	c.plugIn(spare)
@@ -177,7 +179,7 @@ func (c *chain) release(manifests string) string {
 func sell(shop *harness.Node) (number int) {
 	shop.Await("the till sells", func() bool {
 		url := "http://" + net.JoinHostPort(shop.Address.Addr().String(), "8088") + "/rows"
-		out, _, _ := shop.Run("", "curl", "-sf", "-m", "5", "-X", "POST", url)
+		out := shop.Run("", "curl", "-sf", "-m", "5", "-X", "POST", url).Out
 		number, _ = strconv.Atoi(strings.TrimSpace(out))
 		return number > 0
 	})
@@ -219,11 +221,7 @@ func (c *chain) startRelay() {
 }
 
 func serveOn(n *harness.Node, address string, handler http.Handler) {
-	var l net.Listener
-	must(n.T, n.Do(func() (err error) {
-		l, err = net.Listen("tcp", address)
-		return err
-	}))
+	l := n.Listen(address)
 	n.T.Cleanup(func() { _ = l.Close() })
 	go func() { _ = http.Serve(l, handler) }()
 }
@@ -250,7 +248,7 @@ func (c *chain) code(heading string) string {
 func (c *chain) prepareImage() {
 	images := c.T.TempDir()
 	archive, err := os.ReadFile(artifacts.HelloTar)
-	must(c.T, errors.Join(err, os.WriteFile(filepath.Join(images, "hello.tar"), archive, 0o600)))
+	harness.Must(c.T, errors.Join(err, os.WriteFile(filepath.Join(images, "hello.tar"), archive, 0o600)))
 	c.image = c.add("image")
 	c.write("image.config", "images: "+images)
 	c.follow("Prepare the image")
@@ -262,9 +260,9 @@ func (c *chain) prepareImage() {
 // copyImage returns a box behind a router of its own, which is not plugged in yet.
 func (c *chain) copyImage(name string) *harness.Node {
 	router, err := c.Network.AddRouter("r"+name, testbed.Symmetric)
-	must(c.T, err)
+	harness.Must(c.T, err)
 	host, err := router.AddHost(name)
-	must(c.T, err)
+	harness.Must(c.T, err)
 	box := c.Adopt(host)
 	box.Env = c.image.Env // with its config.yaml
 	return box
@@ -272,7 +270,7 @@ func (c *chain) copyImage(name string) *harness.Node {
 
 func (c *chain) plugIn(box *harness.Node) {
 	git, err := url.Parse(c.repo.URL)
-	must(c.T, err)
+	harness.Must(c.T, err)
 	// Without TLS, a password goes only to loopback.
 	server := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: git.Scheme, Host: git.Host})
 	serveOn(box, git.Host, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -322,20 +320,19 @@ func (c *chain) open(waves ...string) (shops []*harness.Node) {
 
 func (c *chain) admitPipeline(role string) {
 	c.ci = c.T.TempDir()
-	must(c.T, c.begin("warrenctl site login "+c.laptop.Ctl("site", "invite", "ci", "--limited"))())
+	harness.Must(c.T, c.begin("warrenctl site login "+c.laptop.Ctl("site", "invite", "ci", "--limited"))())
 	c.laptop.Ctl("site", "grant", "ci", role, "wave=pilot")
 }
 
 // begin starts a script in the repository, as the pipeline's user.
 func (c *chain) begin(script string) (wait func() error) {
 	cmd := c.laptop.Program("sh", "-c", `cd "$0" || exit; export WARREN_CONFIG="$1/config.yaml"; `+script, c.repo.Work, c.ci)
-	var out strings.Builder
-	cmd.Stdout, cmd.Stderr = &out, &out
-	must(c.T, cmd.Start())
+	pipeline := harness.Begin(c.T, cmd)
+	pipeline.Limit = 5 * time.Minute
 	return func() error {
-		err := cmd.Wait()
-		c.T.Log(out.String())
-		return err
+		r := pipeline.Wait()
+		c.T.Log(r.Out)
+		return r.Err
 	}
 }
 

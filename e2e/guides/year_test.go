@@ -3,7 +3,6 @@
 package guides
 
 import (
-	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -41,7 +40,7 @@ func TestAYearOfTheChain(t *testing.T) {
 	y.rotateKeys(shops, shops[1])
 	y.prune()
 	lastNight := filepath.Join(t.TempDir(), "relay")
-	must(t, exec.CommandContext(t.Context(), "cp", "-a", y.laptop.DataDir, lastNight).Run())
+	harness.Must(t, exec.CommandContext(t.Context(), "cp", "-a", y.laptop.DataDir, lastNight).Run())
 	y.moveShop(shops[2], "shop4")
 	y.restoreRelay(lastNight, "shop3", "shop4")
 	y.sellAt(shops...)
@@ -65,31 +64,31 @@ func (y *year) sellAt(boxes ...*harness.Node) {
 // edit replaces pairs of texts in a file at head office.
 func (y *year) edit(file string, pairs ...string) {
 	text, err := os.ReadFile(filepath.Join(y.dir, file))
-	must(y.T, err)
+	harness.Must(y.T, err)
 	y.write(file, strings.TrimSpace(strings.NewReplacer(pairs...).Replace(string(text))))
 }
 
 func (y *year) rotateKeys(shops []*harness.Node, absent *harness.Node) {
 	y.T.Log("the git token and all bucket keys are rotated while a shop is off")
-	must(y.T, absent.Reboot())
+	absent.CutPower()
 	y.awaitRow(absent, " Silent ")
 	y.gitTokens.Store("newer", true)
 	y.edit("site.yaml", "password: secret", "password: newer")
 	for key, value := range y.bucket.Credentials {
 		y.edit("shops.csv", string(value), string(y.nextKey.Credentials[key]))
 	}
-	_, errs, err := y.laptop.Try("site", "each", shops[0].Name, "--", "apply", "-f", y.dir+"/site.yaml")
-	if err == nil || !strings.Contains(errs, "unfilled variable") {
-		y.T.Fatalf("apply without the list: %v, want a refusal\n%s", err, errs)
+	r := y.laptop.Try("site", "each", shops[0].Name, "--", "apply", "-f", y.dir+"/site.yaml")
+	if r.OK() || !strings.Contains(r.Stderr, "unfilled variable") {
+		y.T.Fatalf("apply without the list: %v, want a refusal\n%s", r.Err, r.Stderr)
 	}
 	rotate := y.code("Rotate tokens and keys")
-	out, errs, err := y.laptop.Run("", "sh", "-ec", `cd "$0"; `+rotate, y.dir)
-	if err == nil || !strings.Contains(errs, "not connected: "+absent.Name) {
-		y.T.Fatalf("the rotation: %v, want it to name the absent shop\n%s%s", err, out, errs)
+	r = y.laptop.Run("", "sh", "-ec", `cd "$0"; `+rotate, y.dir)
+	if r.OK() || !strings.Contains(r.Stderr, "not connected: "+absent.Name) {
+		y.T.Fatalf("the rotation: %v, want it to name the absent shop\n%s%s", r.Err, r.Out, r.Stderr)
 	}
 	y.plugIn(absent)
 	y.awaitRow(absent, " Connected ")
-	must(y.T, y.shell(y.laptop, rotate))
+	harness.Must(y.T, y.shell(y.laptop, rotate))
 
 	y.gitTokens.Delete("secret")
 	y.revokeKey()
@@ -110,9 +109,9 @@ func (y *year) prune() {
 	const keepOne = " --keep-within 0s --keep-days 0 --keep-weeks 0"
 	run := func(command, want string) {
 		y.T.Helper()
-		out, errs, err := y.laptop.Run("", "sh", "-ec", `cd "$0"; `+command, y.dir)
-		if err != nil || !regexp.MustCompile(want).MatchString(errs) {
-			y.T.Fatalf("%s: %v, want %q\n%s%s", command, err, want, out, errs)
+		r := y.laptop.Run("", "sh", "-ec", `cd "$0"; `+command, y.dir)
+		if !r.OK() || !regexp.MustCompile(want).MatchString(r.Stderr) {
+			y.T.Fatalf("%s: %v, want %q\n%s%s", command, r.Err, want, r.Out, r.Stderr)
 		}
 	}
 	preview := strings.Replace(command, "--yes", "--dry-run", 1)
@@ -139,7 +138,7 @@ func (y *year) moveShop(box *harness.Node, next string) {
 	y.rows[box] = 0
 
 	list, err := os.ReadFile(y.dir + "/shops.csv")
-	must(y.T, err)
+	harness.Must(y.T, err)
 	line := regexp.MustCompile(`(?m)^.*,` + box.Name + `,.*$`).FindString(string(list))
 	y.sections["Approve the boxes"] = y.approve
 	y.follow("Approve the boxes")
@@ -160,7 +159,7 @@ func (y *year) checkBackup(site string, want int) {
 	y.write("passphrase", "a long passphrase of your own")
 	y.laptop.Ctl("backup", "extract", url, "volume/sales", "--to", y.dir+"/sales", "--passphrase-file", y.dir+"/passphrase")
 	rows, err := os.ReadFile(y.dir + "/sales/rows")
-	must(y.T, err)
+	harness.Must(y.T, err)
 	if got := strings.Count(string(rows), "\n"); got != want {
 		y.T.Errorf("the last backup of %s has %d rows, want %d", site, got, want)
 	}
@@ -169,14 +168,14 @@ func (y *year) checkBackup(site string, want int) {
 func (y *year) restoreRelay(from, closed, opened string) {
 	y.T.Log("the relay is restored from an old copy")
 	y.laptop.KillWarren()
-	must(y.T, os.RemoveAll(y.laptop.DataDir))
-	must(y.T, exec.CommandContext(y.T.Context(), "cp", "-a", from, y.laptop.DataDir).Run())
+	harness.Must(y.T, os.RemoveAll(y.laptop.DataDir))
+	harness.Must(y.T, exec.CommandContext(y.T.Context(), "cp", "-a", from, y.laptop.DataDir).Run())
 	y.startRelay()
 	var warnings string
 	y.Await("the stranded shop is listed", func() bool {
-		var out string
-		out, warnings, _ = y.laptop.Try("site", "ls")
-		return strings.Contains(out, opened+"@")
+		r := y.laptop.Try("site", "ls")
+		warnings = r.Stderr
+		return strings.Contains(r.Out, opened+"@")
 	})
 	if !strings.Contains(warnings, closed) {
 		y.T.Errorf("nothing says that the copy has brought %s back:\n%s", closed, warnings)
@@ -193,18 +192,19 @@ func (y *year) restoreRelay(from, closed, opened string) {
 func (y *year) loseInReboot(box *harness.Node) *harness.Node {
 	y.T.Log("a shop does not come back from its reboot")
 	sign := filepath.Join(y.T.TempDir(), "rebooted")
-	must(y.T, box.Reboot())
+	box.CutPower()
 	box.Env = append(slices.Clone(box.Env), "WARREN_REBOOT_COMMAND=/usr/bin/touch "+sign)
 	y.plugIn(box)
 	y.sellAt(box, box, box)
 	y.awaitRow(box, " Connected ")
 	y.laptop.Ctl("--context", box.Name, "cluster", "set", "reboot-window=00:00-24:00")
-	must(y.T, os.WriteFile(box.RebootRequired(), nil, 0o600))
+	harness.Must(y.T, os.WriteFile(box.RebootRequired(), nil, 0o600))
 	box.Await("the box reboots", func() bool {
 		_, err := os.Stat(sign)
 		return err == nil
 	})
-	must(y.T, errors.Join(box.Reboot(), box.Cut()))
+	box.CutPower()
+	harness.Must(y.T, box.Cut())
 	y.awaitRow(box, " Silent ")
 
 	spare := y.copyImage("spare")

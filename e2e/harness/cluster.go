@@ -1,91 +1,110 @@
 //go:build e2e
 
-// Package harness runs warren on hosts of the testbed, and warrenctl beside it, for the end-to-end tests.
-//
-//	c := harness.New(t)
-//	m, w := c.Add("m"), c.Add("w") // two hosts; the nodes get the same names
-//	m.StartManager()
-//	m.AwaitNodes(v1.NodeReady, "m")
-//	w.Join(m)
-//	m.Ctl("get", "nodes")
-//
-// When the test ends the processes are killed, and the test fails if a node has crashed.
 package harness
 
 import (
-	"encoding/json"
-	"net/http"
+	"fmt"
 	"path/filepath"
+	"strings"
 	"testing"
-	"time"
 
 	"warren.io/warren/e2e/testbed"
 )
 
-// Timeout is how long anything that must happen may take, on a busy machine.
-const Timeout = 90 * time.Second
-
 // Cluster is a network with nodes.
 type Cluster struct {
-	T       *testing.T
+	Waiter
 	Network *testbed.Network
-	Nodes   []*Node
+	Nodes   []*Node // in the order in which they were added
+	BinDir  string  // the BinDir of nodes that are added from now on
+
+	built string // has the warren and warrenctl under test
 }
 
 // New returns a cluster without nodes.
 func New(t *testing.T) *Cluster {
 	t.Helper()
-	return &Cluster{T: t, Network: testbed.New(t)}
+	c := &Cluster{built: install(t), Network: testbed.New(t)}
+	c.Waiter = Waiter{T: t, State: c.state}
+	return c
 }
 
-// Add makes a host. Its warren is not started.
+// Add makes a host for a node. Its warren is not started.
 func (c *Cluster) Add(name string) *Node {
 	c.T.Helper()
-	h, err := c.Network.AddHost(name)
-	if err != nil {
-		c.T.Fatal(err)
-	}
-	return c.Adopt(h)
+	n := c.AddOutsider(name)
+	c.Nodes = append(c.Nodes, n)
+	return n
 }
 
-// Adopt makes a node of a host that exists, such as one behind a router.
+// AddOutsider makes a host that is not among the Nodes, such as that of a customer or a registry.
+func (c *Cluster) AddOutsider(name string) *Node {
+	c.T.Helper()
+	h, err := c.Network.AddHost(name)
+	Must(c.T, err)
+	return c.newNode(h)
+}
+
+// Adopt is Add for a host that exists, such as one behind a router.
 func (c *Cluster) Adopt(h *testbed.Host) *Node {
-	n := &Node{Host: h, T: c.T, LogFile: filepath.Join(c.T.TempDir(), h.Name+".log"), cluster: c}
+	n := c.newNode(h)
 	c.Nodes = append(c.Nodes, n)
+	return n
+}
+
+func (c *Cluster) newNode(h *testbed.Host) *Node {
+	log := filepath.Join(c.T.TempDir(), h.Name+".log")
+	n := &Node{Host: h, Waiter: c.Waiter, Cluster: c, BinDir: c.BinDir, LogFile: log}
 	c.T.Cleanup(n.checkLog)
 	return n
 }
 
-// Await waits until ok returns true, and fails the test with the state of the cluster if that takes longer than Timeout.
-func (c *Cluster) Await(what string, ok func() bool) {
+// Start adds a manager and workers, and waits until all are ready and have the demo image.
+func (c *Cluster) Start(manager string, workers ...string) []*Node {
 	c.T.Helper()
-	// The longer it takes, the less often it asks: most checks start a process, and other tests share the machine.
-	for began := time.Now(); !ok(); time.Sleep(min(25*time.Millisecond+time.Since(began)/10, 250*time.Millisecond)) {
-		if time.Since(began) > Timeout {
-			var state, ready string
-			if len(c.Nodes) > 0 {
-				_, ready = c.Nodes[0].Get("/readyz")
-				for _, kinds := range []string{"all", "events"} {
-					out, errs, _ := c.Nodes[0].Try("get", kinds, "-o", "wide")
-					state += out + errs
-				}
-			}
-			c.T.Fatalf("not within %s: %s\n%s\n%s", Timeout, what, ready, state)
-		}
+	all := []*Node{c.Add(manager)}
+	for _, name := range workers {
+		all = append(all, c.Add(name))
 	}
+	all[0].StartCluster(all[1:]...)
+	for _, n := range all {
+		n.ImportImage(all[0])
+	}
+	return all
 }
 
-// Items returns the resources of a kind as a node lists them, or nil if it cannot. It uses the JSON route, since tests call it in loops
-// and a start of warrenctl costs far more.
-func Items[T any](n interface {
-	Get(path string) (code int, body string)
-}, kind string) []T {
-	var list struct {
-		Items []T `json:"items"`
+// Named returns the one of the Nodes that has a name.
+func (c *Cluster) Named(name string) *Node {
+	c.T.Helper()
+	n := c.find(name)
+	if n == nil {
+		c.T.Fatalf("there is no node %q", name)
 	}
-	code, body := n.Get("/v1/" + kind)
-	if code != http.StatusOK || json.Unmarshal([]byte(body), &list) != nil {
-		return nil
+	return n
+}
+
+func (c *Cluster) find(name string) *Node {
+	for _, n := range c.Nodes {
+		if n.Name == name {
+			return n
+		}
 	}
-	return list.Items
+	return nil
+}
+
+// state describes the health of each node that answers, and the objects as the first of them has them.
+func (c *Cluster) state() string {
+	var health strings.Builder
+	objects := ""
+	for _, n := range c.Nodes {
+		ready := n.Get("/readyz")
+		if ready.Err != nil {
+			continue
+		}
+		fmt.Fprintf(&health, "/readyz of %s:\n%s", n.Name, ready.Body)
+		if objects == "" {
+			objects = n.Try("get", "all", "-o", "wide").Text() + n.Try("get", "events", "-o", "wide").Text()
+		}
+	}
+	return health.String() + objects
 }

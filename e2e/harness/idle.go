@@ -18,7 +18,7 @@ func (n *Node) AwaitIdle() {
 	var last []string
 	var since time.Time
 	n.Await("its controllers are idle", func() bool {
-		_, metrics := n.Get("/metrics")
+		metrics := n.Get("/metrics").Body
 		counts := reconcileCounts.FindAllString(metrics, -1)
 		// A guarded program runs this one to see whether the agent hangs.
 		counts = slices.DeleteFunc(counts, func(line string) bool { return strings.Contains(line, "agent/upgrade") })

@@ -3,20 +3,14 @@
 package harness
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"io"
-	"io/fs"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
-	"testing"
-	"time"
+	"syscall"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
@@ -26,59 +20,41 @@ import (
 // Node is a host with its warren, which comes and goes.
 type Node struct {
 	*testbed.Host
-	T       *testing.T
-	BinDir  string     // of the node's own warren and warrenctl; empty: the artifacts
-	Flags   []string   // for every join
-	Env     []string   // for all programs on the node, beside this process's
-	LogFile string     // of warren
-	Cmd     *exec.Cmd  // warren, as Start last started it
-	Exited  chan error // gets the result of Cmd
-	cluster *Cluster
+	Waiter
+	Cluster *Cluster
+	BinDir  string    // of the node's own warren and warrenctl; empty: those under test
+	Flags   []string  // for StartCluster, Join, JoinAs and StartAgain
+	Env     []string  // for all programs on the node, beside this process's
+	LogFile string    // of warren
+	Cmd     *exec.Cmd // warren, as it was last started
+
+	warren *Process
 }
 
 // APIAddress returns the HOST:PORT at which a manager listens.
 func (n *Node) APIAddress() string { return n.Address.Addr().String() + ":7070" }
 
-// Binary returns the path of the node's warren or warrenctl.
-func (n *Node) Binary(name string) string {
-	if n.BinDir != "" {
-		return filepath.Join(n.BinDir, name)
-	}
-	return filepath.Join(filepath.Dir(artifacts.Warren), name)
-}
-
-// Program returns a program that runs on the host with the node's environment, for ten minutes at most.
-func (n *Node) Program(program string, args ...string) *exec.Cmd {
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
-	n.T.Cleanup(cancel)
-	return n.command(ctx, program, args...)
-}
-
-func (n *Node) command(ctx context.Context, program string, args ...string) *exec.Cmd {
-	cmd := n.Command(ctx, program, args...)
-	cmd.Env = append(cmd.Env, n.Env...)
-	return cmd
-}
-
-// Warren returns a command of warren that ends, such as stop or reset.
-func (n *Node) Warren(args ...string) *exec.Cmd { return n.Program(n.Binary("warren"), args...) }
-
-// Start runs a long-running command of warren, such as run or join, in the background.
+// Start runs a long-running command of warren, such as run or relay, in the background.
 func (n *Node) Start(args ...string) {
 	n.T.Helper()
-	out, err := os.OpenFile(n.LogFile, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		n.T.Fatal(err)
-	}
-	defer out.Close()
+	log, err := os.OpenFile(n.LogFile, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	Must(n.T, err)
+	defer log.Close()
 	cmd := n.command(context.Background(), n.Binary("warren"), args...)
-	cmd.Stdout, cmd.Stderr = out, out
-	if err := cmd.Start(); err != nil {
-		n.T.Fatal(err)
-	}
-	exited := make(chan error, 1)
-	go func() { exited <- cmd.Wait(); close(exited) }()
-	n.Cmd, n.Exited = cmd, exited
+	cmd.Stdout, cmd.Stderr = log, log
+	n.StartCommand(cmd)
+}
+
+// StartCommand is Start for a command that the test has prepared.
+func (n *Node) StartCommand(cmd *exec.Cmd) {
+	n.T.Helper()
+	n.Cmd, n.warren = cmd, start(n.Waiter, cmd) // the testbed ends it, after it has thawed the disk
+}
+
+// StartAlone starts a node n1 that others cannot join.
+func (n *Node) StartAlone(flags ...string) {
+	n.T.Helper()
+	n.Start(append([]string{"run", "--data-dir", n.DataDir, "--run-dir", n.RunDir, "--node-name", "n1"}, flags...)...)
 }
 
 // StartManager starts the first node of a cluster.
@@ -87,134 +63,93 @@ func (n *Node) StartManager(flags ...string) {
 	n.Start(append([]string{"run", "--node-name", n.Name, "--listen", n.APIAddress()}, flags...)...)
 }
 
-// server is a manager that others join: a Node, or a type of a test package that embeds it.
-type server interface {
-	APIAddress() string
-	Ctl(args ...string) string
+// StartCluster starts the node as the manager of some workers, and waits until all are ready.
+func (n *Node) StartCluster(workers ...*Node) {
+	n.T.Helper()
+	n.StartManager(n.Flags...)
+	n.AwaitNodes(v1.NodeReady, n.Name)
+	for _, w := range workers {
+		w.Join(n)
+	}
+	n.AwaitNodes(v1.NodeReady, names(workers)...)
 }
 
 // Join starts the node as a worker of a manager.
-func (n *Node) Join(m server) {
+func (n *Node) Join(m *Node, flags ...string) {
 	n.T.Helper()
-	token := strings.TrimSpace(m.Ctl("token", "create", "--role", "worker"))
-	n.Start(append([]string{"join", m.APIAddress(), "--token", token, "--node-name", n.Name}, n.Flags...)...)
+	n.JoinAs("worker", m, flags...)
 }
 
-// KillWarren kills warren alone and waits for its end.
-func (n *Node) KillWarren() {
+// JoinAs starts the node in a role. All but a worker listen at all their addresses, unless a flag names one.
+func (n *Node) JoinAs(role string, m *Node, flags ...string) {
 	n.T.Helper()
-	if err := n.Cmd.Process.Kill(); err != nil && !errors.Is(err, os.ErrProcessDone) {
-		n.T.Fatal(err)
+	token := strings.TrimSpace(m.Ctl("token", "create", "--role", role))
+	args := slices.Concat([]string{"join", m.APIAddress(), "--token", token, "--node-name", n.Name}, flags, n.Flags)
+	if role != "worker" && !slices.Contains(args, "--listen") {
+		args = append(args, "--listen", "0.0.0.0:7070")
 	}
-	<-n.Exited //nolint:errcheck // it was killed
+	n.Start(args...)
 }
 
-// Run runs a program on the host to its end, for at most twice Timeout, and returns what it printed.
-func (n *Node) Run(stdin, program string, args ...string) (out, errs string, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*Timeout)
-	defer cancel()
-	cmd := n.command(ctx, program, args...)
-	var o, e bytes.Buffer
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(stdin), &o, &e
-	err = cmd.Run()
-	return o.String(), e.String(), err
-}
-
-// Try runs warrenctl, which may fail.
-func (n *Node) Try(args ...string) (out, errs string, err error) {
-	return n.Run("", n.Binary("warrenctl"), args...)
-}
-
-// Ctl runs warrenctl, which must succeed, and returns its standard output.
-func (n *Node) Ctl(args ...string) string {
+// StartAgain starts a node that has run before.
+func (n *Node) StartAgain() {
 	n.T.Helper()
-	out, errs, err := n.Try(args...)
-	if err != nil {
-		n.T.Fatalf("%s: warrenctl %q: %v\n%s%s", n.Name, args, err, out, errs)
-	}
-	return out
+	n.Start(append([]string{"run"}, n.Flags...)...)
 }
 
-// Apply applies a manifest.
-func (n *Node) Apply(yaml string, flags ...string) {
+// AwaitReady waits until the node passes its own checks and is in the store.
+func (n *Node) AwaitReady() {
 	n.T.Helper()
-	if out, errs, err := n.Run(yaml, n.Binary("warrenctl"), append([]string{"apply", "-f", "-"}, flags...)...); err != nil {
-		n.T.Fatalf("%s: apply %q: %v\n%s%s", n.Name, flags, err, out, errs)
-	}
+	n.Await(n.Name+" is ready", func() bool {
+		return n.Get("/readyz").Code == http.StatusOK && len(Items[v1.Node](n, "nodes")) > 0
+	})
 }
 
 // ImportImage brings the demo image to the node, through a manager.
-func (n *Node) ImportImage(m interface {
-	Try(args ...string) (out, errs string, err error)
-}) {
+func (n *Node) ImportImage(m *Node) {
 	n.T.Helper()
-	n.Await("the image is on "+n.Name, func() bool {
-		_, _, err := m.Try("image", "import", artifacts.HelloTar, "--node", n.Name)
-		return err == nil
-	})
+	m.AwaitCtl("image", "import", artifacts.HelloTar, "--node", n.Name)
 }
 
-// Get requests a path from the API on the node's socket. A code of 0 means that nobody answered.
-func (n *Node) Get(path string) (code int, body string) {
-	r, err := n.HTTP().Get("http://warren" + path)
-	if err != nil {
-		return 0, err.Error()
-	}
-	defer r.Body.Close()
-	data, err := io.ReadAll(r.Body)
-	if err != nil {
-		return 0, err.Error()
-	}
-	return r.StatusCode, string(data)
-}
-
-// HTTP returns a client whose connections all go to the node's socket.
-func (n *Node) HTTP() *http.Client {
-	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "unix", filepath.Join(n.RunDir, "warren.sock"))
-	}
-	return &http.Client{Timeout: 30 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, DialContext: dial}}
-}
-
-// Await waits until ok returns true.
-func (n *Node) Await(what string, ok func() bool) {
+// Terminate ends warren as systemd does, which must succeed. Tasks go on.
+func (n *Node) Terminate() {
 	n.T.Helper()
-	n.cluster.Await(what, ok)
+	Must(n.T, n.Cmd.Process.Signal(syscall.SIGTERM))
+	if err := n.AwaitExit(); err != nil {
+		n.T.Errorf("warren on %s has ended with %v", n.Name, err)
+	}
 }
 
-// AwaitNodes waits until the node reports these nodes in a state.
-func (n *Node) AwaitNodes(state v1.NodeState, names ...string) {
+// KillWarren kills warren alone, and waits for its end.
+func (n *Node) KillWarren() {
 	n.T.Helper()
-	n.Await(strings.Join(names, ", ")+": "+string(state), func() bool {
-		found := 0
-		for _, x := range Items[v1.Node](n, "nodes") {
-			if slices.Contains(names, x.Metadata.Name) && x.Status.State == state {
-				found++
-			}
-		}
-		return found == len(names)
-	})
+	if err := n.Cmd.Process.Kill(); !errors.Is(err, os.ErrProcessDone) {
+		Must(n.T, err)
+	}
+	n.warren.Wait()
 }
 
-// Log returns what warren has logged so far.
-func (n *Node) Log() string {
-	data, err := os.ReadFile(n.LogFile)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		n.T.Error(err)
+// CutPower ends all that runs on the host, and leaves it as after a boot. Warren is not started.
+func (n *Node) CutPower() {
+	n.T.Helper()
+	Must(n.T, n.Reboot())
+	if n.warren != nil {
+		n.warren.Wait()
 	}
-	return string(data)
 }
 
-// checkLog fails the test if warren crashed, and shows the end of the log of a failed test.
-func (n *Node) checkLog() {
-	log := strings.ReplaceAll(n.Log(), "panic: this test release crashes", "a test release crashes on purpose")
-	for _, word := range []string{"panic: ", "DATA RACE", "goroutine 1 ["} {
-		if i := strings.Index(log, word); i >= 0 {
-			n.T.Errorf("%s in the log of %s: %s", word, n.Name, log[i:min(i+3000, len(log))])
-		}
+// HasExited reports whether warren has ended since it was last started.
+func (n *Node) HasExited() bool { return n.warren.HasEnded() }
+
+// AwaitExit waits for the end of warren, and returns its failure, if any.
+func (n *Node) AwaitExit() error {
+	n.T.Helper()
+	return n.warren.Wait().Err
+}
+
+func names(nodes []*Node) (all []string) {
+	for _, n := range nodes {
+		all = append(all, n.Name)
 	}
-	if n.T.Failed() {
-		lines := strings.Split(log, "\n")
-		n.T.Logf("end of the log of %s:\n%s", n.Name, strings.Join(lines[max(0, len(lines)-40):], "\n"))
-	}
+	return all
 }

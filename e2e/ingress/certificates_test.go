@@ -25,11 +25,8 @@ import (
 	"warren.io/warren/runtime/issuers/pebbletest"
 )
 
-// machine adds the steps of these tests to a node.
-type machine struct{ *harness.Node }
-
 // servedSerial requests a host from a node over a new connection, as a client that trusts root. It returns the serial of the certificate.
-func (m *machine) servedSerial(at *machine, host string, root []byte) (serial string, code int, err error) {
+func servedSerial(m, at *harness.Node, host string, root []byte) (serial string, code int, err error) {
 	config := &tls.Config{RootCAs: x509.NewCertPool()}
 	config.RootCAs.AppendCertsFromPEM(root)
 	dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
@@ -44,7 +41,7 @@ func (m *machine) servedSerial(at *machine, host string, root []byte) (serial st
 	return answer.TLS.PeerCertificates[0].SerialNumber.Text(16), answer.StatusCode, nil
 }
 
-func (m *machine) certificateOf(host string) *v1.CertificateStatus {
+func certificateOf(m *harness.Node, host string) *v1.CertificateStatus {
 	for _, c := range harness.Items[v1.Certificate](m, "certificates") {
 		if c.Spec.Host == host {
 			return &c.Status
@@ -54,17 +51,17 @@ func (m *machine) certificateOf(host string) *v1.CertificateStatus {
 }
 
 // awaitServed waits until a node serves the certificate that the manager has for a host, and returns its serial.
-func (m *machine) awaitServed(at *machine, host string, root []byte) (serial string) {
+func awaitServed(m, at *harness.Node, host string, root []byte) (serial string) {
 	m.T.Helper()
 	m.Await(at.Name+" serves the certificate of "+host, func() bool {
-		serial, _, _ = m.servedSerial(at, strings.Replace(host, "*", "any", 1), root)
-		return serial != "" && serial == m.certificateOf(host).Issued.Serial
+		serial, _, _ = servedSerial(m, at, strings.Replace(host, "*", "any", 1), root)
+		return serial != "" && serial == certificateOf(m, host).Issued.Serial
 	})
 	return serial
 }
 
 // checkKeysAreSealed looks for private keys in PEM, plain or in base64, wherever those of certificates must not be.
-func (m *machine) checkKeysAreSealed() {
+func checkKeysAreSealed(m *harness.Node) {
 	m.T.Helper()
 	const head = "-----BEGIN PRIVATE KEY-----\n"
 	check := func(where string, data []byte) {
@@ -73,7 +70,7 @@ func (m *machine) checkKeysAreSealed() {
 		}
 	}
 	check("the log", []byte(m.Log()))
-	shown, _, _ := m.Try("get", "certificates,issuers", "-o", "json")
+	shown := m.Try("get", "certificates,issuers", "-o", "json").Out
 	if check("the API", []byte(shown)); strings.Contains(shown, `"sealed"`) {
 		m.T.Errorf("%s: the API shows sealed keys", m.Name)
 	}
@@ -90,7 +87,7 @@ func (m *machine) checkKeysAreSealed() {
 }
 
 // loadHTTPS has wrk keep connections to a host at a node, and makes new ones beside it. The function that it returns ends both.
-func (m *machine) loadHTTPS(at *machine, host string, root []byte) (stop func()) {
+func loadHTTPS(m, at *harness.Node, host string, root []byte) (stop func()) {
 	t, dir := m.T, m.T.TempDir()
 	script, started := filepath.Join(dir, "script.lua"), filepath.Join(dir, "started")
 	resolve := fmt.Sprintf("function wrk.resolve(host, service) wrk.addrs = wrk.lookup(%q, service) end\n", at.Address.Addr())
@@ -109,7 +106,7 @@ func (m *machine) loadHTTPS(at *machine, host string, root []byte) (stop func())
 	t.Cleanup(fresh.Wait)
 	fresh.Go(func() {
 		for tick := time.Tick(20 * time.Millisecond); ctx.Err() == nil; <-tick {
-			if _, code, err := m.servedSerial(at, host, root); code != http.StatusOK {
+			if _, code, err := servedSerial(m, at, host, root); code != http.StatusOK {
 				t.Errorf("a new connection: %d, %v", code, err)
 				return
 			}
@@ -145,50 +142,50 @@ spec:
 func TestACME(t *testing.T) {
 	t.Parallel()
 	c := newSite(t, "m", "v", "w")
-	m, w, outside := &machine{c.manager}, &machine{c.nodes[2]}, &machine{c.client}
+	m, w, outside := c.manager, c.Nodes[2], c.client
 	binding := base64.RawURLEncoding.EncodeToString([]byte(strings.Repeat("k", 32)))
 	ca := pebbletest.Start(t, pebbletest.Config{Machine: outside, Address: outside.Address.Addr(), HTTPPort: 80,
 		Hosts: map[string]netip.Addr{"shop.test": w.Address.Addr()}, Bindings: map[string]string{"shop": binding}})
 	manifest := fmt.Sprintf(acmeManifest, ca.CA, binding, ca.Directory) + web(1, "")
-	c.check(1, "warrenctl cluster set acme-directory="+ca.Directory, manifest, "apply", "-f", "-")
+	c.manager.Feed(manifest, "apply", "-f", "-").Want(1, "warrenctl cluster set acme-directory="+ca.Directory)
 	id := harness.Items[v1.Cluster](m, "clusters")[0].Spec.ID
 	m.Apply(object("Cluster", v1.ClusterName, fmt.Sprintf("{id: %s, acmeDirectories: [%q]}", id, ca.Directory)))
 	m.Apply(manifest)
-	serial := m.awaitServed(w, "shop.test", ca.Root)
+	serial := awaitServed(m, w, "shop.test", ca.Root)
 	c.Await("why names the failed validation", func() bool { return strings.Contains(m.Ctl("why", "ingress/shop"), "could not validate") })
 	c.awaitVersion(1)
 	c.Await("the service answers", func() bool {
-		_, code, _ := outside.servedSerial(w, "shop.test", ca.Root)
+		_, code, _ := servedSerial(outside, w, "shop.test", ca.Root)
 		return code == http.StatusOK
 	})
 
-	stop := outside.loadHTTPS(w, "shop.test", ca.Root)
+	stop := loadHTTPS(outside, w, "shop.test", ca.Root)
 	for range 2 {
 		m.Ctl("certificate", "renew", "shop.test")
 		was := serial
-		if serial = m.awaitServed(w, "shop.test", ca.Root); serial == was {
+		if serial = awaitServed(m, w, "shop.test", ca.Root); serial == was {
 			t.Fatal("the certificate is the same after a renewal")
 		}
 	}
-	_, _, _ = m.Try("certificate", "renew", "shop.test", "--timeout", "300ms") // the request stays
+	m.Try("certificate", "renew", "shop.test", "--timeout", "300ms") // the request stays
 	c.Await("the order is recorded", func() bool {
-		st := m.certificateOf("shop.test")
+		st := certificateOf(m, "shop.test")
 		return st.Order != "" || st.Issued.Serial != serial
 	})
 	m.KillWarren()
 	m.StartManager()
-	c.Await("the order is complete", func() bool { return m.certificateOf("shop.test").State() == "Valid" })
-	serial = m.awaitServed(w, "shop.test", ca.Root)
+	c.Await("the order is complete", func() bool { return certificateOf(m, "shop.test").State() == "Valid" })
+	serial = awaitServed(m, w, "shop.test", ca.Root)
 	stop()
 
 	m.Ctl("delete", "ingress/shop")
-	c.Await("the certificate is unused", func() bool { return m.certificateOf("shop.test").State() == "Unused" })
+	c.Await("the certificate is unused", func() bool { return certificateOf(m, "shop.test").State() == "Unused" })
 	m.Apply(manifest)
-	if again := m.awaitServed(w, "shop.test", ca.Root); again != serial || ca.Count(pebbletest.NewCertificate) != 4 || ca.Count(pebbletest.NewAccount) != 1 {
+	if again := awaitServed(m, w, "shop.test", ca.Root); again != serial || ca.Count(pebbletest.NewCertificate) != 4 || ca.Count(pebbletest.NewAccount) != 1 {
 		t.Errorf("serial %s after %s, %d certificates, %d accounts", again, serial, ca.Count(pebbletest.NewCertificate), ca.Count(pebbletest.NewAccount))
 	}
-	m.checkKeysAreSealed()
-	w.checkKeysAreSealed()
+	checkKeysAreSealed(m)
+	checkKeysAreSealed(w)
 }
 
 const internalManifest = `apiVersion: warren.io/v1
@@ -203,27 +200,27 @@ spec:
 func TestInternalIssuer(t *testing.T) {
 	t.Parallel()
 	c := harness.New(t)
-	m, x := &machine{c.Add("m")}, &machine{c.Add("x")}
+	m, x := c.Add("m"), c.Add("x")
 	m.Start("run", "--node-name", "m")
 	m.AwaitNodes(v1.NodeReady, "m")
 	address := m.Address.Addr().String()
 	m.Apply(fmt.Sprintf(internalManifest, address))
-	c.Await("there is a certificate", func() bool { return m.certificateOf(address).Issued.Serial != "" })
+	c.Await("there is a certificate", func() bool { return certificateOf(m, address).Issued.Serial != "" })
 	root := []byte(m.Ctl("certificate", "authority"))
-	m.awaitServed(m, address, root)
-	m.awaitServed(m, "*.shop.lan", root)
+	awaitServed(m, m, address, root)
+	awaitServed(m, m, "*.shop.lan", root)
 	expiry := fmt.Sprintf(`warren_ingress_certificate_expiry_timestamp_seconds{host=%q,ingress="tills"} %g`, address,
-		float64(m.certificateOf(address).Issued.NotAfter.Unix()))
-	if _, metrics := m.Get("/metrics"); !strings.Contains(metrics, expiry) || !strings.Contains(metrics, "warren_ingress_certificate_failing{") {
+		float64(certificateOf(m, address).Issued.NotAfter.Unix()))
+	if metrics := m.Get("/metrics").Body; !strings.Contains(metrics, expiry) || !strings.Contains(metrics, "warren_ingress_certificate_failing{") {
 		t.Errorf("the metrics lack %s, or whether it fails", expiry)
 	}
 	m.Ctl("cluster", "rotate-key")
 	m.KillWarren()
 	m.Start("run")
-	c.Await("the node is back", func() bool { return m.certificateOf(address).Issued.Serial != "" })
+	c.Await("the node is back", func() bool { return certificateOf(m, address).Issued.Serial != "" })
 	m.Ctl("certificate", "renew", "*.shop.lan")
-	serial := m.awaitServed(m, "*.shop.lan", root)
-	m.checkKeysAreSealed()
+	serial := awaitServed(m, m, "*.shop.lan", root)
+	checkKeysAreSealed(m)
 
 	dir := t.TempDir()
 	file, phrase := filepath.Join(dir, "backup"), filepath.Join(dir, "passphrase")
@@ -232,21 +229,19 @@ func TestInternalIssuer(t *testing.T) {
 	}
 	m.Ctl("backup", "create", "-o", file, "--passphrase-file", phrase)
 	m.KillWarren()
-	if out, _ := x.Warren("recover", "--from", file, "--passphrase-file", phrase).CombinedOutput(); !strings.Contains(string(out), "may still run") {
+	if out := x.Warren("recover", "--from", file, "--passphrase-file", phrase).Text(); !strings.Contains(out, "may still run") {
 		t.Fatalf("recover beside a machine that is on: %s", out)
 	}
 	if err := m.Cut(); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := x.Warren("recover", "--from", file, "--passphrase-file", phrase).CombinedOutput(); err != nil {
-		t.Fatalf("recover: %v %s", err, out)
-	}
+	x.Warren("recover", "--from", file, "--passphrase-file", phrase).Must()
 	x.Start("run")
-	if restored := x.awaitServed(x, "*.shop.lan", root); restored != serial {
+	if restored := awaitServed(x, x, "*.shop.lan", root); restored != serial {
 		t.Errorf("serial %s after the restore, %s before", restored, serial)
 	}
 	x.Ctl("certificate", "renew", "*.shop.lan")
-	if x.awaitServed(x, "*.shop.lan", root) == serial {
+	if awaitServed(x, x, "*.shop.lan", root) == serial {
 		t.Error("the restored authority signs nothing")
 	}
 }

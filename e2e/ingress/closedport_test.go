@@ -26,15 +26,15 @@ func TestClosedPort(t *testing.T) {
 	m.Apply(unchecked(80), "--wait")
 	m.Apply(route)
 	s.Await("the port is reported", func() bool { return strings.Contains(m.Ctl("why", "ingress/shop"), closed) })
-	s.check(4, closed, route, "apply", "-f", "-", "--wait", "--timeout", "5s")
-	s.check(0, "is running, but nothing listens at its port 81", "", "why", "service/shop")
+	s.manager.Feed(route, "apply", "-f", "-", "--wait", "--timeout", "5s").Want(4, closed)
+	s.manager.Try("why", "service/shop").Want(0, "is running, but nothing listens at its port 81")
 	if a := s.get(m, "http://shop.test/"); a.code != 502 {
 		t.Errorf("the route answers %+v", a)
 	}
 
 	// The same task begins to listen, as a slow one does. No request is needed to notice that.
-	s.check(0, "ingress/shop is ready", unchecked(81)+route, "apply", "-f", "-", "--wait")
-	s.check(0, "is healthy", "", "why", "service/shop")
+	s.manager.Feed(unchecked(81)+route, "apply", "-f", "-", "--wait").Want(0, "ingress/shop is ready")
+	s.manager.Try("why", "service/shop").Want(0, "is healthy")
 
 	// It stops listening again.
 	m.Apply(unchecked(80))

@@ -41,33 +41,33 @@ func TestHTTPSBackend(t *testing.T) {
 	m := s.manager
 	apply := func(code int, words, rule string) {
 		t.Helper()
-		s.check(code, words, consoleRoute("unifi", rule), "apply", "-f", "-", "--wait")
+		s.manager.Feed(consoleRoute("unifi", rule), "apply", "-f", "-", "--wait").Want(code, words)
 	}
 	m.Apply(console(t)+consoleRoute("plain", "port: 80")+
 		consoleRoute("moved", "port: 443, redirect: {to: 'https://unifi.test/'}"), "--wait")
 
 	apply(3, "port 8443 of service console speaks only HTTPS; set protocol: HTTPS", "port: 443")
-	s.check(0, "WrongProtocol", "", "get", "ingress/unifi")
-	s.check(0, "set protocol: HTTPS", "", "why", "ingress/unifi")
-	s.check(0, "", "", "wait", "ingress/plain", "ingress/moved", "--for", "condition=Ready")
+	s.manager.Try("get", "ingress/unifi").Want(0, "WrongProtocol")
+	s.manager.Try("why", "ingress/unifi").Want(0, "set protocol: HTTPS")
+	s.manager.Try("wait", "ingress/plain", "ingress/moved", "--for", "condition=Ready").Want(0, "")
 
 	revision := func() string { return m.Ctl("get", "ingress/unifi", "-o", "jsonpath={.metadata.revision}") }
 	s.Await("both nodes have reported", func() bool { return strings.Count(m.Ctl("get", "nodes", "-o", "yaml"), "speaks only") == 2 })
 	before := revision()
-	for _, n := range s.nodes {
+	for _, n := range s.Nodes {
 		if a := s.get(n, "http://unifi.test/"); a.code != 400 {
 			t.Errorf("%s answers %+v", n.Name, a)
 		}
 	}
-	s.restart(s.nodes[1], os.Kill)
+	s.restart(s.Nodes[1], os.Kill)
 	if after := revision(); after != before {
 		t.Errorf("requests and a restart of warren have changed the Ingress from revision %s to %s", before, after)
 	}
 
 	apply(3, "does not speak TLS; remove protocol: HTTPS", "port: 80, protocol: HTTPS")
 	apply(0, "", "port: 443, protocol: HTTPS")
-	s.check(0, "console:443 by HTTPS", "", "describe", "ingress/unifi")
-	for _, n := range s.nodes {
+	s.manager.Try("describe", "ingress/unifi").Want(0, "console:443 by HTTPS")
+	for _, n := range s.Nodes {
 		if a := s.get(n, "http://unifi.test/"); a.body != "https unifi.test" {
 			t.Errorf("%s answers %+v", n.Name, a)
 		}

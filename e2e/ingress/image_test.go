@@ -8,7 +8,6 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"runtime"
@@ -16,6 +15,7 @@ import (
 	"testing"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/e2e/harness"
 )
 
 // nginxConfig answers with a version, and with what the ingress says of the client. On SIGTERM nginx closes its connections at once.
@@ -35,20 +35,16 @@ http {
 // nginxImage writes the archive of warren.io/nginx:1, which has Debian's nginx and the configurations /1.conf to /9.conf.
 func nginxImage(t *testing.T) (path string) {
 	t.Helper()
-	if out, err := exec.Command("../../hack/fixtures/servers").CombinedOutput(); err != nil {
-		t.Fatalf("hack/fixtures/servers: %v\n%s", err, out)
-	}
+	harness.Local(t, "../../hack/fixtures/servers").Must()
 	const nginx = "/usr/sbin/nginx"
 	const unpacked = "../../.build/servers" + nginx
-	libraries, err := exec.Command("ldd", unpacked).Output()
-	if err != nil {
-		t.Fatalf("ldd %s: %v", unpacked, err)
-	}
+	libraries := harness.Local(t, "ldd", unpacked).Must().Out
 	files := map[string][]byte{"etc/passwd": []byte("root:x:0:0::/:\n"), "etc/group": []byte("root:x:0:\n"), "var/lib/nginx/.keep": nil}
+	var err error
 	if files[strings.TrimPrefix(nginx, "/")], err = os.ReadFile(unpacked); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range regexp.MustCompile(`/\S+`).FindAllString(string(libraries), -1) {
+	for _, name := range regexp.MustCompile(`/\S+`).FindAllString(libraries, -1) {
 		if files[strings.TrimPrefix(name, "/")], err = os.ReadFile(name); err != nil {
 			t.Fatal(err)
 		}

@@ -23,7 +23,7 @@ func TestIngressLosesNoRequest(t *testing.T) {
 		object("Ingress", "shop", "{rules: [{host: shop.test, service: web}, {service: web}], tls: [{secret: shop}], allowHTTP: true}"), "--wait")
 	serves := func(version string, serial int64) {
 		t.Helper()
-		for _, n := range s.nodes {
+		for _, n := range s.Nodes {
 			if a := s.get(n, "https://shop.test/"); !strings.HasPrefix(a.body, version+" ") || a.leaf.SerialNumber.Int64() != serial {
 				t.Fatalf("%s answers %+v, want %s and certificate %d", n.Name, a, version, serial)
 			}
@@ -48,24 +48,22 @@ func TestIngressLosesNoRequest(t *testing.T) {
 	s.during("a new certificate", func() { m.Apply(certificate(t, "shop", 2, "shop.test"), "--wait") })
 	serves("v4", 2)
 
-	before := s.proxies(s.nodes[1])
+	before := s.proxies(s.Nodes[1])
 	s.during("restarts of warren", func() {
-		s.restart(s.nodes[1], os.Kill)
-		s.restart(s.nodes[2], syscall.SIGTERM)
+		s.restart(s.Nodes[1], os.Kill)
+		s.restart(s.Nodes[2], syscall.SIGTERM)
 		s.restart(m, os.Kill)
 		m.Apply(object("Ingress", "more", "{rules: [{host: more.test, service: web}]}"), "--wait")
 	})
-	if after := s.proxies(s.nodes[1]); len(before) != 1 || !slices.Equal(before, after) {
+	if after := s.proxies(s.Nodes[1]); len(before) != 1 || !slices.Equal(before, after) {
 		t.Errorf("the ingress was process %v, and is %v", before, after)
 	}
-	s.during("no manager", func() { m.KillWarren(); s.restart(s.nodes[1], os.Kill) })
+	s.during("no manager", func() { m.KillWarren(); s.restart(s.Nodes[1], os.Kill) })
 
-	if err := s.nodes[2].Reboot(); err != nil {
-		t.Fatal(err)
-	}
-	s.start(s.nodes[2])
+	s.Nodes[2].CutPower()
+	s.start(s.Nodes[2])
 	s.Await("a worker serves after a reboot without a manager", func() bool {
-		a := s.get(s.nodes[2], "https://shop.test/")
+		a := s.get(s.Nodes[2], "https://shop.test/")
 		return strings.HasPrefix(a.body, "v4 ") && a.leaf.SerialNumber.Int64() == 2
 	})
 }
@@ -76,7 +74,7 @@ func TestIngressVerbs(t *testing.T) {
 	m := s.manager
 	apply := func(code int, words, text string, flags ...string) {
 		t.Helper()
-		s.check(code, words, text, append([]string{"apply", "-f", "-"}, flags...)...)
+		s.manager.Feed(text, append([]string{"apply", "-f", "-"}, flags...)...).Want(code, words)
 	}
 	route := func(name, more string) string {
 		return object("Ingress", name, "{rules: [{host: shop.test, service: web}], "+more+"}")
@@ -91,10 +89,10 @@ func TestIngressVerbs(t *testing.T) {
 		t.Fatal(err)
 	}
 	apply(3, "in use", route("a", ""), "--wait")
-	s.check(0, "ingress/a is not ready: node m1: ", "", "why", "ingress/a")
-	s.check(0, "NodeError", "", "get", "ingresses")
+	s.manager.Try("why", "ingress/a").Want(0, "ingress/a is not ready: node m1: ")
+	s.manager.Try("get", "ingresses").Want(0, "NodeError")
 	other.Close()
-	s.check(0, "", "", "wait", "ingress/a", "--for", "condition=Ready")
+	s.manager.Try("wait", "ingress/a", "--for", "condition=Ready").Want(0, "")
 	if a := s.get(m, "http://shop.test/"); !strings.HasSuffix(a.body, " http "+s.client.Address.Addr().String()+"\n") {
 		t.Errorf("nginx answers %+v", a)
 	}
@@ -110,19 +108,19 @@ func TestIngressVerbs(t *testing.T) {
 
 	apply(1, "the route shop.test/ is taken by Ingress/a", route("b", ""))
 	moved := object("Ingress", "a", "{rules: [{host: shop.test, path: /a, service: gone}]}") + route("b", "tls: [{secret: shop}]") + certificate(t, "shop", 1, "shop.test")
-	s.check(3, "+ ingress/b", moved, "diff", "-f", "-")
+	s.manager.Feed(moved, "diff", "-f", "-").Want(3, "+ ingress/b")
 	apply(3, "service gone does not exist", moved, "--wait")
-	s.check(0, "", "", "wait", "ingress/b", "--for", "condition=Ready")
+	s.manager.Try("wait", "ingress/b", "--for", "condition=Ready").Want(0, "")
 	for url, code := range map[string]int{"https://shop.test/": 200, "https://shop.test/a/1": 503, "http://shop.test/a": 308, "http://other.test/": 404} {
 		if a := s.get(m, url); a.code != code {
 			t.Errorf("%s: %+v, want %d", url, a, code)
 		}
 	}
-	if _, metrics := m.Get("/metrics"); !strings.Contains(metrics, `warren_ingresses{ready="true"} 1`) || !strings.Contains(metrics, `warren_ingresses{ready="false"} 1`) {
+	if metrics := m.Get("/metrics").Body; !strings.Contains(metrics, `warren_ingresses{ready="true"} 1`) || !strings.Contains(metrics, `warren_ingresses{ready="false"} 1`) {
 		t.Error("the metrics do not count one Ingress that is ready and one that is not")
 	}
-	s.check(0, "shop.test from secret/shop, until", "", "describe", "ingress/b")
-	s.check(1, "used by ingress/b", "", "delete", "secret/shop")
+	s.manager.Try("describe", "ingress/b").Want(0, "shop.test from secret/shop, until")
+	s.manager.Try("delete", "secret/shop").Want(1, "used by ingress/b")
 	apply(3, "the previous certificate is served", certificate(t, "shop", 2, "other.test"), "--wait")
 	if a := s.get(m, "https://shop.test/"); a.code != 200 || a.leaf.SerialNumber.Int64() != 1 {
 		t.Errorf("after a wrong certificate: %+v", a)
@@ -133,18 +131,14 @@ func TestIngressVerbs(t *testing.T) {
 	m.Ctl("confirm", "--undo")
 	s.Await("HTTP is redirected again", func() bool { return s.get(m, "http://shop.test/x?y").location == "https://shop.test/x?y" })
 
-	if _, errs, err := m.Run("table inet own { chain input { type filter hook input priority 0; tcp dport 443 drop; }; }", "nft", "-f", "-"); err != nil {
-		t.Fatal(err, errs)
-	}
+	m.Run("table inet own { chain input { type filter hook input priority 0; tcp dport 443 drop; }; }", "nft", "-f", "-").Must()
 	s.Await("why names the firewall", func() bool {
 		return strings.Contains(m.Ctl("why", "ingress/b"), "drops connections to the ingress, TCP port 443")
 	})
-	if out, _, _ := m.Run("", m.Binary("warren"), "check"); !strings.Contains(out, "dport 443 accept") {
+	if out := m.Warren("check").Out; !strings.Contains(out, "dport 443 accept") {
 		t.Errorf("warren check has no remedy:\n%s", out)
 	}
-	if out, err := m.Program("nft", "delete", "table", "inet", "own").CombinedOutput(); err != nil {
-		t.Fatal(err, string(out))
-	}
+	m.Run("", "nft", "delete", "table", "inet", "own").Must()
 
 	backup, passphrase := filepath.Join(t.TempDir(), "a.backup"), filepath.Join(t.TempDir(), "passphrase")
 	if err := os.WriteFile(passphrase, []byte("correct horse battery"), 0o600); err != nil {
@@ -154,9 +148,7 @@ func TestIngressVerbs(t *testing.T) {
 	m.Ctl("delete", "ingress/a", "ingress/b")
 	s.Await("the process ends", func() bool { return len(s.proxies(m)) == 0 && len(harness.Items[v1.Delivery](m, "deliveries")) == 0 })
 	m.KillWarren()
-	if out, err := m.Warren("recover", "--from", backup, "--passphrase-file", passphrase, "--force").CombinedOutput(); err != nil {
-		t.Fatal(err, string(out))
-	}
+	m.Warren("recover", "--from", backup, "--passphrase-file", passphrase, "--force").Must()
 	m.StartManager("--ingress-http-port", "8080", "--ingress-address", m.Address.Addr().String())
 	s.Await("the restored cluster serves", func() bool {
 		a := s.get(m, "https://shop.test/")
@@ -171,7 +163,7 @@ func TestIngressVerbs(t *testing.T) {
 		t.Error("the port is open at another address than --ingress-address")
 	}
 
-	if out, err := m.Warren("stop", "--tasks").CombinedOutput(); err != nil || len(s.proxies(m)) > 0 {
-		t.Errorf("after stop --tasks: %v, process %v\n%s", err, s.proxies(m), out)
+	if r := m.Warren("stop", "--tasks"); !r.OK() || len(s.proxies(m)) > 0 {
+		t.Errorf("after stop --tasks: %v, process %v\n%s", r.Err, s.proxies(m), r.Text())
 	}
 }

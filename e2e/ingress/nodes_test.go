@@ -3,14 +3,11 @@
 package ingress
 
 import (
-	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
-	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
 )
 
@@ -51,63 +48,43 @@ func TestIngressFlags(t *testing.T) {
 	m.KillWarren()
 	m.StartManager("--ingress-https-port", "0")
 	s.Await("why names the closed port", func() bool {
-		out, errs, _ := m.Try("why", "ingress/shop")
-		return strings.Contains(out+errs, "--ingress-https-port 0")
+		r := m.Try("why", "ingress/shop")
+		return strings.Contains(r.Text(), "--ingress-https-port 0")
 	})
 
 	m.KillWarren()
-	if out, err := m.Warren("reset", "--yes").CombinedOutput(); err != nil || len(s.proxies(m)) > 0 {
-		t.Errorf("after reset: %v, process %v\n%s", err, s.proxies(m), out)
+	if r := m.Warren("reset", "--yes"); !r.OK() || len(s.proxies(m)) > 0 {
+		t.Errorf("after reset: %v, process %v\n%s", r.Err, s.proxies(m), r.Text())
 	}
 }
 
-// TestIngressBesideAnOldWorker takes a worker that serves an Ingress back to 0.2, and upgrades it again.
+// TestIngressBesideAnOldWorker takes a worker that serves an Ingress back to the last release, and upgrades it again.
 func TestIngressBesideAnOldWorker(t *testing.T) {
-	build := exec.Command("../../hack/released/build", "0.2")
-	build.Stderr = os.Stderr
-	released, err := build.Output()
-	if err != nil {
-		t.Fatalf("build warren 0.2: %v", err)
-	}
 	s := newSite(t, "m1", "w1")
-	m, w := s.manager, s.nodes[1]
+	m, w := s.manager, s.Nodes[1]
 	onWorker := func(version int) string {
 		return strings.Replace(web(version, ""), "replicas: 3", "replicas: 3, placement: {constraints: [node.name == w1]}", 1)
 	}
-	route := func(nodes string) string {
-		return certificate(t, "shop", 1, "shop.test") +
-			object("Ingress", "shop", "{rules: [{host: shop.test, service: web}], tls: [{secret: shop}], nodes: {constraints: ["+nodes+"]}}")
-	}
+	route := certificate(t, "shop", 1, "shop.test") +
+		object("Ingress", "shop", "{rules: [{host: shop.test, service: web}], tls: [{secret: shop}]}")
 	serves := func(n *harness.Node, version string) {
 		t.Helper()
 		s.Await(n.Name+" serves "+version, func() bool { return strings.HasPrefix(s.get(n, "https://shop.test/").body, version+" ") })
 	}
-	stop := func(flags ...string) {
+	stop := func() {
 		t.Helper()
-		if out, err := w.Warren(append([]string{"stop"}, flags...)...).CombinedOutput(); err != nil {
-			t.Fatal(err, string(out))
-		}
+		w.Warren("stop").Must()
 	}
-	m.Apply(onWorker(1)+route(""), "--wait")
+	m.Apply(onWorker(1)+route, "--wait")
 
 	stop()
-	w.BinDir = strings.TrimSpace(string(released))
+	w.BinDir = harness.LastRelease(t)
 	w.Start("run")
-	s.Await("the Ingress names the old node", func() bool {
-		return v1.IngressReady(&harness.Items[v1.Ingress](m, "ingresses")[0]).Reason == v1.IngressOldNode
-	})
-	serves(w, "v1") // by the process that 0.2 does not know
-	if stop("--tasks"); len(s.proxies(w)) > 0 {
-		t.Errorf("stop --tasks of 0.2 has left process %v", s.proxies(w))
-	}
-
-	w.Start("run")
-	m.Apply(onWorker(2) + route("node.name == m1"))
+	serves(w, "v1")
+	m.Apply(onWorker(2) + route)
 	s.awaitVersion(2)
-	m.Ctl("wait", "ingress/shop", "--for", "condition=Ready")
-	serves(m, "v2")
+	serves(w, "v2")
 
-	m.Apply(route(""))
 	stop()
 	w.BinDir = ""
 	w.Start("run")

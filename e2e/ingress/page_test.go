@@ -91,14 +91,14 @@ func (s *site) checkNoRights(n *harness.Node) {
 
 func TestPublishedPage(t *testing.T) {
 	s := newSite(t, "m1", "w1")
-	m, w := s.manager, s.nodes[1]
+	m, w := s.manager, s.Nodes[1]
 	m.Apply(web(1, "")+object("Ingress", "any", `{rules: [{service: web}, {host: "*.shop.test", path: /-, service: web}],
   tls: [{hosts: ["*.shop.test"], issuer: Internal}]}`), "--wait")
 	if s.showsPage(m) || s.pagePID(m) != 0 {
 		t.Fatal("the page is on by default")
 	}
 
-	s.check(0, pageURL+"\n", "", "ui", "--publish", "ui.shop.test")
+	s.manager.Try("ui", "--publish", "ui.shop.test").Want(0, pageURL+"\n")
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM([]byte(m.Ctl("certificate", "authority")))
 	if !s.showsPage(m) {
@@ -118,16 +118,16 @@ func TestPublishedPage(t *testing.T) {
 		t.Errorf("the worker has the process %d, and a certificate for %s", s.pagePID(w), leaf.DNSNames)
 	}
 	s.checkNoRights(m)
-	s.check(0, "ingress/ui unchanged", "", "ui", "--publish", "ui.shop.test")
+	s.manager.Try("ui", "--publish", "ui.shop.test").Want(0, "ingress/ui unchanged")
 
 	config := filepath.Join(t.TempDir(), "config.yaml")
 	token := strings.TrimSpace(m.Ctl("token", "create", "--user", "olga", "--role", "operator"))
 	m.Ctl("--config", config, "login", m.APIAddress(), "--token", token, "--context", "olga")
 	refused := func(words, stdin string, args ...string) {
 		t.Helper()
-		out, errs, err := m.Run(stdin, m.Binary("warrenctl"), append([]string{"--config", config, "--context", "olga"}, args...)...)
-		if err == nil || !strings.Contains(errs, words) {
-			t.Errorf("an operator's %s: %v, want %q in\n%s%s", args, err, words, out, errs)
+		r := m.Feed(stdin, append([]string{"--config", config, "--context", "olga"}, args...)...)
+		if r.OK() || !strings.Contains(r.Stderr, words) {
+			t.Errorf("an operator's %s: %v, want %q in\n%s%s", args, r.Err, words, r.Out, r.Stderr)
 		}
 	}
 	onPort := object("Service", "front", `{image: "warren.io/nginx:1", args: [/1.conf], nodePorts: [{hostPort: 443, targetPort: 8080}]}`)
@@ -142,18 +142,18 @@ func TestPublishedPage(t *testing.T) {
 	s.crashPage(m)
 
 	address := m.Address.Addr().String()
-	s.check(0, "https://"+address+"/\n", "", "ui", "--publish", address)
+	s.manager.Try("ui", "--publish", address).Want(0, "https://"+address+"/\n")
 	if a := s.get(m, "https://"+address+"/"); !strings.Contains(a.body, "/-/app.js") || a.leaf.VerifyHostname(address) != nil {
 		t.Errorf("at the manager's address: %+v", a)
 	}
 
 	m.Apply(certificate(t, "own", 7, "ui.shop.test"))
-	s.check(0, pageURL, "", "ui", "--publish", "ui.shop.test", "--secret", "own")
+	s.manager.Try("ui", "--publish", "ui.shop.test", "--secret", "own").Want(0, pageURL)
 	if serial := s.get(m, pageURL).leaf.SerialNumber.Int64(); serial != 7 {
 		t.Errorf("serial = %d, want that of the Secret", serial)
 	}
 	m.Ctl("patch", "ingress/ui", "-p", `{"spec":{"rules":[{"host":"ui.shop.test","ui":{},"allow":{"addresses":["203.0.113.7"]}}]}}`)
-	s.check(0, pageURL, "", "ui", "--publish", "ui.shop.test")
+	s.manager.Try("ui", "--publish", "ui.shop.test").Want(0, pageURL)
 	if a := s.get(m, pageURL); a.code != 403 {
 		t.Errorf("from an address that is not allowed: %+v", a)
 	}
@@ -167,28 +167,27 @@ func TestPublishedPageWithoutAManager(t *testing.T) {
 	s := newSite(t, "m1")
 	for _, name := range []string{"m2", "m3"} {
 		n := s.Add(name)
-		token := strings.TrimSpace(s.manager.Ctl("token", "create", "--role", "manager"))
-		n.Start("join", s.manager.APIAddress(), "--token", token, "--node-name", name, "--listen", n.APIAddress())
+		n.JoinAs("manager", s.manager, "--listen", n.APIAddress())
 		s.manager.AwaitNodes(v1.NodeReady, name)
-		s.nodes = append(s.nodes, n)
+		s.Nodes = append(s.Nodes, n)
 	}
 	s.Await("three managers vote", func() bool {
-		out, _, _ := s.manager.Try("cluster", "status")
+		out := s.manager.Try("cluster", "status").Out
 		return len(regexp.MustCompile(`(?m)^m\d +(leader|follower) +yes`).FindAllString(out, -1)) == 3
 	})
-	s.check(0, pageURL, "", "ui", "--publish", "ui.shop.test")
+	s.manager.Try("ui", "--publish", "ui.shop.test").Want(0, pageURL)
 	key := s.logIn(s.manager, "vera")
 	leader := regexp.MustCompile(`(?m)^(m\d) +leader`).FindStringSubmatch(s.manager.Ctl("cluster", "status"))[1]
-	first := s.nodes[slices.IndexFunc(s.nodes, func(n *harness.Node) bool { return n.Name == leader })]
+	first := s.Nodes[slices.IndexFunc(s.Nodes, func(n *harness.Node) bool { return n.Name == leader })]
 
 	first.KillWarren()
-	for _, n := range s.nodes {
+	for _, n := range s.Nodes {
 		s.awaitCurrent(n, key)
 	}
 	if err := first.Cut(); err != nil {
 		t.Fatal(err)
 	}
-	for _, n := range slices.DeleteFunc(s.nodes, func(n *harness.Node) bool { return n == first }) {
+	for _, n := range slices.DeleteFunc(s.Nodes, func(n *harness.Node) bool { return n == first }) {
 		s.awaitCurrent(n, s.logIn(n, "at-"+n.Name))
 	}
 }
@@ -203,7 +202,7 @@ func TestPublishedPageOnASingleBox(t *testing.T) {
 	}
 	m.Start("run", "--node-name", "m1")
 	m.AwaitNodes(v1.NodeReady, "m1")
-	s.check(0, pageURL, "", "ui", "--publish", "ui.shop.test")
+	s.manager.Try("ui", "--publish", "ui.shop.test").Want(0, pageURL)
 	key := s.logIn(m, "vera")
 	s.awaitCurrent(m, key)
 
@@ -229,7 +228,7 @@ func TestPublishedPageOnASingleBox(t *testing.T) {
 			_, err = ballast.Write(block)
 		}
 		ballast.Close()
-		_, ready := m.Get("/readyz")
+		ready := m.Get("/readyz").Body
 		return strings.Contains(ready, "MiB are free")
 	})
 	s.crashPage(m)
@@ -270,12 +269,12 @@ func (s *site) logIn(n *harness.Node, user string) string {
 	s.T.Helper()
 	var answer struct{ Token string }
 	s.Await(user+" logs in", func() bool {
-		link, errs, err := n.Try("token", "create", "--user", user, "--role", "viewer")
-		if strings.Contains(errs, "forbidden") {
-			s.T.Fatal(errs)
+		r := n.Try("token", "create", "--user", user, "--role", "viewer")
+		if strings.Contains(r.Stderr, "forbidden") {
+			s.T.Fatal(r.Stderr)
 		}
-		body := fmt.Sprintf(`{"link": %q}`, strings.TrimSpace(link))
-		return err == nil && json.Unmarshal([]byte(s.ask(n, "POST", "-/login", "", body, "token")), &answer) == nil
+		body := fmt.Sprintf(`{"link": %q}`, strings.TrimSpace(r.Out))
+		return r.OK() && json.Unmarshal([]byte(s.ask(n, "POST", "-/login", "", body, "token")), &answer) == nil
 	})
 	return answer.Token
 }

@@ -3,7 +3,6 @@
 package ingress
 
 import (
-	"bytes"
 	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -18,7 +17,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -28,37 +26,27 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/harness"
 )
-
-func TestMain(m *testing.M) { artifacts.Main(m) }
 
 // site is a manager and its workers, with the image of nginx, and a client on the same network.
 type site struct {
 	*harness.Cluster
 	manager, client *harness.Node
-	nodes           []*harness.Node
 }
 
 func newSite(t *testing.T, names ...string) *site {
 	t.Helper()
 	s := &site{Cluster: harness.New(t)}
-	s.client = s.Add("client")
-	for i, name := range names {
-		n := s.Add(name)
-		if s.nodes = append(s.nodes, n); i > 0 {
-			n.Join(s.manager)
-			continue
-		}
-		s.manager = n
-		n.StartManager()
-		n.AwaitNodes(v1.NodeReady, name)
+	s.client = s.AddOutsider("client")
+	for _, name := range names {
+		s.Add(name)
 	}
-	s.manager.AwaitNodes(v1.NodeReady, names...)
+	s.manager = s.Nodes[0]
+	s.manager.StartCluster(s.Nodes[1:]...)
 	image := nginxImage(t)
 	for _, name := range names {
-		s.Await("the image is on "+name, func() bool { _, _, err := s.manager.Try("image", "import", image, "--node", name); return err == nil })
+		s.manager.AwaitCtl("image", "import", image, "--node", name)
 	}
 	return s
 }
@@ -133,19 +121,6 @@ func (s *site) awaitVersion(version int) {
 	})
 }
 
-// check runs warrenctl on the manager, and checks its exit code and output.
-func (s *site) check(code int, words, stdin string, args ...string) {
-	s.T.Helper()
-	out, errs, err := s.manager.Run(stdin, s.manager.Binary("warrenctl"), args...)
-	got := 0
-	if failed, ok := errors.AsType[*exec.ExitError](err); ok {
-		got = failed.ExitCode()
-	}
-	if got != code || !strings.Contains(out+errs, words) {
-		s.T.Fatalf("warrenctl %s: exit code %d, want %d, and %q in\n%s%s", strings.Join(args, " "), got, code, words, out, errs)
-	}
-}
-
 // wrkScript leaves most of the processors to the cluster, and says when answers come.
 const wrkScript = `
 function delay() return 10 end
@@ -164,28 +139,21 @@ func (s *site) during(what string, f func()) {
 	if err := os.WriteFile(script, []byte(wrkScript), 0o644); err != nil {
 		s.T.Fatal(err)
 	}
-	var all []*exec.Cmd
-	for i, n := range s.nodes {
+	var all []*harness.Process
+	for i, n := range s.Nodes {
 		url, started := []string{"https://", "http://"}[i%2]+n.Address.Addr().String(), filepath.Join(dir, n.Name)
 		cmd := s.client.Program("wrk", "-t1", "-c4", "-d10m", "--timeout", "30s", "-s", script, "-H", "Host: shop.test", url)
-		cmd.Env, cmd.Stdout = append(cmd.Env, "STARTED="+started), &bytes.Buffer{}
-		if err := cmd.Start(); err != nil {
-			s.T.Fatal(err)
-		}
-		all = append(all, cmd)
+		cmd.Env = append(cmd.Env, "STARTED="+started)
+		all = append(all, harness.Begin(s.T, cmd))
 		s.Await("wrk gets answers from "+n.Name, func() bool { _, err := os.Stat(started); return err == nil })
 	}
 	f()
 	total := 0
-	for _, cmd := range all {
-		_ = cmd.Process.Signal(os.Interrupt) // Wait reports a failure
-	}
-	for i, cmd := range all {
-		err := cmd.Wait()
-		out := cmd.Stdout.(*bytes.Buffer).String()
-		found := wrkRequests.FindStringSubmatch(out)
-		if err != nil || found == nil || strings.Contains(out, "Socket errors") || strings.Contains(out, "Non-2xx") {
-			s.T.Errorf("%s: requests to %s failed: %v\n%s", what, s.nodes[i].Name, err, out)
+	for i, wrk := range all {
+		r := wrk.Stop(os.Interrupt)
+		found := wrkRequests.FindStringSubmatch(r.Out)
+		if !r.OK() || found == nil || strings.Contains(r.Out, "Socket errors") || strings.Contains(r.Out, "Non-2xx") {
+			s.T.Errorf("%s: requests to %s failed: %v", what, s.Nodes[i].Name, r)
 			continue
 		}
 		n, _ := strconv.Atoi(found[1])
@@ -200,10 +168,10 @@ func (s *site) restart(n *harness.Node, signal os.Signal) {
 	if err := n.Cmd.Process.Signal(signal); err != nil {
 		s.T.Fatal(err)
 	}
-	<-n.Exited //nolint:errcheck // it was killed
+	n.AwaitExit()
 	s.start(n)
 	s.Await(n.Name+" has its ingress again", func() bool {
-		_, metrics := n.Get("/metrics")
+		metrics := n.Get("/metrics").Body
 		return strings.Contains(metrics, "warren_ingress_requests_total{") && strings.Contains(metrics, `controller="agent/ingress"`)
 	})
 }

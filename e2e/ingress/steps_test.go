@@ -12,7 +12,7 @@ import (
 // TestIngressStepsFailClosed takes from a protected route its users and its login service.
 func TestIngressStepsFailClosed(t *testing.T) {
 	s := newSite(t, "m1", "w1")
-	m, w := s.manager, s.nodes[1]
+	m, w := s.manager, s.Nodes[1]
 	users := func(name string) string {
 		return object("Secret", "staff", `{stringData: {auth: "`+name+`:$apr1$abcdefgh$h9FWgUz3n9YxylKLlR5SQ/"}}`)
 	}
@@ -38,14 +38,14 @@ func TestIngressStepsFailClosed(t *testing.T) {
 	m.Apply(web(1, "")+users("ann")+protected("web"), "--wait")
 	gets("ann", 200, m, w)
 	gets("bob", 401, m, w)
-	s.check(0, `user="ann" method="GET"`, "", "node", "logs", "w1", "--ingress", "shop")
-	s.check(0, w.Address.Addr().String(), "", "describe", "ingress/shop")
-	s.check(3, "line 1 is ignored", users(""), "apply", "-f", "-", "--wait")
+	s.manager.Try("node", "logs", "w1", "--ingress", "shop").Want(0, `user="ann" method="GET"`)
+	s.manager.Try("describe", "ingress/shop").Want(0, w.Address.Addr().String())
+	s.manager.Feed(users(""), "apply", "-f", "-", "--wait").Want(3, "line 1 is ignored")
 	becomes(503)
 	m.Apply(users("bob"), "--wait")
 	gets("ann", 401, m, w)
 	gets("bob", 200, m, w)
-	s.check(3, "service gone does not exist", protected("gone"), "apply", "-f", "-", "--wait")
+	s.manager.Feed(protected("gone"), "apply", "-f", "-", "--wait").Want(3, "service gone does not exist")
 	becomes(503)
 	m.Apply(protected("web"), "--wait")
 	becomes(200)

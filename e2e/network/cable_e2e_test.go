@@ -7,16 +7,17 @@ import (
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 )
 
 // TestPrivateCable joins a node over a second link, to a manager that advertises its address on the LAN.
 func TestPrivateCable(t *testing.T) {
-	c := newCluster(t)
-	m, w := c.machine("m"), c.machine("w")
-	m.ip("link", "add", "eth1", "type", "veth", "peer", "name", "eth1", "netns", w.NetNS)
-	for x, address := range map[*machine]string{m: "192.168.77.1/24", w: "192.168.77.2/24"} {
-		x.ip("address", "add", address, "dev", "eth1")
-		x.ip("link", "set", "eth1", "up")
+	c := harness.New(t)
+	m, w := c.Add("m"), c.Add("w")
+	runIP(m, "link", "add", "eth1", "type", "veth", "peer", "name", "eth1", "netns", w.NetNS)
+	for x, address := range map[*harness.Node]string{m: "192.168.77.1/24", w: "192.168.77.2/24"} {
+		runIP(x, "address", "add", address, "dev", "eth1")
+		runIP(x, "link", "set", "eth1", "up")
 	}
 	m.Start("run", "--node-name", "m", "--listen", ":7070", "--advertise", m.APIAddress())
 	m.AwaitNodes(v1.NodeReady, "m")
@@ -30,13 +31,13 @@ func TestPrivateCable(t *testing.T) {
 				conn.Write(make([]byte, 500))
 				conn.Close()
 			}
-			out, _, _ := m.Try("describe", "node/m")
+			out := m.Try("describe", "node/m").Out
 			return strings.Contains(strings.Join(strings.Fields(out), " "), "w direct "+to+":7072")
 		})
 	}
 	awaitTunnel("192.168.77.2")
-	m.ip("link", "set", "eth1", "down")
+	runIP(m, "link", "set", "eth1", "down")
 	awaitTunnel(w.Address.Addr().String())
-	m.ip("link", "set", "eth1", "up")
+	runIP(m, "link", "set", "eth1", "up")
 	awaitTunnel("192.168.77.2")
 }

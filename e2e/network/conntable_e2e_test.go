@@ -7,16 +7,15 @@ import (
 	"strings"
 	"testing"
 
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/host/network"
 	"warren.io/warren/runtime/host/network/netns"
 )
 
 // TestFullConnectionTable lets a task fill the table of its node. The kernel counts for each network namespace.
 func TestFullConnectionTable(t *testing.T) {
-	r := newResolver(newCluster(t).machine("m"))
-	if _, errs, err := r.Run("600", "tee", "/proc/sys/net/netfilter/nf_conntrack_udp_timeout"); err != nil {
-		t.Fatal(err, errs)
-	}
+	r := newResolver(harness.New(t).Add("m"))
+	r.Run("600", "tee", "/proc/sys/net/netfilter/nf_conntrack_udp_timeout").Must()
 	const firstPort, ports = 10000, 20000
 	_, size := network.ConnectionTable()
 	err := netns.Do(r.netns, func() error {
@@ -35,14 +34,14 @@ func TestFullConnectionTable(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.awaitWhy("node/m", "short of connections because of service/web")
+	awaitWhy(r.Node, "node/m", "short of connections because of service/web")
 	r.Apply(`apiVersion: warren.io/v1
 kind: Service
 metadata: {name: shop}
 spec: {image: warren.io/hello:1, readiness: {tcp: {port: 9}}}
 `)
 	r.Await("why of a service that is not ready names the table, the task and the remedy", func() bool {
-		out, _, _ := r.Try("why", "service/shop")
+		out := r.Try("why", "service/shop").Out
 		return strings.Contains(out, "most entries are from task web-1-1") && strings.Contains(out, "nf_conntrack_max")
 	})
 }

@@ -16,7 +16,7 @@ func serviceOn(name, node, more string) string {
 }
 
 // failFencedUpdate gives the only service internal and a version that crashes, and returns its task after the rollback.
-func (m *machine) failFencedUpdate(name, node string) v1.Task {
+func failFencedUpdate(m *harness.Node, name, node string) v1.Task {
 	m.T.Helper()
 	m.Apply(serviceOn(name, node, "internal: true, args: [-exit=1]"))
 	m.Await("the update is rolled back", func() bool {
@@ -24,29 +24,29 @@ func (m *machine) failFencedUpdate(name, node string) v1.Task {
 		return len(all) == 1 && all[0].Status.Rollout != nil && all[0].Status.Rollout.Phase == v1.RolledBack
 	})
 	isBack := func(t v1.Task) bool { return len(t.Spec.Args) == 0 && t.Spec.Internal }
-	return m.awaitOnly(name, "runs its earlier version with internal", isBack)
+	return awaitOnly(m, name, "runs its earlier version with internal", isBack)
 }
 
 // TestRollbackKeepsInternal takes internal through a rollback and an undo, and then changes it in place.
 func TestRollbackKeepsInternal(t *testing.T) {
-	c := newCluster(t)
-	m := c.start("m")[0]
-	outside := c.startOutside() + ":8080"
+	c := harness.New(t)
+	m := c.Start("m")[0]
+	outside := startOutside(c) + ":8080"
 	m.Apply(serviceOn("web", "m", ""), "--wait")
-	if err := c.connects(m.awaitOnly("web", "runs", nil), outside); err != nil {
+	if err := connects(c, awaitOnly(m, "web", "runs", nil), outside); err != nil {
 		t.Fatalf("without a fence: %v", err)
 	}
-	task := m.failFencedUpdate("web", "m")
+	task := failFencedUpdate(m, "web", "m")
 	expect := func(when string, reaches bool) {
 		t.Helper()
-		if err := c.connects(task, outside); (err == nil) != reaches {
+		if err := connects(c, task, outside); (err == nil) != reaches {
 			t.Errorf("%s: %v, want reachable: %t", when, err, reaches)
 		}
-		if now := m.awaitOnly("web", "runs", nil); now.Status.PID != task.Status.PID {
+		if now := awaitOnly(m, "web", "runs", nil); now.Status.PID != task.Status.PID {
 			t.Fatalf("%s: %s has become %s, with another process", when, task.Metadata.Name, now.Metadata.Name)
 		}
 	}
-	m.awaitOnly("web", "reports its fence", func(t v1.Task) bool { return t.Status.Fence != "" })
+	awaitOnly(m, "web", "reports its fence", func(t v1.Task) bool { return t.Status.Fence != "" })
 	expect("after the rollback", false)
 	m.Ctl("rollout", "undo", "service/web")
 	m.Ctl("rollout", "status", "service/web")

@@ -21,23 +21,19 @@ import (
 )
 
 // shell runs a script on the machine.
-func (m *machine) shell(script string) string {
+func shell(m *harness.Node, script string) string {
 	m.T.Helper()
-	out, errs, err := m.Run(script, "sh", "-e")
-	if err != nil {
-		m.T.Fatalf("%s: %s: %v\n%s%s", m.Name, script, err, out, errs)
-	}
-	return out
+	return m.Run(script, "sh", "-e").Must().Out
 }
 
 // failedChecks runs warren check, and returns what has failed but the disk, which belongs to the machine of the test.
-func (m *machine) failedChecks(args ...string) (checks string, failed []check.Finding) {
+func failedChecks(m *harness.Node, args ...string) (checks string, failed []check.Finding) {
 	m.T.Helper()
-	out, errs, err := m.Run("", m.Binary("warren"), append([]string{"check", "--output", "json"}, args...)...)
+	r := m.Warren(append([]string{"check", "--output", "json"}, args...)...)
 	var report check.Report
 	var exit *exec.ExitError
-	if json.Unmarshal([]byte(out), &report) != nil || report.OK != (err == nil) || err != nil && (!errors.As(err, &exit) || exit.ExitCode() != 1) {
-		m.T.Fatalf("%s: warren check %q: %v\n%s%s", m.Name, args, err, out, errs)
+	if json.Unmarshal([]byte(r.Out), &report) != nil || report.OK != (r.OK()) || !r.OK() && (!errors.As(r.Err, &exit) || exit.ExitCode() != 1) {
+		m.T.Fatalf("%s: warren check %q: %v", m.Name, args, r)
 	}
 	var names []string
 	for _, f := range report.Findings {
@@ -53,10 +49,10 @@ func (m *machine) failedChecks(args ...string) (checks string, failed []check.Fi
 }
 
 // awaitWhy waits until why says something in its first line, and returns all of it.
-func (m *machine) awaitWhy(object, cause string) (out string) {
+func awaitWhy(m *harness.Node, object, cause string) (out string) {
 	m.T.Helper()
 	m.Await("why "+object+" says: "+cause, func() bool {
-		out, _, _ = m.Try("why", object)
+		out = m.Try("why", object).Out
 		first, _, _ := strings.Cut(out, "\n")
 		return strings.Contains(first, cause)
 	})
@@ -66,69 +62,70 @@ func (m *machine) awaitWhy(object, cause string) (out string) {
 
 // TestFirewalls follows what warren check and why say, from a machine with ufw to a network that drops UDP.
 func TestFirewalls(t *testing.T) {
-	c := newCluster(t)
-	m, w := c.machine("m"), c.machine("w")
-	for _, x := range c.machines {
+	c := harness.New(t)
+	m, w := c.Add("m"), c.Add("w")
+	for _, x := range c.Nodes {
 		x.Env = append(x.Env, "PATH="+testbed.UFW(t)+":"+os.Getenv("PATH"))
-		x.shell("ufw --force enable")
+		shell(x, "ufw --force enable")
 	}
 	const state = "iptables-save | sed '/^#/d; s/\\[.*\\]//'; nft list tables; ip -o link; cat /proc/sys/net/ipv4/ip_forward"
-	before := m.shell(state + "; ls -R " + filepath.Dir(m.DataDir))
-	got, failed := m.failedChecks("--listen", m.APIAddress())
+	before := shell(m, state+"; ls -R "+filepath.Dir(m.DataDir))
+	got, failed := failedChecks(m, "--listen", m.APIAddress())
 	if got != "firewall" || len(failed) != 2 {
 		t.Fatalf("a manager behind ufw: %+v", failed)
 	}
-	if after := m.shell(state + "; ls -R " + filepath.Dir(m.DataDir)); after != before {
+	if after := shell(m, state+"; ls -R "+filepath.Dir(m.DataDir)); after != before {
 		t.Errorf("warren check has changed\n%s\nto\n%s", before, after)
 	}
-	m.shell(failed[0].Remedy + "\n" + failed[1].Remedy)
-	if got, _ := w.failedChecks(m.APIAddress()); got != "managers" {
+	shell(m, failed[0].Remedy+"\n"+failed[1].Remedy)
+	if got, _ := failedChecks(w, m.APIAddress()); got != "managers" {
 		t.Errorf("before the manager runs, %q failed", got)
 	}
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	if out, errs, _ := w.Run("", w.Binary("warren"), "check", "--o", "text", m.APIAddress()); !strings.Contains(out, m.APIAddress()+" answers") ||
-		!strings.Contains(out, "ufw allow 7072:7073/udp") || !strings.Contains(out, "agrees with the managers") {
-		t.Errorf("before joining:\n%s%s", out, errs)
+	m.StartCluster()
+	if r := w.Warren("check", "--o", "text", m.APIAddress()); !strings.Contains(r.Out, m.APIAddress()+" answers") ||
+		!strings.Contains(r.Out, "ufw allow 7072:7073/udp") || !strings.Contains(r.Out, "agrees with the managers") {
+		t.Errorf("before joining:\n%s%s", r.Out, r.Stderr)
 	}
-	w.shell("ufw allow 7072:7073/udp")
+	shell(w, "ufw allow 7072:7073/udp")
 	w.Join(m)
 	m.AwaitNodes(v1.NodeReady, "m", "w")
 
 	// With the documented ports open, images pass between nodes, also after ufw has written its rules anew.
-	m.shell("ufw disable; ufw --force enable")
+	shell(m, "ufw disable; ufw --force enable")
 	m.Ctl("image", "import", artifacts.HelloTar)
 	m.Apply(strings.Replace(served, "spec:", "spec:\n  placement: {constraints: [node.name == w]}", 1))
-	tasks := m.awaitTasks(1)
-	address := m.vip("web", 1) + ":80"
-	c.awaitAnswers("the manager", m.NetNS, address, tasks)
-	for _, x := range c.machines {
-		c.Await("warren check finds nothing on "+x.Name, func() bool { got, _ := x.failedChecks(); return got == "" })
+	tasks := m.AwaitTasks(1)
+	address := awaitVIP(m, "web", 1) + ":80"
+	awaitAnswers(c, "the manager", m.NetNS, address, tasks)
+	for _, x := range c.Nodes {
+		c.Await("warren check finds nothing on "+x.Name, func() bool { got, _ := failedChecks(x); return got == "" })
 	}
-	if out, _, _ := w.Run("", w.Binary("warren"), "check"); !strings.Contains(out, "all other nodes answer") {
+	if out := w.Warren("check").Out; !strings.Contains(out, "all other nodes answer") {
 		t.Errorf("the paths of a worker:\n%s", out)
 	}
-	if out := m.shell("iptables -S INPUT"); strings.Count(out, "warren: ") != 6 {
+	if out := shell(m, "iptables -S INPUT"); strings.Count(out, "warren: ") != 6 {
 		t.Errorf("want DNS from the bridge, and images and ICMP from each tunnel:\n%s", out)
 	}
 
-	w.shell("nft 'add table inet filter; add chain inet filter forward { type filter hook forward priority 0; policy drop; }'")
-	m.awaitWhy("service/web", "is running, but on node w the nftables chain inet filter forward drops forwarded connections to tasks")
-	_, remedy, _ := strings.Cut(m.awaitWhy("node/w", "is ready, but the nftables chain"), "try: ")
-	c.Await("the condition is set", func() bool { return m.getNode("w").Status.Conditions.Find(v1.ConditionBlocked).Status == meta.True })
+	shell(w, "nft 'add table inet filter; add chain inet filter forward { type filter hook forward priority 0; policy drop; }'")
+	awaitWhy(m, "service/web", "is running, but on node w the nftables chain inet filter forward drops forwarded connections to tasks")
+	_, remedy, _ := strings.Cut(awaitWhy(m, "node/w", "is ready, but the nftables chain"), "try: ")
+	c.Await("the condition is set", func() bool {
+		return harness.Item[v1.Node](m, "nodes", "w").Status.Conditions.Find(v1.ConditionBlocked).Status == meta.True
+	})
 	if out := m.Ctl("get", "nodes") + m.Ctl("describe", "node/w"); !strings.Contains(out, "Ready,Blocked") || !strings.Contains(out, "inet filter forward drops") {
 		t.Errorf("nothing is said to be blocked:\n%s", out)
 	}
-	w.shell(remedy)
-	m.awaitWhy("service/web", "is healthy")
-	c.awaitAnswers("the manager", m.NetNS, address, tasks)
+	shell(w, remedy)
+	awaitWhy(m, "service/web", "is healthy")
+	awaitAnswers(c, "the manager", m.NetNS, address, tasks)
 
 	// Before the machine's own filters, as a router would.
-	w.shell("nft 'add table netdev wire; add chain netdev wire in { type filter hook ingress device eth0 priority 0; }; add rule netdev wire in ip protocol udp drop'")
-	c.Await("warren check misses the peers, once the mesh does", func() bool { got, _ := w.failedChecks(); return got == "peers" })
-	m.awaitWhy("node/w", "no UDP gets through to m")
-	m.awaitWhy("service/web", "no UDP gets through to m")
-	w.shell("nft delete table netdev wire")
+	shell(w, "nft 'add table netdev wire; add chain netdev wire in { type filter hook ingress device eth0 priority 0; }; add rule netdev wire in ip protocol udp drop'")
+	c.Await("warren check misses the peers, once the mesh does", func() bool { got, _ := failedChecks(w); return got == "peers" })
+	awaitWhy(m, "node/w", "no UDP gets through to m")
+	awaitWhy(m, "service/web", "no UDP gets through to m")
+	shell(w, "nft delete table netdev wire")
 	c.Await("nothing is blocked", func() bool {
 		return !slices.ContainsFunc(harness.Items[v1.Node](m, "nodes"), func(n v1.Node) bool { return len(n.Status.Blocked) > 0 })
 	})

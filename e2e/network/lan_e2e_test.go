@@ -39,13 +39,13 @@ spec:
 
 // plant is a manager, two workers, and a PC on their network.
 type plant struct {
-	*cluster
-	m, pc *machine
+	*harness.Cluster
+	m, pc *harness.Node
 }
 
 // answeringLinks returns the namespaces whose link to the LAN has a carrier and may send.
 func (p *plant) answeringLinks() (found []string) {
-	for _, m := range p.machines {
+	for _, m := range p.Nodes {
 		paths, _ := filepath.Glob(filepath.Join(m.RunDir, "netns", "*"))
 		for _, path := range paths {
 			_ = netns.Do(path, func() error { // it may be gone
@@ -106,22 +106,15 @@ func (p *plant) awaitWhy(service, text string) {
 	var out string
 	defer func() { p.T.Log(out) }()
 	p.Await("why says: "+text, func() bool {
-		out, _, _ = p.m.Try("why", "service/"+service)
+		out = p.m.Try("why", "service/"+service).Out
 		return strings.Contains(strings.Join(strings.Fields(out), " "), text)
 	})
 }
 
-func (p *plant) must(err error) {
-	p.T.Helper()
-	if err != nil {
-		p.T.Fatal(err)
-	}
-}
-
 // TestLANAddress follows an address through the life of its service, in which no two tasks ever have it.
 func TestLANAddress(t *testing.T) {
-	c := newCluster(t)
-	p := &plant{cluster: c, m: c.start("m", "a", "b")[0], pc: &machine{c.Add("pc"), c}}
+	c := harness.New(t)
+	p := &plant{Cluster: c, m: c.Start("m", "a", "b")[0], pc: c.AddOutsider("pc")}
 	p.m.Apply("apiVersion: warren.io/v1\nkind: Cluster\nmetadata: {name: warren}\nspec: {allow: [HostNetwork]}\n")
 	watched := make(chan struct{})
 	t.Cleanup(func() { <-watched })
@@ -132,10 +125,10 @@ func TestLANAddress(t *testing.T) {
 
 	p.m.Apply(lanService("plc", "usb0", ""))
 	p.awaitWhy("plc", "the node has no Ethernet link usb0; it has eth0")
-	p.pc.ip("address", "add", lanAddress+"/32", "dev", "eth0")
+	runIP(p.pc, "address", "add", lanAddress+"/32", "dev", "eth0")
 	p.m.Apply(lanService("plc", "", `sidecars: [{name: side, command: [/hello], env: {PORT: "8081"}}]`))
 	p.awaitWhy("plc", "uses it")
-	p.pc.ip("address", "del", lanAddress+"/32", "dev", "eth0")
+	runIP(p.pc, "address", "del", lanAddress+"/32", "dev", "eth0")
 	task := p.awaitAnswer("")
 	p.Await("the task resolves services", func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
@@ -161,7 +154,7 @@ func TestLANAddress(t *testing.T) {
 	p.m.Ctl("delete", "service/copy")
 
 	process, _ := os.FindProcess(task.Status.PID)
-	p.must(process.Kill())
+	harness.Must(p.T, process.Kill())
 	p.Await("it restarts", func() bool { return p.awaitAnswer("").Status.Restarts == 1 })
 	p.testLateDevice()
 	p.testLostNode(task)
@@ -169,12 +162,11 @@ func TestLANAddress(t *testing.T) {
 
 func (p *plant) testLateDevice() {
 	isDegraded := func() bool {
-		out, _, _ := p.m.Try("why", "service/plc")
-		return strings.Contains(out, "has problems")
+		return strings.Contains(p.m.Try("why", "service/plc").Out, "has problems")
 	}
 	p.Await("the service is healthy", func() bool { return !isDegraded() })
-	p.pc.ip("address", "add", lanAddress+"/32", "dev", "eth0")
-	p.must(p.pc.Do(func() error { // it asks for a neighbour, from that address
+	runIP(p.pc, "address", "add", lanAddress+"/32", "dev", "eth0")
+	harness.Must(p.T, p.pc.Do(func() error { // it asks for a neighbour, from that address
 		from, to := &net.UDPAddr{IP: net.ParseIP(lanAddress)}, &net.UDPAddr{IP: net.ParseIP("198.51.100.211"), Port: 9}
 		conn, err := net.DialUDP("udp4", from, to)
 		if err == nil {
@@ -185,23 +177,23 @@ func (p *plant) testLateDevice() {
 	}))
 	p.awaitWhy("plc", "uses its LAN address")
 	p.Await("the service is degraded", isDegraded)
-	p.pc.ip("address", "del", lanAddress+"/32", "dev", "eth0")
+	runIP(p.pc, "address", "del", lanAddress+"/32", "dev", "eth0")
 	p.Await("the service recovers", func() bool { return !isDegraded() })
 }
 
 func (p *plant) testLostNode(task v1.Task) {
-	home, name := p.machineOf(task), task.Metadata.Name
+	home, name := p.Named(task.Spec.Node), task.Metadata.Name
 	home.KillWarren()
 	p.awaitWhy("plc", "warrenctl node drain "+home.Name)
 	p.Await("the task answers without warren", func() bool { return p.visit() == name })
 	home.Start("run")
 	p.m.AwaitNodes(v1.NodeReady, "m", "a", "b")
-	if got := p.m.awaitTasks(1)[0].Metadata.Name; got != name {
+	if got := p.m.AwaitTasks(1)[0].Metadata.Name; got != name {
 		p.T.Fatalf("%s has replaced %s", got, name)
 	}
 
 	// The node is given up by mistake. It returns while no manager can tell it so.
-	p.must(home.Cut())
+	harness.Must(p.T, home.Cut())
 	p.awaitWhy("plc", "warrenctl node drain "+home.Name)
 	p.m.Ctl("node", "drain", home.Name, "--force")
 	successor := p.awaitAnswer(name).Metadata.Name
@@ -213,9 +205,9 @@ func (p *plant) testLostNode(task v1.Task) {
 		p.Await("the successor answers", func() bool { return p.visit() == successor })
 	}
 	before := strings.Count(home.Log(), "uses it")
-	p.must(home.Heal())
+	harness.Must(p.T, home.Heal())
 	awaitRefusal(before + 1)
-	p.must(home.Reboot())
+	home.CutPower()
 	home.Start("run")
 	awaitRefusal(before + 2)
 }

@@ -12,7 +12,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/load"
-	"warren.io/warren/e2e/testbed"
 )
 
 const served = `apiVersion: warren.io/v1
@@ -27,16 +26,16 @@ spec:
 
 // loadSet sends requests to a service from every machine.
 type loadSet struct {
-	c     *cluster
+	c     *harness.Cluster
 	loads []*load.Generator
 }
 
 // startLoad starts 200 requests a second from the last machine, and 50 from each of the others.
-func (c *cluster) startLoad(address string) *loadSet {
+func startLoad(c *harness.Cluster, address string) *loadSet {
 	all := &loadSet{c: c}
-	for i, m := range c.machines {
+	for i, m := range c.Nodes {
 		every := 20 * time.Millisecond
-		if i == len(c.machines)-1 {
+		if i == len(c.Nodes)-1 {
 			every = 5 * time.Millisecond
 		}
 		l := load.Start(load.Config{URL: "http://" + address + "/", Dial: m.Dial, Every: every})
@@ -57,7 +56,7 @@ func (x *loadSet) during(what string, do func()) {
 		failed := l.Failures()
 		x.c.T.Logf("%s, %s: %d answered since the start, the slowest in %s, %d failed", what, time.Since(begin).Round(time.Millisecond), n, slowest.Round(time.Millisecond), len(failed))
 		if len(failed) > 0 {
-			x.c.T.Errorf("%s, asked from %s:\n%s", what, x.c.machines[i].Name, load.Summary(failed))
+			x.c.T.Errorf("%s, asked from %s:\n%s", what, x.c.Nodes[i].Name, load.Summary(failed))
 		}
 	}
 }
@@ -68,13 +67,13 @@ func (x *loadSet) end() {
 	for i, l := range x.loads {
 		l.Stop()
 		if failed := l.Failures(); len(failed) > 0 {
-			x.c.T.Errorf("in the end, asked from %s:\n%s", x.c.machines[i].Name, load.Summary(failed))
+			x.c.T.Errorf("in the end, asked from %s:\n%s", x.c.Nodes[i].Name, load.Summary(failed))
 		}
 	}
 }
 
 // awaitBackends waits until exactly count tasks of the service web accept connections, and returns its address.
-func (m *machine) awaitBackends(tasks int) (address string) {
+func awaitBackends(m *harness.Node, tasks int) (address string) {
 	m.T.Helper()
 	m.Await("the service is reached", func() bool {
 		vips, all := harness.Items[v1.VIP](m, "vips"), harness.Items[v1.Task](m, "tasks")
@@ -92,33 +91,31 @@ func (m *machine) awaitBackends(tasks int) (address string) {
 // TestNoRequestIsLost checks that every request from every machine is answered, whatever users do to a service and wherever warren is
 // killed.
 func TestNoRequestIsLost(t *testing.T) {
-	c := newCluster(t)
-	all := c.start("m", "a", "b")
+	c := harness.New(t)
+	all := c.Start("m", "a", "b")
 	m := all[0]
 	m.Apply(served + "  replicas: 4\n")
-	address := m.awaitBackends(4)
+	address := awaitBackends(m, 4)
 	for _, x := range all {
 		c.Await("it answers on "+x.Name, func() bool {
 			conn, err := x.Dial(t.Context(), "tcp", address+":80")
 			return err == nil && conn.Close() == nil
 		})
 	}
-	x := c.startLoad(address)
+	x := startLoad(c, address)
 	scale := func(n int) func() {
-		return func() { m.Ctl("scale", "service/web", "--replicas", strconv.Itoa(n)); m.awaitBackends(n) }
+		return func() { m.Ctl("scale", "service/web", "--replicas", strconv.Itoa(n)); awaitBackends(m, n) }
 	}
 	x.during("scaling up", scale(7))
 	x.during("scaling down", scale(3))
-	x.during("an update", func() { m.Apply(served + "  replicas: 3\n  env: {V: 2}\n"); m.awaitBackends(3) })
+	x.during("an update", func() { m.Apply(served + "  replicas: 3\n  env: {V: 2}\n"); awaitBackends(m, 3) })
 	x.testRollouts(m)
-	x.during("a drain", func() { m.Ctl("node", "drain", "a"); m.awaitBackends(3) })
-	x.during("a drain by force", func() { m.Ctl("node", "uncordon", "a"); m.Ctl("node", "drain", "b", "--force"); m.awaitBackends(3) })
+	x.during("a drain", func() { m.Ctl("node", "drain", "a"); awaitBackends(m, 3) })
+	x.during("a drain by force", func() { m.Ctl("node", "uncordon", "a"); m.Ctl("node", "drain", "b", "--force"); awaitBackends(m, 3) })
 	m.Ctl("node", "uncordon", "b")
 	for _, victim := range all {
 		x.during("the death of warren on "+victim.Name, func() {
-			if err := victim.Kill(testbed.Warren); err != nil {
-				t.Fatal(err)
-			}
+			victim.KillWarren()
 			if victim == m {
 				m.Start("run", "--listen", m.APIAddress())
 			} else {
@@ -129,32 +126,32 @@ func TestNoRequestIsLost(t *testing.T) {
 			scale(3)()
 		})
 	}
-	x.during("an update of the only task", func() { scale(1)(); m.Ctl("restart", "service/web"); m.awaitBackends(1) })
+	x.during("an update of the only task", func() { scale(1)(); m.Ctl("restart", "service/web"); awaitBackends(m, 1) })
 	scale(4)()
 	x.testTaskCrashes(m)
 	x.loads[1].Stop() // a removed node reaches no service
-	x.during("the removal of "+all[1].Name, func() { m.Ctl("node", "rm", all[1].Name, "--force"); m.awaitBackends(4) })
+	x.during("the removal of "+all[1].Name, func() { m.Ctl("node", "rm", all[1].Name, "--force"); awaitBackends(m, 4) })
 	x.end()
 }
 
 // TestNoRequestIsLostByManagers checks that the leader learns through other managers what nodes have applied, and that a new leader knows
 // it, too.
 func TestNoRequestIsLostByManagers(t *testing.T) {
-	c := newCluster(t)
-	m := c.start("m")[0]
+	c := harness.New(t)
+	m := c.Start("m")[0]
 	for _, name := range []string{"a", "b"} {
-		x := c.machine(name)
+		x := c.Add(name)
 		x.Flags = []string{"--listen", x.APIAddress()}
 		x.Join(m)
 		m.AwaitNodes(v1.NodeReady, name)
 		x.ImportImage(m)
 	}
 	m.Apply(served + "  replicas: 4\n")
-	x := c.startLoad(m.awaitBackends(4))
+	x := startLoad(c, awaitBackends(m, 4))
 	scale := func(n int) func() {
-		return func() { m.Ctl("scale", "service/web", "--replicas", strconv.Itoa(n)); m.awaitBackends(n) }
+		return func() { m.Ctl("scale", "service/web", "--replicas", strconv.Itoa(n)); awaitBackends(m, n) }
 	}
-	for _, next := range c.machines[1:] {
+	for _, next := range c.Nodes[1:] {
 		x.during("the promotion of "+next.Name, func() {
 			m.Ctl("node", "promote", next.Name)
 			c.Await(next.Name+" is a manager", func() bool {
@@ -167,14 +164,12 @@ func TestNoRequestIsLostByManagers(t *testing.T) {
 	x.during("scaling down", scale(2))
 	x.during("scaling up", scale(5))
 	x.during("the death of the leader", func() {
-		if err := m.Kill(testbed.Warren); err != nil {
-			t.Fatal(err)
-		}
+		m.KillWarren()
 		m.Start("run", "--listen", m.APIAddress())
-		c.Await("somebody leads", func() bool { _, _, err := m.Try("scale", "service/web", "--replicas", "3"); return err == nil })
-		m.awaitBackends(3)
+		m.AwaitCtl("scale", "service/web", "--replicas", "3")
+		awaitBackends(m, 3)
 	})
-	x.during("an update", func() { m.Apply(served + "  replicas: 3\n  env: {V: 2}\n"); m.awaitBackends(3) })
+	x.during("an update", func() { m.Apply(served + "  replicas: 3\n  env: {V: 2}\n"); awaitBackends(m, 3) })
 	x.end()
 }
 
@@ -182,11 +177,11 @@ func TestNoRequestIsLostByManagers(t *testing.T) {
 const dying = 5 * time.Second
 
 // testTaskCrashes kills tasks: only requests on their way to them may fail.
-func (x *loadSet) testTaskCrashes(m *machine) {
+func (x *loadSet) testTaskCrashes(m *harness.Node) {
 	x.c.T.Helper()
 	longest, failed := time.Duration(0), 0
 	for i := range 4 {
-		victim := m.awaitTasks(4)[i]
+		victim := m.AwaitTasks(4)[i]
 		if err := syscall.Kill(victim.Status.PID, syscall.SIGKILL); err != nil {
 			x.c.T.Fatal(err)
 		}

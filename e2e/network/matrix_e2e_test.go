@@ -7,14 +7,16 @@ import (
 	"maps"
 	"slices"
 	"testing"
+
+	"warren.io/warren/e2e/harness"
 )
 
 // TestWhoReachesWhat compares a gateway with what it was before Warren. What worked still works, and nothing else
 // becomes reachable but published ports.
 func TestWhoReachesWhat(t *testing.T) {
-	t.Run("host", func(t *testing.T) { testWhoReachesWhat(newSite(newCluster(t), ownRules)) })
+	t.Run("host", func(t *testing.T) { testWhoReachesWhat(newSite(harness.New(t), ownRules)) })
 	t.Run("router", func(t *testing.T) {
-		testWhoReachesWhat(newSite(newCluster(t), routerRules, "vpn > plc", "office > camera"))
+		testWhoReachesWhat(newSite(harness.New(t), routerRules, "vpn > plc", "office > camera"))
 	})
 }
 
@@ -24,17 +26,17 @@ func testWhoReachesWhat(s *site) {
 	s.startSensor()
 	s.want("with Warren", s.before, withWarren, withSensor)
 	if slices.Contains(s.before, "office > camera") {
-		s.gateway.awaitWhy("service/web", "the iptables chain PREROUTING forwards TCP port 8003")
+		awaitWhy(s.gateway, "service/web", "the iptables chain PREROUTING forwards TCP port 8003")
 	}
 
 	const ban = " FORWARD -i warren0 -o field -p tcp --dport 22 -j DROP"
-	s.gateway.shell("iptables -A" + ban)
+	shell(s.gateway, "iptables -A"+ban)
 	s.Await("a rule that is appended later holds", func() bool { return !slices.Contains(s.probe(), "task > plc") })
-	s.gateway.shell("iptables -D" + ban)
+	shell(s.gateway, "iptables -D"+ban)
 
-	s.gateway.shell("ip link del vpn; ip rule del priority 5270")
+	shell(s.gateway, "ip link del vpn; ip rule del priority 5270")
 	s.connectVPN()
-	s.gateway.shell(exitNode)
+	shell(s.gateway, exitNode)
 	s.want("with a VPN that has started later, and takes everything", s.before, withWarren, withSensor)
 
 	s.reloadFirewall()
@@ -60,7 +62,7 @@ func testWhoReachesWhat(s *site) {
 	delete(s.clients, "task")
 	delete(s.clients, "sensor")
 	s.want("after a reset", s.before)
-	s.gateway.shell("ip rule del priority 5000")
+	shell(s.gateway, "ip rule del priority 5000")
 	if left := s.settings(); left != settings {
 		s.T.Errorf("the machine had\n%s\nand is left with\n%s", settings, left)
 	}

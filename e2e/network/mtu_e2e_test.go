@@ -4,11 +4,12 @@ package network
 
 import (
 	"io"
-	"net"
 	"net/http"
 	"strings"
 	"testing"
 	"time"
+
+	"warren.io/warren/e2e/harness"
 )
 
 // TestUplinkShrinks changes the MTU of a running node, on a network that drops ICMP errors. The cases of one node are
@@ -16,9 +17,9 @@ import (
 func TestUplinkShrinks(t *testing.T) {
 	const size = 20_000
 	padding := strings.Repeat("x", size)
-	c := newCluster(t)
-	m := c.start("m", "a")[0]
-	till := &machine{c.Add("till"), c}
+	c := harness.New(t)
+	m := c.Start("m", "a")[0]
+	till := c.AddOutsider("till")
 	m.Apply(everywhere + "  env: {PADDING: " + padding + `}
 ---
 apiVersion: warren.io/v1
@@ -26,20 +27,17 @@ kind: Ingress
 metadata: {name: web}
 spec: {rules: [{service: web, port: 80}]}
 `)
-	tasks := m.awaitTasks(2)
+	tasks := m.AwaitTasks(2)
 
 	const dropICMP = "add table ip path; add chain ip path in { type filter hook prerouting priority -400; }; " +
 		`add rule ip path in iifname "eth0" icmp type destination-unreachable drop`
-	for _, x := range append(c.machines, till) {
-		x.ip("link", "set", "eth0", "gso_max_segs", "1") // a veth passes a batch of any size
+	for _, x := range append(c.Nodes, till) {
+		runIP(x, "link", "set", "eth0", "gso_max_segs", "1") // a veth passes a batch of any size
 		if out, err := x.Command(t.Context(), "nft", dropICMP).CombinedOutput(); err != nil {
 			t.Fatalf("nft: %v: %s", err, out)
 		}
 	}
-	var l net.Listener
-	if err := till.Do(func() (err error) { l, err = net.Listen("tcp4", ":80"); return err }); err != nil {
-		t.Fatal(err)
-	}
+	l := till.Listen(":80")
 	defer l.Close()
 	go http.Serve(l, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, padding) }))
 
@@ -65,11 +63,11 @@ spec: {rules: [{service: web, port: 80}]}
 	}
 	node, outside := m.Address.Addr().String(), till.Address.Addr().String()
 	for _, mtu := range []string{"1500", "1300"} {
-		m.ip("link", "set", "eth0", "mtu", mtu)
+		runIP(m, "link", "set", "eth0", "mtu", mtu)
 		awaitTransfers("the machine at "+mtu, m.NetNS, outside)
 		for _, task := range tasks {
-			awaitTransfers(task.Metadata.Name+" at "+mtu, c.namespaceOf(task), outside)
-			awaitTransfers(task.Metadata.Name+" through the mesh at "+mtu, c.namespaceOf(task), m.vip("web", 2))
+			awaitTransfers(task.Metadata.Name+" at "+mtu, namespaceOf(c, task), outside)
+			awaitTransfers(task.Metadata.Name+" through the mesh at "+mtu, namespaceOf(c, task), awaitVIP(m, "web", 2))
 		}
 		awaitTransfers("the published port at "+mtu, till.NetNS, node+":8000")
 		awaitTransfers("the ingress at "+mtu, till.NetNS, node)

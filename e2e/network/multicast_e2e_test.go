@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/host/network/netns"
 )
 
@@ -27,10 +28,10 @@ spec: {image: "warren.io/hello:1", networks: [plant], internal: true}
 
 // TestDiscovery: a task of the same network and a PC on the LAN find a task without knowing its address.
 func TestDiscovery(t *testing.T) {
-	c := newCluster(t)
-	m, pc := c.start("m")[0], c.Add("pc")
+	c := harness.New(t)
+	m, pc := c.Start("m")[0], c.AddOutsider("pc")
 	m.Apply(discoveryServices)
-	tasks := m.awaitTasks(2)
+	tasks := m.AwaitTasks(2)
 	namespaceOf := func(task int) string { return fmt.Sprintf("/proc/%d/ns/net", tasks[task].Status.PID) }
 	const port = 47808
 	open := func(namespace string, port int) (conn *net.UDPConn) {

@@ -15,12 +15,13 @@ import (
 	"github.com/miekg/dns"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/testbed"
 )
 
 // lookup queries the task's server from the task, and returns the addresses, or the response code if there are none.
-func (c *cluster) lookup(from v1.Task, name string) string {
-	m := c.machineOf(from)
+func lookup(c *harness.Cluster, from v1.Task, name string) string {
+	m := c.Named(from.Spec.Node)
 	conf, err := dns.ClientConfigFromFile(filepath.Join(m.RunDir, "resolv.conf"))
 	if err != nil || len(conf.Servers) != 1 {
 		return fmt.Sprint("servers: ", conf, err)
@@ -46,11 +47,11 @@ func (c *cluster) lookup(from v1.Task, name string) string {
 }
 
 // connectAll connects from a task to each of the addresses.
-func (c *cluster) connectAll(from v1.Task, addresses string) {
+func connectAll(c *harness.Cluster, from v1.Task, addresses string) {
 	ctx, cancel := context.WithTimeout(c.T.Context(), 500*time.Millisecond)
 	defer cancel()
 	for a := range strings.FieldsSeq(addresses) {
-		if conn, err := dial(filepath.Join(c.machineOf(from).RunDir, "netns", from.Metadata.Name))(ctx, "tcp4", a+":8080"); err == nil {
+		if conn, err := dial(filepath.Join(c.Named(from.Spec.Node).RunDir, "netns", from.Metadata.Name))(ctx, "tcp4", a+":8080"); err == nil {
 			conn.Close()
 		}
 	}
@@ -59,16 +60,16 @@ func (c *cluster) connectAll(from v1.Task, addresses string) {
 // TestNamesWithoutManagers checks that tasks find services without a manager, also after a restart of their node, and only tasks that are
 // reachable.
 func TestNamesWithoutManagers(t *testing.T) {
-	c := newCluster(t)
-	all := c.start("m", "a", "b")
+	c := harness.New(t)
+	all := c.Start("m", "a", "b")
 	m := all[0]
 	m.Apply(`apiVersion: warren.io/v1
 kind: Service
 metadata: {name: web}
 spec: {image: warren.io/hello:1, mode: Global, ports: [{port: 80, targetPort: 8080}]}
 `)
-	tasks := m.awaitTasks(3)
-	vip := m.vip("web", 3)
+	tasks := m.AwaitTasks(3)
+	vip := awaitVIP(m, "web", 3)
 	address := func(of ...string) string {
 		var out []string
 		for _, x := range tasks {
@@ -84,9 +85,9 @@ spec: {image: warren.io/hello:1, mode: Global, ports: [{port: 80, targetPort: 80
 		for _, from := range tasks {
 			if slices.Contains(tasksOn, from.Spec.Node) {
 				c.Await(when+", "+from.Metadata.Name+" finds web", func() bool {
-					found := c.lookup(from, "tasks.web.warren")
-					c.connectAll(from, found) // a node without traffic is not known to be away
-					return c.lookup(from, "web") == service && found == address(tasksOn...)
+					found := lookup(c, from, "tasks.web.warren")
+					connectAll(c, from, found) // a node without traffic is not known to be away
+					return lookup(c, from, "web") == service && found == address(tasksOn...)
 				})
 			}
 		}
@@ -96,13 +97,13 @@ spec: {image: warren.io/hello:1, mode: Global, ports: [{port: 80, targetPort: 80
 		t.Fatal(err)
 	}
 	for _, from := range tasks {
-		if got := c.lookup(from, "web"); got != vip {
+		if got := lookup(c, from, "web"); got != vip {
 			t.Errorf("%s asks for web right after the manager was cut off: %s", from.Metadata.Name, got)
 		}
 	}
 	find("without a manager", vip, "a", "b")
 	for _, x := range all[1:] {
-		x.restart(testbed.Warren)
+		restart(x, testbed.Warren)
 	}
 	find("after a restart", vip, "a", "b")
 	if err := m.Heal(); err != nil {

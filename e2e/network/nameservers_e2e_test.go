@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -17,6 +16,7 @@ import (
 	"github.com/miekg/dns"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 )
 
 // The other DNS servers of these tests know one name.
@@ -24,28 +24,27 @@ const printerName, printerAddress = "printer.example.", "192.0.2.9"
 
 // resolver is a machine with a task that looks up its own service.
 type resolver struct {
-	*machine
+	*harness.Node
 	netns, server, vip string
 }
 
-func newResolver(m *machine) resolver {
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, m.Name)
+func newResolver(m *harness.Node) resolver {
+	m.StartCluster()
 	m.ImportImage(m)
 	m.Apply(`apiVersion: warren.io/v1
 kind: Service
 metadata: {name: web}
 spec: {image: warren.io/hello:1, ports: [{port: 80, targetPort: 8080}]}
 `)
-	task := m.awaitTasks(1)[0]
-	bridge := strings.TrimSuffix(m.getNode(m.Name).Status.Subnet, "0/24") + "1"
-	r := resolver{m, filepath.Join(m.RunDir, "netns", task.Metadata.Name), bridge, m.vip("web", 1)}
-	m.Await("the task finds web", func() bool { return m.c.lookup(task, "web.warren") == r.vip })
+	task := m.AwaitTasks(1)[0]
+	bridge := strings.TrimSuffix(harness.Item[v1.Node](m, "nodes", m.Name).Status.Subnet, "0/24") + "1"
+	r := resolver{m, filepath.Join(m.RunDir, "netns", task.Metadata.Name), bridge, awaitVIP(m, "web", 1)}
+	m.Await("the task finds web", func() bool { return lookup(m.Cluster, task, "web.warren") == r.vip })
 	return r
 }
 
 // resolves returns nil if a server has an address for a name, by UDP and by TCP.
-func (m *machine) resolves(netns, server, name, address string) error {
+func resolves(m *harness.Node, netns, server, name, address string) error {
 	for _, network := range []string{"udp4", "tcp4"} {
 		conn, err := dial(netns)(m.T.Context(), network, server+":53")
 		if err != nil {
@@ -61,19 +60,12 @@ func (m *machine) resolves(netns, server, name, address string) error {
 	return nil
 }
 
-func (r resolver) findWeb() error { return r.resolves(r.netns, r.server, "web.warren.", r.vip) }
+func (r resolver) findWeb() error { return resolves(r.Node, r.netns, r.server, "web.warren.", r.vip) }
 
 func (r resolver) check(when string) {
 	r.T.Helper()
 	if err := r.findWeb(); err != nil {
 		r.T.Fatalf("%s: %v", when, err)
-	}
-}
-
-func (r resolver) setRules(rules string) {
-	r.T.Helper()
-	if _, errs, err := r.Run(rules, "nft", "-f", "-"); err != nil {
-		r.T.Fatal(err, errs)
 	}
 }
 
@@ -92,38 +84,32 @@ func (r resolver) isPort53Free() bool {
 
 // TestOtherNameServers runs DNS servers at all addresses of a node: on the machine, and as tasks.
 func TestOtherNameServers(t *testing.T) {
-	if out, err := exec.Command("../../hack/fixtures/name-servers").CombinedOutput(); err != nil {
-		t.Fatalf("hack/fixtures/name-servers: %v\n%s", err, out)
-	}
+	harness.Local(t, "../../hack/fixtures/name-servers").Must()
 	root, _ := filepath.Abs("../../.build/name-servers")
-	c := newCluster(t)
-	m, pc := c.machine("m"), c.Add("pc")
+	c := harness.New(t)
+	m, pc := c.Add("m"), c.AddOutsider("pc")
 	awaitAnswer := func(who, name, address string) {
 		t.Helper()
 		c.Await(who+" answers the LAN for "+name, func() bool {
-			return m.resolves(pc.NetNS, m.Address.Addr().String(), name, address) == nil
+			return resolves(m, pc.NetNS, m.Address.Addr().String(), name, address) == nil
 		})
 	}
 	start := func(program string, args ...string) (stop func()) {
 		cmd := m.Program(filepath.Join(root, "usr/sbin", program), args...)
-		cmd.Env, cmd.Stderr = append(cmd.Env, "LD_LIBRARY_PATH="+root+"/libraries"), t.Output()
-		if err := cmd.Start(); err != nil {
-			t.Fatal(err)
-		}
-		stop = func() { cmd.Process.Kill(); cmd.Wait() }
-		t.Cleanup(stop)
+		cmd.Env = append(cmd.Env, "LD_LIBRARY_PATH="+root+"/libraries")
+		server := harness.Begin(t, cmd)
 		awaitAnswer(program, printerName, printerAddress)
-		return stop
+		return func() { server.Stop(os.Kill) }
 	}
 	record := "--address=/printer.example/" + printerAddress
 	stop := start("dnsmasq", "-d", "--conf-file=/dev/null", "--no-resolv", record)
 	r := newResolver(m)
 	r.check("after dnsmasq")
-	if err := m.resolves(m.NetNS, r.server, "web.warren.", r.vip); err != nil {
+	if err := resolves(m, m.NetNS, r.server, "web.warren.", r.vip); err != nil {
 		t.Errorf("from the machine: %v", err)
 	}
 	awaitAnswer("dnsmasq", printerName, printerAddress)
-	if out, _, _ := m.Try("node", "check", "m"); strings.Contains(out, "port 53") {
+	if out := m.Try("node", "check", "m").Out; strings.Contains(out, "port 53") {
 		t.Errorf("node check:\n%s", out)
 	}
 	stop()
@@ -153,17 +139,15 @@ services:
 		awaitAnswer(how, "web.warren.", r.vip) // it forwards to the servers in its resolv.conf
 		r.check("beside a task with " + how)
 		m.Ctl("delete", "service/lan-dns")
-		m.awaitTasks(1)
+		m.AwaitTasks(1)
 	}
 }
 
 // TestVirtualIPOfNameServer asks a server that has the address of the node's own one, from both nodes.
 func TestVirtualIPOfNameServer(t *testing.T) {
-	if out, err := exec.Command("../../hack/fixtures/name-servers").CombinedOutput(); err != nil {
-		t.Fatalf("hack/fixtures/name-servers: %v\n%s", err, out)
-	}
-	c := newCluster(t)
-	m := c.start("m", "a")[0]
+	harness.Local(t, "../../hack/fixtures/name-servers").Must()
+	c := harness.New(t)
+	m := c.Start("m", "a")[0]
 	m.Ctl("image", "import", "../../.build/name-servers/image.tar")
 	m.Apply("apiVersion: warren.io/v1\nkind: Cluster\nmetadata: {name: warren}\nspec: {allow: [HostNetwork]}\n")
 	m.Apply(`apiVersion: warren.io/v1
@@ -171,7 +155,7 @@ kind: Service
 metadata: {name: web}
 spec: {image: warren.io/hello:1, mode: Global}
 `)
-	clients := m.awaitTasks(2)
+	clients := m.AwaitTasks(2)
 	m.Apply(`apiVersion: warren.io/v1
 kind: Service
 metadata: {name: dns}
@@ -181,11 +165,11 @@ spec:
   hostNetwork: true
   ports: [{port: 53}, {port: 53, protocol: UDP}]
 `)
-	vip := m.vip("dns", 1)
+	vip := awaitVIP(m, "dns", 1)
 	for _, task := range clients {
-		for _, from := range []string{c.netNS(task), c.machineOf(task).NetNS} {
+		for _, from := range []string{netNS(c, task), c.Named(task.Spec.Node).NetNS} {
 			c.Await("dnsmasq answers "+from, func() bool {
-				return m.resolves(from, vip, "printer.warren.", printerAddress) == nil
+				return resolves(m, from, vip, "printer.warren.", printerAddress) == nil
 			})
 		}
 	}
@@ -193,22 +177,22 @@ spec:
 
 // TestNamesUnderFirewalls checks that tasks resolve services whatever becomes of the rules, or else that why tells.
 func TestNamesUnderFirewalls(t *testing.T) {
-	r := newResolver(newCluster(t).machine("m"))
-	r.setRules(`table ip own { chain early { type nat hook prerouting priority -150; udp dport 53 redirect to 5353; }; }`)
-	r.awaitWhy("service/web", "cannot resolve the names of services: a firewall")
-	r.setRules("delete table ip own")
-	r.awaitWhy("service/web", "is healthy")
+	r := newResolver(harness.New(t).Add("m"))
+	r.Run(`table ip own { chain early { type nat hook prerouting priority -150; udp dport 53 redirect to 5353; }; }`, "nft", "-f", "-").Must()
+	awaitWhy(r.Node, "service/web", "cannot resolve the names of services: a firewall")
+	r.Run("delete table ip own", "nft", "-f", "-").Must()
+	awaitWhy(r.Node, "service/web", "is healthy")
 
 	r.KillWarren()
 	r.check("without warren")
-	r.setRules("flush ruleset")
+	r.Run("flush ruleset", "nft", "-f", "-").Must()
 	r.check("after a flush")
-	r.setRules(`table inet own {
+	r.Run(`table inet own {
 		chain in {
 			type filter hook input priority 0; policy drop
 			iifname warren0 meta l4proto { tcp, udp } th dport 53 accept
 		}
 		chain out { type filter hook output priority 0; policy drop; ct state established accept; }
-	}`)
+	}`, "nft", "-f", "-").Must()
 	r.check("where only port 53 is open")
 }

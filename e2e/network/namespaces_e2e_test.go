@@ -21,20 +21,21 @@ import (
 	"github.com/vishvananda/netlink"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/testbed"
 	"warren.io/warren/runtime/host/network/netns"
 )
 
 // namespaceOf returns the path of a task's network namespace.
-func (c *cluster) namespaceOf(t v1.Task) string {
-	return filepath.Join(c.machineOf(t).RunDir, "netns", cmp.Or(t.Spec.NetworkTask, t.Metadata.Name))
+func namespaceOf(c *harness.Cluster, t v1.Task) string {
+	return filepath.Join(c.Named(t.Spec.Node).RunDir, "netns", cmp.Or(t.Spec.NetworkTask, t.Metadata.Name))
 }
 
 // connects opens a connection from a task.
-func (c *cluster) connects(from v1.Task, address string) error {
+func connects(c *harness.Cluster, from v1.Task, address string) error {
 	ctx, cancel := context.WithTimeout(c.T.Context(), time.Second)
 	defer cancel()
-	conn, err := dial(c.namespaceOf(from))(ctx, "tcp4", address)
+	conn, err := dial(namespaceOf(c, from))(ctx, "tcp4", address)
 	if err == nil {
 		conn.Close()
 	}
@@ -42,7 +43,7 @@ func (c *cluster) connects(from v1.Task, address string) error {
 }
 
 // startOutside adds a host without warren that accepts connections and knows the name outside.example, and returns its address.
-func (c *cluster) startOutside() string {
+func startOutside(c *harness.Cluster) string {
 	outside, err := c.Network.AddHost("out")
 	if err != nil {
 		c.T.Fatal(err)
@@ -72,39 +73,37 @@ func (c *cluster) startOutside() string {
 
 // TestInternalNetwork checks that a task with only internal networks reaches its neighbours on all nodes, and nothing outside.
 func TestInternalNetwork(t *testing.T) {
-	c := newCluster(t)
-	all := c.start("m", "w")
+	c := harness.New(t)
+	all := c.Start("m", "w")
 	m, w := all[0], all[1]
-	outside := c.startOutside()
+	outside := startOutside(c)
 	m.Apply("name: shop\nnetworks: {back: {internal: true}}\nservices:\n" + composeService("web", "m", "networks: [default, back], dns: "+outside) +
 		composeService("db", "w", "networks: [back], dns: "+outside) +
 		composeService("guest", "w", "network_mode: 'service:db', environment: {PORT: 9090}"))
-	web, db := m.awaitOnly("shop-web", "runs", nil), m.awaitOnly("shop-db", "runs", nil)
-	m.awaitOnly("shop-guest", "runs", nil) // it must not open the way
+	web, db := awaitOnly(m, "shop-web", "runs", nil), awaitOnly(m, "shop-db", "runs", nil)
+	awaitOnly(m, "shop-guest", "runs", nil) // it must not open the way
 	c.Await("db and web reach each other by name", func() bool {
-		return c.connects(db, c.lookup(db, "web.shop.warren")+":8080") == nil && c.connects(web, c.lookup(web, "db.shop.warren")+":8080") == nil
+		return connects(c, db, lookup(c, db, "web.shop.warren")+":8080") == nil && connects(c, web, lookup(c, web, "db.shop.warren")+":8080") == nil
 	})
 	c.Await("web has a way out", func() bool {
-		return c.connects(web, outside+":8080") == nil && c.lookup(web, "outside.example") == outside
+		return connects(c, web, outside+":8080") == nil && lookup(c, web, "outside.example") == outside
 	})
-	if err := c.connects(db, outside+":8080"); !errors.Is(err, syscall.ENETUNREACH) {
+	if err := connects(c, db, outside+":8080"); !errors.Is(err, syscall.ENETUNREACH) {
 		t.Errorf("db connects to the outside: %v", err)
 	}
-	if got := c.lookup(db, "outside.example"); got != "SERVFAIL" {
+	if got := lookup(c, db, "outside.example"); got != "SERVFAIL" {
 		t.Errorf("db asks for a name outside: %s", got)
 	}
 
 	// A task with NET_ADMIN can set a default route. The rule holds all the same, and returns after a reload of the firewall.
 	gateway := db.Status.Address[:strings.LastIndexByte(db.Status.Address, '.')] + ".1"
-	if err := netns.Do(c.namespaceOf(db), func() error { return netlink.RouteAdd(&netlink.Route{Gw: net.ParseIP(gateway)}) }); err != nil {
+	if err := netns.Do(namespaceOf(c, db), func() error { return netlink.RouteAdd(&netlink.Route{Gw: net.ParseIP(gateway)}) }); err != nil {
 		t.Fatal(err)
 	}
-	if c.connects(db, outside+":8080") == nil {
+	if connects(c, db, outside+":8080") == nil {
 		t.Error("db gets out with a default route")
 	}
-	if out, err := w.Program("nft", "flush", "ruleset").CombinedOutput(); err != nil {
-		t.Fatalf("%v %s", err, out)
-	}
+	w.Run("", "nft", "flush", "ruleset").Must()
 	c.Await("the rules are back", func() bool {
 		var tables []*nftables.Table
 		err := w.Do(func() (err error) { tables, err = new(nftables.Conn).ListTables(); return err })
@@ -113,13 +112,13 @@ func TestInternalNetwork(t *testing.T) {
 		}
 		return err == nil && has("warren-internal") && has("warren")
 	})
-	if c.connects(db, outside+":8080") == nil {
+	if connects(c, db, outside+":8080") == nil {
 		t.Error("db gets out after a reload of the firewall")
 	}
 }
 
 // keepsSettings checks that the restart of a task leaves alone what others have set up in the namespace that it shares.
-func (m *machine) keepsSettings(t *testing.T, task v1.Task) {
+func keepsSettings(t *testing.T, m *harness.Node, task v1.Task) {
 	t.Helper()
 	inside, err := netns.NewHandle(fmt.Sprintf("/proc/%d/ns/net", task.Status.PID))
 	if err != nil {
@@ -134,7 +133,7 @@ func (m *machine) keepsSettings(t *testing.T, task v1.Task) {
 	if err := errors.Join(inside.AddrAdd(link, address), syscall.Kill(task.Status.PID, syscall.SIGKILL)); err != nil {
 		t.Fatal(err)
 	}
-	m.awaitOnly(task.Spec.Service, "restarts", func(now v1.Task) bool { return now.Status.Restarts > task.Status.Restarts })
+	awaitOnly(m, task.Spec.Service, "restarts", func(now v1.Task) bool { return now.Status.Restarts > task.Status.Restarts })
 	if err := inside.AddrDel(link, address); err != nil {
 		t.Errorf("the restart of %s has removed an address: %v", task.Metadata.Name, err)
 	}
@@ -142,8 +141,8 @@ func (m *machine) keepsSettings(t *testing.T, task v1.Task) {
 
 // TestSharedNetwork checks that a task stays in the network namespace of another service while that restarts, is updated and moves.
 func TestSharedNetwork(t *testing.T) {
-	c := newCluster(t)
-	m := c.start("m", "w")[0]
+	c := harness.New(t)
+	m := c.Start("m", "w")[0]
 	apply := func(node, version, more string) {
 		placed := "deploy: {placement: {constraints: [node.name == " + node + "]}}, "
 		if node == "" {
@@ -154,15 +153,15 @@ func TestSharedNetwork(t *testing.T) {
 			"  app: {image: 'warren.io/hello:1', restart: always, network_mode: 'service:vpn', environment: {PORT: 9090}" + more + "}\n")
 	}
 	together := func(when string, ok func(vpn v1.Task) bool) (vpn, app v1.Task) {
-		vpn = m.awaitOnly("home-vpn", when, ok)
-		app = m.awaitOnly("home-app", "follows it: "+when, func(t v1.Task) bool { return t.Spec.NetworkTask == vpn.Metadata.Name })
+		vpn = awaitOnly(m, "home-vpn", when, ok)
+		app = awaitOnly(m, "home-app", "follows it: "+when, func(t v1.Task) bool { return t.Spec.NetworkTask == vpn.Metadata.Name })
 		a, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/net", vpn.Status.PID))
 		b, err2 := os.Readlink(fmt.Sprintf("/proc/%d/ns/net", app.Status.PID))
 		if a != b || err != nil || err2 != nil || vpn.Spec.Node != app.Spec.Node {
 			t.Fatalf("%s: vpn is in %s on %s, app in %s on %s; %v %v", when, a, vpn.Spec.Node, b, app.Spec.Node, err, err2)
 		}
 		c.Await(when+": app answers at the port that vpn publishes", func() bool {
-			got := c.answers(m.NetNS, "127.0.0.1:9000")
+			got := answers(c, m.NetNS, "127.0.0.1:9000")
 			return len(got) == 1 && got[0] == app.Metadata.Name
 		})
 		return vpn, app
@@ -170,38 +169,38 @@ func TestSharedNetwork(t *testing.T) {
 	apply("m", "1", "")
 	first, app := together("runs", nil)
 
-	m.restart(testbed.Warren)
+	restart(m, testbed.Warren)
 	if err := syscall.Kill(first.Status.PID, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
 	if _, now := together("restarts", func(t v1.Task) bool { return t.Status.Restarts > 0 }); now.Status.PID != app.Status.PID {
 		t.Error("a restart of vpn has restarted app")
 	}
-	m.keepsSettings(t, app)
+	keepsSettings(t, m, app)
 	apply("m", "2", "")
 	together("is updated", func(t v1.Task) bool { return t.Metadata.Name != first.Metadata.Name })
 	apply("w", "2", "")
 	moved, _ := together("moves", func(t v1.Task) bool { return t.Spec.Node == "w" })
 
 	apply("w", "2", ", volumes: ['data:/data']")
-	m.awaitOnly("home-app", "has its volume", func(t v1.Task) bool { return len(t.Spec.Mounts) > 0 })
+	awaitOnly(m, "home-app", "has its volume", func(t v1.Task) bool { return len(t.Spec.Mounts) > 0 })
 	m.Ctl("node", "cordon", "w")
 	apply("", "3", ", volumes: ['data:/data']")
 	m.Await("the successor of vpn waits for w", func() bool {
-		return slices.ContainsFunc(m.tasksOf("home-vpn"), func(t v1.Task) bool { return len(t.Status.Pending) > 0 })
+		return slices.ContainsFunc(tasksOf(m, "home-vpn"), func(t v1.Task) bool { return len(t.Status.Pending) > 0 })
 	})
 	m.Ctl("node", "uncordon", "w")
 	if now, _ := together("is updated anywhere", func(t v1.Task) bool { return t.Metadata.Name != moved.Metadata.Name }); now.Spec.Node != "w" {
 		t.Errorf("vpn has left the data of app for %s", now.Spec.Node)
 	}
 	m.Ctl("delete", "service/home-vpn")
-	c.Await("app stops without its network", func() bool { return len(m.tasksOf("home-app")) == 0 })
+	c.Await("app stops without its network", func() bool { return len(tasksOf(m, "home-app")) == 0 })
 }
 
 // TestWorkerKnowsEnough checks optional dependencies and missing host paths on a worker, which sees only a part of each service.
 func TestWorkerKnowsEnough(t *testing.T) {
-	c := newCluster(t)
-	m, w, dir := c.start("m")[0], c.machine("w"), t.TempDir()
+	c := harness.New(t)
+	m, w, dir := c.Start("m")[0], c.Add("w"), t.TempDir()
 	w.Flags = []string{"--allow-host-path", dir}
 	w.Join(m)
 	m.AwaitNodes(v1.NodeReady, "m", "w")
@@ -210,7 +209,7 @@ func TestWorkerKnowsEnough(t *testing.T) {
 		"  idle: {image: 'warren.io/hello:1', deploy: {replicas: 0}}\n" +
 		composeService("app", "w", "volumes: ['"+dir+"/new:/data'], depends_on: {seed: {condition: service_completed_successfully, "+
 			"required: false}, idle: {condition: service_started, required: false}}"))
-	m.awaitOnly("p-app", "runs", nil)
+	awaitOnly(m, "p-app", "runs", nil)
 	if _, err := os.Stat(dir + "/new"); err != nil {
 		t.Error(err)
 	}

@@ -18,18 +18,16 @@ import (
 // TestPowerCut turns a site off. A worker that boots late keeps its tasks. One that misses the grace gets its share again, and no request
 // is lost by that.
 func TestPowerCut(t *testing.T) {
-	c := newCluster(t)
-	all := c.start("m", "a", "b")
+	c := harness.New(t)
+	all := c.Start("m", "a", "b")
 	m, a, b := all[0], all[1], all[2]
 	m.Apply(served + "  replicas: 6\n")
-	address := m.awaitBackends(6)
-	m.awaitSpread(2, 2, 2)
-	before := m.tasksOn("a")
+	address := awaitBackends(m, 6)
+	awaitSpread(m, 2, 2, 2)
+	before := tasksOn(m, "a")
 
 	for _, x := range all {
-		if err := x.Reboot(); err != nil {
-			t.Fatal(err)
-		}
+		x.CutPower()
 	}
 	m.Start("run", "--listen", m.APIAddress())
 	m.AwaitNodes(v1.NodeSuspect, "a", "b")
@@ -38,48 +36,48 @@ func TestPowerCut(t *testing.T) {
 		backends := harness.Items[v1.VIP](m, "vips")[0].Spec.Backends
 		return len(backends) == 2 && backends[0].Node == "m" && backends[1].Node == "m"
 	})
-	m.checkCtl(0, "to boot before its tasks are replaced", "why", "service/web")
-	m.checkCtl(0, "to boot before its tasks are replaced", "why", "node/a")
+	m.Try("why", "service/web").Want(0, "to boot before its tasks are replaced")
+	m.Try("why", "node/a").Want(0, "to boot before its tasks are replaced")
 	c.Await("the workers are later than downAfter", func() bool { return time.Now().After(late) })
 	a.Start("run")
 	m.AwaitNodes(v1.NodeReady, "a")
-	if after := m.tasksOn("a"); !slices.Equal(after, before) {
+	if after := tasksOn(m, "a"); !slices.Equal(after, before) {
 		t.Fatalf("a had %v, and has %v", before, after)
 	}
 
-	m.configure(func(s *v1.ClusterSpec) { s.BootGrace = new(meta.Duration) })
-	m.awaitSpread(3, 3, 0)
+	configureCluster(m, func(s *v1.ClusterSpec) { s.BootGrace = new(meta.Duration) })
+	awaitSpread(m, 3, 3, 0)
 	b.Start("run")
 	m.AwaitNodes(v1.NodeReady, "b")
-	m.awaitBackends(6)
-	m.checkCtl(0, "(rebalanceAfter)", "why", "service/web")
-	tasks := m.awaitTasks(6)
+	awaitBackends(m, 6)
+	m.Try("why", "service/web").Want(0, "(rebalanceAfter)")
+	tasks := m.AwaitTasks(6)
 	for _, x := range all {
-		c.awaitAnswers(x.Name, x.NetNS, address+":80", tasks)
+		awaitAnswers(c, x.Name, x.NetNS, address+":80", tasks)
 	}
-	load := c.startLoad(address)
+	load := startLoad(c, address)
 	load.during("rebalancing", func() {
-		m.configure(func(s *v1.ClusterSpec) { s.Rebalance, s.RebalanceAfter = nil, meta.Duration(time.Second) })
+		configureCluster(m, func(s *v1.ClusterSpec) { s.Rebalance, s.RebalanceAfter = nil, meta.Duration(time.Second) })
 		c.Await("the metrics count the move", func() bool {
-			_, text := m.Get("/metrics")
+			text := m.Get("/metrics").Body
 			return strings.Contains(text, "warren_rebalance_moving_tasks 1")
 		})
-		m.awaitSpread(2, 2, 2)
-		m.awaitBackends(6)
+		awaitSpread(m, 2, 2, 2)
+		awaitBackends(m, 6)
 	})
 	load.end()
-	m.checkCtl(0, " replaced web-", "get", "events")
+	m.Try("get", "events").Want(0, " replaced web-")
 
 	// A restart of warren alone is no cold start.
-	m.configure(func(s *v1.ClusterSpec) { grace := meta.Duration(time.Hour); s.BootGrace = &grace })
+	configureCluster(m, func(s *v1.ClusterSpec) { grace := meta.Duration(time.Hour); s.BootGrace = &grace })
 	b.KillWarren()
 	m.Flags = []string{"--listen", m.APIAddress()}
-	m.restart(testbed.Warren)
+	restart(m, testbed.Warren)
 	m.AwaitNodes(v1.NodeDown, "b")
 }
 
-// configure applies the Cluster with a changed spec.
-func (m *machine) configure(change func(*v1.ClusterSpec)) {
+// configureCluster applies the Cluster with a changed spec.
+func configureCluster(m *harness.Node, change func(*v1.ClusterSpec)) {
 	m.T.Helper()
 	c := meta.New[v1.Cluster](v1.ClusterName)
 	c.Spec = harness.Items[v1.Cluster](m, "clusters")[0].Spec
@@ -92,7 +90,7 @@ func (m *machine) configure(change func(*v1.ClusterSpec)) {
 }
 
 // tasksOn returns the names of the tasks of a node that are not being deleted.
-func (m *machine) tasksOn(node string) (names []string) {
+func tasksOn(m *harness.Node, node string) (names []string) {
 	for _, t := range harness.Items[v1.Task](m, "tasks") {
 		if t.Spec.Node == node && t.Metadata.Deleted.IsZero() {
 			names = append(names, t.Metadata.Name)
@@ -102,9 +100,9 @@ func (m *machine) tasksOn(node string) (names []string) {
 }
 
 // awaitSpread waits until the machines have these numbers of tasks.
-func (m *machine) awaitSpread(want ...int) {
+func awaitSpread(m *harness.Node, want ...int) {
 	m.T.Helper()
 	m.Await("the tasks are spread", func() bool {
-		return slices.EqualFunc(m.c.machines, want, func(x *machine, n int) bool { return len(m.tasksOn(x.Name)) == n })
+		return slices.EqualFunc(m.Cluster.Nodes, want, func(x *harness.Node, n int) bool { return len(tasksOn(m, x.Name)) == n })
 	})
 }

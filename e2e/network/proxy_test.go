@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
 
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/postgres"
 )
 
@@ -50,16 +50,14 @@ configs:
 
 // TestProxyAfterUpdate checks with nginx that a name keeps its address, and that a service is reached before it is healthy.
 func TestProxyAfterUpdate(t *testing.T) {
-	if out, err := exec.Command("../../hack/notes-image").CombinedOutput(); err != nil {
-		t.Fatalf("hack/notes-image: %v\n%s", err, out)
-	}
-	m := newCluster(t).start("m")[0]
+	harness.Local(t, "../../hack/notes-image").Must()
+	m := harness.New(t).Start("m")[0]
 	m.Ctl("image", "import", postgres.Image)
 	client := &http.Client{Timeout: 20 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, DialContext: m.Dial}}
 	var proxy string
 	for _, greeting := range []string{"first-greeting", "second-greeting"} {
 		m.Apply(fmt.Sprintf(proxyProject, greeting), "--wait")
-		m.awaitTasks(4)
+		m.AwaitTasks(4)
 		m.Await("nginx answers with "+greeting, func() bool {
 			r, err := client.Get("http://127.0.0.1:8080/env")
 			if err != nil {
@@ -69,7 +67,7 @@ func TestProxyAfterUpdate(t *testing.T) {
 			body, _ := io.ReadAll(r.Body)
 			return strings.Contains(string(body), greeting)
 		})
-		task := m.taskOf("front-proxy")
+		task := taskOf(m, "front-proxy")
 		if task.Status.Restarts > 0 || proxy != "" && proxy != task.Metadata.Name {
 			t.Errorf("nginx was started again: %s, %d restarts", task.Metadata.Name, task.Status.Restarts)
 		}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/testbed"
 )
 
@@ -23,12 +24,12 @@ func publishing(ports ...int) string {
 	return "name: shop\nservices: {db: {image: 'warren.io/hello:1', ports: [" + strings.Join(list, ", ") + "]}}\n"
 }
 
-func (m *machine) enableUFW() {
+func enableUFW(m *harness.Node) {
 	m.Env = append(m.Env, "PATH="+testbed.UFW(m.T)+":"+os.Getenv("PATH"))
-	m.shell("ufw allow 7070/tcp; ufw allow 7072:7073/udp; ufw --force enable")
+	shell(m, "ufw allow 7070/tcp; ufw allow 7072:7073/udp; ufw --force enable")
 }
 
-func (m *machine) isOpenTo(client *testbed.Host, port int) bool {
+func isOpenTo(m *harness.Node, client *testbed.Host, port int) bool {
 	return client.Do(func() error {
 		conn, err := net.DialTimeout("tcp", fmt.Sprint(m.Address.Addr(), ":", port), time.Second)
 		if err == nil {
@@ -38,57 +39,57 @@ func (m *machine) isOpenTo(client *testbed.Host, port int) bool {
 	}) == nil
 }
 
-func (m *machine) awaitOpenTo(client *testbed.Host, port int, want bool) {
+func awaitOpenTo(m *harness.Node, client *testbed.Host, port int, want bool) {
 	m.T.Helper()
-	m.Await(fmt.Sprintf("port %d of %s is open = %t", port, m.Name, want), func() bool { return m.isOpenTo(client, port) == want })
+	m.Await(fmt.Sprintf("port %d of %s is open = %t", port, m.Name, want), func() bool { return isOpenTo(m, client, port) == want })
 }
 
 // TestPublishedPortBehindUFW follows what apply and why say, and changes the rules while warren runs and while it is dead.
 func TestPublishedPortBehindUFW(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	machines := c.start("m", "w")
+	c := harness.New(t)
+	machines := c.Start("m", "w")
 	m, w := machines[0], machines[1]
 	client, err := c.Network.AddHost("client")
 	if err != nil {
 		t.Fatal(err)
 	}
-	m.enableUFW()
-	w.enableUFW()
+	enableUFW(m)
+	enableUFW(w)
 	m.Ctl("node", "cordon", "w")
 	apply := func(ports ...int) (string, error) {
-		out, errs, err := m.Run(publishing(ports...), m.Binary("warrenctl"), "apply", "-f", "-", "--wait")
-		t.Log(out, errs)
-		return out + errs, err
+		r := m.Feed(publishing(ports...), "apply", "-f", "-", "--wait")
+		t.Log(r.Out, r.Stderr)
+		return r.Text(), r.Err
 	}
 	if said, err := apply(5432); err == nil || !strings.Contains(said, "ufw allow 5432/tcp") {
 		t.Errorf("a port that is closed everywhere: %v\n%s", err, said)
 	}
-	m.awaitWhy("service/shop-db", "ufw allow 5432/tcp")
-	if m.isOpenTo(client, 5432) || w.isOpenTo(client, 5432) {
+	awaitWhy(m, "service/shop-db", "ufw allow 5432/tcp")
+	if isOpenTo(m, client, 5432) || isOpenTo(w, client, 5432) {
 		t.Fatal("the port is open without a rule")
 	}
-	if out, _, _ := m.Try("node", "check", "w"); !strings.Contains(out, "ufw allow 5432/tcp") {
+	if out := m.Try("node", "check", "w").Out; !strings.Contains(out, "ufw allow 5432/tcp") {
 		t.Errorf("node check does not name the rule:\n%s", out)
 	}
 
-	w.shell("ufw allow from " + client.Address.Addr().String() + " to any port 5432 proto tcp")
-	w.awaitOpenTo(client, 5432, true)
-	if w.isOpenTo(m.Host, 5432) {
+	shell(w, "ufw allow from "+client.Address.Addr().String()+" to any port 5432 proto tcp")
+	awaitOpenTo(w, client, 5432, true)
+	if isOpenTo(w, m.Host, 5432) {
 		t.Error("a rule for one client admits another")
 	}
 	if said, err := apply(5432); err != nil || !strings.Contains(said, "on node m ufw drops") {
 		t.Errorf("a port that is open on one node: %v\n%s", err, said)
 	}
-	if out := m.awaitWhy("service/shop-db", "is healthy"); !strings.Contains(out, "ufw allow 5432/tcp") {
+	if out := awaitWhy(m, "service/shop-db", "is healthy"); !strings.Contains(out, "ufw allow 5432/tcp") {
 		t.Errorf("why does not name the rule:\n%s", out)
 	}
 
 	m.KillWarren()
-	m.shell("ufw allow 5432/tcp")
-	m.awaitOpenTo(client, 5432, true)
-	m.shell("ufw delete allow 5432/tcp")
-	if m.isOpenTo(client, 5432) {
+	shell(m, "ufw allow 5432/tcp")
+	awaitOpenTo(m, client, 5432, true)
+	shell(m, "ufw delete allow 5432/tcp")
+	if isOpenTo(m, client, 5432) {
 		t.Error("the port stays open while warren is dead")
 	}
 }
@@ -96,20 +97,20 @@ func TestPublishedPortBehindUFW(t *testing.T) {
 // TestUpgradeKeepsPortsOpen goes from the last release whose ports ignored the firewall to this one, and back.
 func TestUpgradeKeepsPortsOpen(t *testing.T) {
 	t.Parallel()
-	u := newUpgrade(t, "0.2.6")
-	m := u.start("m")[0]
+	u := newUpgrade(t)
+	m := u.Start("m")[0]
 	client, err := u.Network.AddHost("client")
 	if err != nil {
 		t.Fatal(err)
 	}
-	m.enableUFW()
+	enableUFW(m)
 	m.Apply(publishing(5432), "--wait")
-	m.awaitOpenTo(client, 5432, true)
+	awaitOpenTo(m, client, 5432, true)
 	replace := func(bin string, flags ...string) {
 		u.stop(m)
 		m.BinDir = bin
 		m.Start(append([]string{"run"}, flags...)...)
-		u.Await("m is well", m.isReady)
+		u.Await("m is well", func() bool { return isReady(m) })
 		m.AwaitNodes(v1.NodeReady, "m")
 	}
 	told := func() int {
@@ -119,21 +120,21 @@ func TestUpgradeKeepsPortsOpen(t *testing.T) {
 	replace("")
 	u.Await("the port is named", func() bool { return told() > 0 })
 	m.Apply(strings.Replace(publishing(5432, 6379), "image:", "environment: {A: b}, image:", 1))
-	m.awaitWhy("service/shop-db", "ufw allow 6379/tcp")
-	m.awaitOpenTo(client, 5432, true)
-	if m.isOpenTo(client, 6379) || told() != 1 {
+	awaitWhy(m, "service/shop-db", "ufw allow 6379/tcp")
+	awaitOpenTo(m, client, 5432, true)
+	if isOpenTo(m, client, 6379) || told() != 1 {
 		t.Errorf("the new port is open, or the old one was named %d times", told())
 	}
-	if out, _, _ := m.Try("node", "check", "m"); !strings.Contains(out, "does not apply to TCP port 5432") {
+	if out := m.Try("node", "check", "m").Out; !strings.Contains(out, "does not apply to TCP port 5432") {
 		t.Errorf("node check does not name the port:\n%s", out)
 	}
 
 	replace("", "--bypass-firewall", "none")
-	m.awaitOpenTo(client, 5432, false)
+	awaitOpenTo(m, client, 5432, false)
 
 	replace(u.old)
-	m.awaitOpenTo(client, 5432, true)
-	m.awaitOpenTo(client, 6379, true)
+	awaitOpenTo(m, client, 5432, true)
+	awaitOpenTo(m, client, 6379, true)
 	m.Ctl("annotate", "nodes", "--all", "--overwrite", "downgraded=true") // as help downgrade says
 	m.Ctl("restart", "service/shop-db", "--wait")
 	m.Ctl("backup", "create", "-o", u.path("downgraded.backup"), "--passphrase-file", u.path("pass"))

@@ -41,7 +41,7 @@ spec: {image: "warren.io/hello:1", mode: Global, networks: [shop], restart: {pol
 `
 
 // rowsAs sends a request to the published port of db on a node, from an address of the machine.
-func (m *machine) rowsAs(source, method string, node *machine) string {
+func rowsAs(m *harness.Node, source, method string, node *harness.Node) string {
 	var conn net.Conn
 	err := m.Do(func() (err error) {
 		d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(source)}, Timeout: 2 * time.Second}
@@ -60,16 +60,14 @@ func (m *machine) rowsAs(source, method string, node *machine) string {
 }
 
 // tunnelFrom makes the tunnels of a machine come from another address, as NAT does. The router has the way back.
-func (m *machine) tunnelFrom(address string, router *machine) {
+func tunnelFrom(m *harness.Node, address string, router *harness.Node) {
 	m.T.Helper()
 	rules := `table ip site {
 		chain out { type nat hook postrouting priority 100; udp sport 7072-7073 snat to ` + address + `; }
 		chain in { type filter hook input priority 0; udp dport 7072-7073 ct state new drop; }
 	}`
-	if _, errs, err := m.Run(rules+"\n", "nft", "-f", "-"); err != nil {
-		m.T.Fatal(err, errs)
-	}
-	router.ip("route", "add", address, "via", m.Address.Addr().String())
+	m.Run(rules+"\n", "nft", "-f", "-").Must()
+	runIP(router, "route", "add", address, "via", m.Address.Addr().String())
 	forward := func() error { return os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0) }
 	if err := router.Do(forward); err != nil {
 		m.T.Fatal(err)
@@ -78,58 +76,54 @@ func (m *machine) tunnelFrom(address string, router *machine) {
 
 // TestLeaveCompanyNetwork runs a cluster whose clients have addresses of its networks, and then moves it to others.
 func TestLeaveCompanyNetwork(t *testing.T) {
-	c := newCluster(t)
-	m, a, office := c.machine("m"), c.machine("a"), c.machine("office")
-	all := []*machine{m, a}
+	c := harness.New(t)
+	m, a, office := c.Add("m"), c.Add("a"), c.Add("office")
+	all := []*harness.Node{m, a}
 	clients := []string{"10.1.5.7", "10.0.50.7", "10.0.1.2", "10.0.2.2"}
-	office.ip("link", "set", "lo", "up")
+	runIP(office, "link", "set", "lo", "up")
 	for _, client := range clients {
-		office.ip("address", "add", client, "dev", "lo")
+		runIP(office, "address", "add", client, "dev", "lo")
 	}
 	for _, node := range all {
-		node.ip("route", "replace", "default", "via", office.Address.Addr().String())
+		runIP(node, "route", "replace", "default", "via", office.Address.Addr().String())
 	}
-	a.tunnelFrom("10.0.2.9", office)
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
-	a.Join(m)
-	m.AwaitNodes(v1.NodeReady, "m", "a")
+	tunnelFrom(a, "10.0.2.9", office)
+	m.StartCluster(a)
 	m.ImportImage(m)
 	a.ImportImage(m)
 	m.Apply(shopInCompany)
-	tasks := m.awaitTasks(3)
+	tasks := m.AwaitTasks(3)
 	awaitRows := func(want string) {
 		t.Helper()
 		for _, node := range all {
 			for _, client := range clients {
 				c.Await(client+" gets "+want+" rows from "+node.Name, func() bool {
-					return office.rowsAs(client, http.MethodGet, node) == want
+					return rowsAs(office, client, http.MethodGet, node) == want
 				})
 			}
 		}
 	}
 	awaitRows("0")
-	office.rowsAs(clients[0], http.MethodPost, m)
+	rowsAs(office, clients[0], http.MethodPost, m)
 
 	const overlap = "the task network 10.0.0.0/16 overlaps with 10.0.50.0/24"
 	c.Await("why names the overlap", func() bool {
-		out, _, _ := m.Try("why", "node/a")
-		return strings.Contains(out, overlap) && strings.Contains(m.Ctl("get", "events"), "NetworkOverlap")
+		return strings.Contains(m.Try("why", "node/a").Out, overlap) && strings.Contains(m.Ctl("get", "events"), "NetworkOverlap")
 	})
-	if out, _ := a.Warren("check").CombinedOutput(); !strings.Contains(string(out), overlap) {
+	if out := a.Warren("check").Text(); !strings.Contains(out, overlap) {
 		t.Errorf("warren check does not name the overlap:\n%s", out)
 	}
 
 	// One node is away during the change. The other is killed in it, and starts with its old flag.
 	a.KillWarren()
-	_, warnings, err := m.Try("patch", "cluster/warren", "-p",
+	r := m.Try("patch", "cluster/warren", "-p",
 		`{"spec": {"taskNetwork": "10.80.0.0/16", "serviceNetwork": "10.81.0.0/16", "downAfter": "5m"}}`)
-	if err != nil || !strings.Contains(warnings, "all tasks restart") {
-		t.Fatalf("patch: %v: %s", err, warnings)
+	if !r.OK() || !strings.Contains(r.Stderr, "all tasks restart") {
+		t.Fatalf("patch: %v", r)
 	}
 	m.KillWarren()
 	m.StartManager("--task-network", v1.DefaultTaskNetwork)
-	a.restart(testbed.Warren)
+	restart(a, testbed.Warren)
 	check := func(services string, before []v1.Task) (tasks []v1.Task) {
 		t.Helper()
 		c.Await("all tasks have restarted in the new network", func() bool {
@@ -141,15 +135,15 @@ func TestLeaveCompanyNetwork(t *testing.T) {
 		})
 		awaitRows("1")
 		for _, web := range tasks[1:] {
-			c.Await("db has its new virtual IP", func() bool { return strings.HasPrefix(c.lookup(web, "db.warren"), services) })
-			c.awaitAnswers(web.Metadata.Name, c.netNS(web), m.vip("db", 1)+":80", tasks[:1])
+			c.Await("db has its new virtual IP", func() bool { return strings.HasPrefix(lookup(c, web, "db.warren"), services) })
+			awaitAnswers(c, web.Metadata.Name, netNS(c, web), awaitVIP(m, "db", 1)+":80", tasks[:1])
 		}
 		return tasks
 	}
 	tasks = check("10.81.", tasks)
 	for _, node := range all {
-		c.Await("the overlaps are gone", func() bool { return len(m.getNode(node.Name).Status.Overlaps) == 0 })
-		left := node.ip("rule") + node.ip("route", "show", "table", "all")
+		c.Await("the overlaps are gone", func() bool { return len(harness.Item[v1.Node](m, "nodes", node.Name).Status.Overlaps) == 0 })
+		left := runIP(node, "rule") + runIP(node, "route", "show", "table", "all")
 		if strings.Contains(left, "10.0.") || strings.Contains(left, "10.1.") {
 			t.Errorf("%s still routes the old networks:\n%s", node.Name, left)
 		}

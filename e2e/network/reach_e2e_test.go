@@ -43,9 +43,9 @@ var (
 
 // works is a cluster of two nodes among other machines, where everything echoes.
 type works struct {
-	*cluster
+	*harness.Cluster
 	*rand.Rand
-	m      *machine
+	m      *harness.Node
 	tasks  []v1.Task
 	ranges []string     // for rules and closures
 	places [][]endpoint // by their sort, so that each sort is drawn equally often
@@ -72,7 +72,7 @@ func TestPacketsFollowReach(t *testing.T) {
 		for range 20 {
 			from, network, to := oneOf(w, w.tasks...), oneOf(w, "tcp", "udp"), oneOf(w, oneOf(w, w.places...)...)
 			if to.word == hostGateway {
-				to.address = netip.MustParsePrefix(w.m.getNode(from.Spec.Node).Status.Subnet).Addr().Next().String()
+				to.address = netip.MustParsePrefix(harness.Item[v1.Node](w.m, "nodes", from.Spec.Node).Status.Subnet).Addr().Next().String()
 				to.word = to.address
 			}
 			a := w.answer(from, network, to)
@@ -89,7 +89,7 @@ func TestPacketsFollowReach(t *testing.T) {
 		t.Error("some causes were never drawn")
 	}
 	w.checkRefusalsOfWorker()
-	if now := w.m.awaitTasks(len(w.tasks)); fmt.Sprint(processesOf(now)) != fmt.Sprint(processesOf(w.tasks)) {
+	if now := w.m.AwaitTasks(len(w.tasks)); fmt.Sprint(processesOf(now)) != fmt.Sprint(processesOf(w.tasks)) {
 		t.Errorf("the rules have restarted tasks: %v, before %v", processesOf(now), processesOf(w.tasks))
 	}
 }
@@ -98,11 +98,11 @@ func TestPacketsFollowReach(t *testing.T) {
 func (w *works) checkRefusalsOfWorker() {
 	w.m.Ctl("cluster", "unset", "closed-range")
 	w.m.Apply(w.manifest(func(string) string { return ", egress: {}" }), "--wait")
-	db, to, sent := w.m.taskOf("db"), endpoint{address: worksMachines[0], port: 7}, 0 // no round has used the port
+	db, to, sent := taskOf(w.m, "db"), endpoint{address: worksMachines[0], port: 7}, 0 // no round has used the port
 	w.Await("the fence is confirmed", func() bool { return len(w.ask(db, to.address).Uncertain) == 0 })
 	files := func() (all string) {
-		for _, n := range w.machines {
-			all += n.shell("find " + n.DataDir + " -type f -printf '%p %s %T@\\n' 2>&1 | sort")
+		for _, n := range w.Nodes {
+			all += shell(n, "find "+n.DataDir+" -type f -printf '%p %s %T@\\n' 2>&1 | sort")
 		}
 		return all
 	}
@@ -140,32 +140,32 @@ func someOf[T any](w *works, n int, all ...T) (some []T) {
 }
 
 func newWorks(t *testing.T, seed uint64) *works {
-	w := &works{cluster: newCluster(t), Rand: rand.New(rand.NewPCG(seed, 0))}
-	nodes := w.start("m", "a")
+	w := &works{Cluster: harness.New(t), Rand: rand.New(rand.NewPCG(seed, 0))}
+	nodes := w.Start("m", "a")
 	w.m = nodes[0]
-	out := &machine{w.Add("out"), w.cluster}
-	out.shell("ip address add 2001:db8::9/64 dev eth0 nodad; ip address add " + worksNameServer + " dev lo")
+	out := w.AddOutsider("out")
+	shell(out, "ip address add 2001:db8::9/64 dev eth0 nodad; ip address add "+worksNameServer+" dev lo")
 	w.serveNames(out)
 	var byName, byAddress, atNodes, published, atTasks, atServices []endpoint
 	for _, name := range meta.SortedKeys(worksNames) {
-		out.ip("address", "add", worksNames[name], "dev", "lo")
+		runIP(out, "address", "add", worksNames[name], "dev", "lo")
 		byName = append(byName, w.echoAt(out.NetNS, name, worksNames[name], false)...)
 	}
 	for _, address := range worksMachines {
-		out.ip("address", "add", address, "dev", "lo")
+		runIP(out, "address", "add", address, "dev", "lo")
 		byAddress = append(byAddress, w.echoAt(out.NetNS, address, address, false)...)
 	}
 	w.m.Ctl("cluster", "set", "ipv6-outbound=true")
 	for i, n := range nodes {
 		// A refusal by ICMP must not be held back by a rate limit.
-		n.shell(fmt.Sprintf(`ip address add 2001:db8::%d/64 dev eth0 nodad; ip route add 198.18.0.0/15 via %s
+		shell(n, fmt.Sprintf(`ip address add 2001:db8::%d/64 dev eth0 nodad; ip route add 198.18.0.0/15 via %s
 			ip route add 2001:db8::/32 via 2001:db8::9; cd /proc/sys/net; echo 0 >ipv4/icmp_ratemask; echo >ipv6/icmp/ratemask`, i+1, out.Address.Addr()))
 	}
 	w.m.Apply(w.manifest(func(string) string { return "" }), "--wait")
-	w.tasks = w.m.awaitTasks(len(worksNodes) + 1)
+	w.tasks = w.m.AwaitTasks(len(worksNodes) + 1)
 	w.ranges = []string{"198.18.0.0/16", "198.18.0.0/24", "198.18.1.0/24", "198.18.1.20", "2001:db8::/32", "2001:db8:e::/48", w.m.Address.Masked().String()}
 	for i, n := range nodes {
-		subnet := w.m.getNode(n.Name).Status.Subnet
+		subnet := harness.Item[v1.Node](w.m, "nodes", n.Name).Status.Subnet
 		card, bridge, mesh := n.Address.Addr().String(), netip.MustParsePrefix(subnet).Addr().Next().String(), v1.MeshAddress("10.0.0.0/16", subnet).String()
 		for _, address := range []string{card, bridge, mesh} {
 			atNodes = append(atNodes, w.echoAt(n.NetNS, address, address, false)...)
@@ -176,8 +176,8 @@ func newWorks(t *testing.T, seed uint64) *works {
 	}
 	for _, task := range w.tasks {
 		if task.Spec.NetworkOf == "" {
-			atTasks = append(atTasks, w.echoAt(w.netNS(task), task.Status.Address, task.Status.Address, true)...)
-			vip := w.m.vipOf(task.Spec.Service, func(v *v1.VIPSpec) bool { return len(v.Backends) == 1 }).Address
+			atTasks = append(atTasks, w.echoAt(netNS(w.Cluster, task), task.Status.Address, task.Status.Address, true)...)
+			vip := vipOf(w.m, task.Spec.Service, func(v *v1.VIPSpec) bool { return len(v.Backends) == 1 }).Address
 			atServices = append(atServices, endpoint{vip, vip, 443, true}, endpoint{"service/" + task.Spec.Service, vip, 443, true})
 		}
 	}
@@ -254,9 +254,9 @@ func (w *works) drawFields(service string) string {
 
 func (w *works) ask(from v1.Task, to string) (a reach.Answer) {
 	w.T.Helper()
-	out, errs, err := w.m.Try("network", "reach", "-o", "json", "service/"+from.Spec.Service, to)
-	if json.Unmarshal([]byte(out), &a) != nil || a.Allowed != (err == nil) {
-		w.T.Fatalf("network reach %s %s: %v\n%s%s", from.Spec.Service, to, err, out, errs)
+	r := w.m.Try("network", "reach", "-o", "json", "service/"+from.Spec.Service, to)
+	if json.Unmarshal([]byte(r.Out), &a) != nil || a.Allowed != (r.OK()) {
+		w.T.Fatalf("network reach %s %s: %v", from.Spec.Service, to, r)
 	}
 	return a
 }
@@ -279,7 +279,7 @@ func (w *works) answer(from v1.Task, network string, to endpoint) reach.Answer {
 // send returns nil if a byte comes back. A confirmed fence gets no second try.
 func (w *works) send(from v1.Task, network string, to endpoint, expected bool) (err error) {
 	if worksNames[to.word] != "" {
-		w.lookup(w.ownerOf(from), to.word)
+		lookup(w.Cluster, w.ownerOf(from), to.word)
 	}
 	if !to.byNetworks {
 		return w.exchangeByte(from, network, to, map[bool]time.Duration{true: 20 * time.Second, false: time.Second}[expected])
@@ -300,7 +300,7 @@ func (w *works) ownerOf(task v1.Task) v1.Task {
 func (w *works) exchangeByte(from v1.Task, network string, to endpoint, patience time.Duration) error {
 	ctx, cancel := context.WithTimeout(w.T.Context(), patience)
 	defer cancel()
-	conn, err := dial(w.netNS(w.ownerOf(from)))(ctx, network, net.JoinHostPort(to.address, strconv.Itoa(to.port)))
+	conn, err := dial(netNS(w.Cluster, w.ownerOf(from)))(ctx, network, net.JoinHostPort(to.address, strconv.Itoa(to.port)))
 	if err != nil {
 		return err
 	}
@@ -340,7 +340,7 @@ func (w *works) echoAt(ns, word, address string, byNetworks bool) (all []endpoin
 	return all
 }
 
-func (w *works) serveNames(at *machine) {
+func (w *works) serveNames(at *harness.Node) {
 	var packets net.PacketConn
 	if err := at.Do(func() (err error) { packets, err = net.ListenPacket("udp4", worksNameServer+":53"); return err }); err != nil {
 		w.T.Fatal(err)

@@ -5,12 +5,12 @@ package network
 import (
 	"fmt"
 	"net"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/host/network/netns"
 )
 
@@ -26,33 +26,33 @@ services:
 networks: {other: {}}
 `
 
-func (m *machine) allPortsAddress(service string) string {
-	return m.vipOf(service, func(v *v1.VIPSpec) bool { return len(v.Backends) > 0 }).AllPortsAddress
+func allPortsAddress(m *harness.Node, service string) string {
+	return vipOf(m, service, func(v *v1.VIPSpec) bool { return len(v.Backends) > 0 }).AllPortsAddress
 }
 
 // TestSourceOfConnections checks that a Compose service connects from the address to which its name resolves.
 func TestSourceOfConnections(t *testing.T) {
-	c := newCluster(t)
-	m := c.start("m", "a")[0]
+	c := harness.New(t)
+	m := c.Start("m", "a")[0]
 	m.Apply(fmt.Sprintf(peersProject, 1))
-	m.awaitTasks(4)
-	server, vip := m.taskOf("p-server"), m.allPortsAddress("p-server")
-	c.mirror(server, 7000)
+	m.AwaitTasks(4)
+	server, vip := taskOf(m, "p-server"), allPortsAddress(m, "p-server")
+	mirror(c, server, 7000)
 	for _, to := range []string{vip + ":7000", server.Status.Address + ":7000"} {
 		for _, client := range []string{"p-near", "p-far"} {
-			want := fmt.Sprintln(server.Metadata.Name, 7000, c.lookup(server, client+".warren"))
-			c.awaitMirror(c.netNS(m.taskOf(client)), "tcp4", to, want)
-			c.awaitMirror(c.netNS(m.taskOf(client)), "udp4", to, want)
+			want := fmt.Sprintln(server.Metadata.Name, 7000, lookup(c, server, client+".warren"))
+			awaitMirror(c, netNS(c, taskOf(m, client)), "tcp4", to, want)
+			awaitMirror(c, netNS(c, taskOf(m, client)), "udp4", to, want)
 		}
-		c.checkRefused(c.netNS(m.taskOf("p-stranger")), to)
+		checkRefused(c, netNS(c, taskOf(m, "p-stranger")), to)
 	}
-	if _, errs, err := m.Run("", "sh", "-c", "(echo flush ruleset; nft list ruleset) | nft -c -f -"); err != nil {
-		t.Errorf("nft cannot load the rules: %s", errs)
+	if r := m.Run("", "sh", "-c", "(echo flush ruleset; nft list ruleset) | nft -c -f -"); !r.OK() {
+		t.Errorf("nft cannot load the rules: %s", r.Stderr)
 	}
 
 	// Peers that gossip use one port in both directions, so the flow that the old task has begun never pauses.
 	gossip := func(from v1.Task, to string) (conn *net.UDPConn) {
-		if err := netns.Do(c.netNS(from), func() (err error) {
+		if err := netns.Do(netNS(c, from), func() (err error) {
 			conn, err = net.DialUDP("udp4", &net.UDPAddr{Port: 7946}, &net.UDPAddr{IP: net.ParseIP(to), Port: 7946})
 			return err
 		}); err != nil {
@@ -61,11 +61,11 @@ func TestSourceOfConnections(t *testing.T) {
 		t.Cleanup(func() { conn.Close() })
 		return conn
 	}
-	old, peer := m.taskOf("p-near"), gossip(server, m.allPortsAddress("p-near"))
+	old, peer := taskOf(m, "p-near"), gossip(server, allPortsAddress(m, "p-near"))
 	gossip(old, vip).Write([]byte("?"))
 	m.Apply(fmt.Sprintf(peersProject, 2))
-	m.Await("near is replaced", func() bool { return m.taskOf("p-near").Metadata.Name != old.Metadata.Name })
-	c.mirror(m.taskOf("p-near"), 7946)
+	m.Await("near is replaced", func() bool { return taskOf(m, "p-near").Metadata.Name != old.Metadata.Name })
+	mirror(c, taskOf(m, "p-near"), 7946)
 	m.Await("gossip reaches the successor", func() bool {
 		peer.SetDeadline(time.Now().Add(time.Second))
 		peer.Write([]byte("?"))
@@ -98,15 +98,13 @@ configs:
 
 // TestRedisSentinel fails over and back. Sentinel knows the master by its name, and replicas by their connections.
 func TestRedisSentinel(t *testing.T) {
-	if out, err := exec.Command("../../hack/fixtures/stack-image").CombinedOutput(); err != nil {
-		t.Fatalf("hack/fixtures/stack-image: %v\n%s", err, out)
-	}
-	m := newCluster(t).start("m")[0]
+	harness.Local(t, "../../hack/fixtures/stack-image").Must()
+	m := harness.New(t).Start("m")[0]
 	m.Ctl("image", "import", "../../.build/stack.tar")
 	m.Apply(sentinelProject)
-	m.awaitTasks(3)
-	first, second := m.allPortsAddress("r-first"), m.allPortsAddress("r-second")
-	sentinel := m.allPortsAddress("r-sentinel")
+	m.AwaitTasks(3)
+	first, second := allPortsAddress(m, "r-first"), allPortsAddress(m, "r-second")
+	sentinel := allPortsAddress(m, "r-sentinel")
 	await := func(server, command, want string) {
 		t.Helper()
 		m.Await(fmt.Sprintf("%s answers %q with %q", server, command, want), func() bool {

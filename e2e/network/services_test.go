@@ -44,52 +44,50 @@ spec:
 // TestServices checks that a service is reached on every machine, from tasks and from the machine itself, at its virtual IP and published
 // ports, wherever its tasks are.
 func TestServices(t *testing.T) {
-	c := newCluster(t)
-	all := c.start("m", "a", "b")
+	c := harness.New(t)
+	all := c.Start("m", "a", "b")
 	m := all[0]
 	outside, err := c.Network.AddHost("out") // has no warren
 	if err != nil {
 		t.Fatal(err)
 	}
 	m.Apply(reached)
-	tasks := m.awaitTasks(9)
+	tasks := m.AwaitTasks(9)
 	own, web := tasks[:3], tasks[3:]
 	for _, x := range web {
-		c.startEcho(x)
+		startEcho(c, x)
 	}
-	address, sticky := m.vip("web", 6), m.vip("own", 3)
+	address, sticky := awaitVIP(m, "web", 6), awaitVIP(m, "own", 3)
 	for _, x := range all {
-		x.breakRules()
+		breakRules(x)
 	}
 	for _, from := range own {
-		ns := filepath.Join(c.machineOf(from).RunDir, "netns", from.Metadata.Name)
-		c.awaitAnswers("a task on "+from.Spec.Node, ns, address+":80", web)
-		c.awaitAnswers("the machine "+from.Spec.Node, c.machineOf(from).NetNS, address+":80", web)
-		c.awaitAnswers("a program on "+from.Spec.Node, c.machineOf(from).NetNS, "127.0.0.1:8000", web)
-		c.awaitAnswers("outside", outside.NetNS, c.machineOf(from).Address.Addr().String()+":8000", web)
-		c.awaitAnswers("outside", outside.NetNS, c.machineOf(from).Address.Addr().String()+":9000", []v1.Task{from})
-		c.checkUDP("a task on "+from.Spec.Node, ns, address)
+		ns := filepath.Join(c.Named(from.Spec.Node).RunDir, "netns", from.Metadata.Name)
+		awaitAnswers(c, "a task on "+from.Spec.Node, ns, address+":80", web)
+		awaitAnswers(c, "the machine "+from.Spec.Node, c.Named(from.Spec.Node).NetNS, address+":80", web)
+		awaitAnswers(c, "a program on "+from.Spec.Node, c.Named(from.Spec.Node).NetNS, "127.0.0.1:8000", web)
+		awaitAnswers(c, "outside", outside.NetNS, c.Named(from.Spec.Node).Address.Addr().String()+":8000", web)
+		awaitAnswers(c, "outside", outside.NetNS, c.Named(from.Spec.Node).Address.Addr().String()+":9000", []v1.Task{from})
+		checkUDP(c, "a task on "+from.Spec.Node, ns, address)
 		c.Await("with affinity, one task answers a task on "+from.Spec.Node, func() bool {
-			got := c.answers(ns, sticky+":80")
+			got := answers(c, ns, sticky+":80")
 			return len(got) == 1 && got[0] != ""
 		})
 	}
-	c.testScaling(m, outside.NetNS, address)
+	testScaling(c, m, outside.NetNS, address)
 }
 
 // breakRules does what network and firewall tools do to rules that they do not know. Warren repairs them.
-func (m *machine) breakRules() {
+func breakRules(m *harness.Node) {
 	m.T.Helper()
 	const script = `echo 1 >/proc/sys/net/ipv4/ip_forward; echo 0 >/proc/sys/net/ipv4/ip_forward
 ip route flush proto 87 && ip address flush dev warren0 && ip link set warren0 down &&
 nft 'add table ip filter; add chain ip filter FORWARD { type filter hook forward priority 0; policy drop; }'`
-	if out, err := m.Program("sh", "-c", script).CombinedOutput(); err != nil {
-		m.T.Fatalf("%s: %v %s", m.Name, err, out)
-	}
+	m.Run("", "sh", "-c", script).Must()
 }
 
-// vip waits until a service has count back-ends, and returns its address.
-func (m *machine) vip(service string, backends int) (address string) {
+// awaitVIP waits until a service has count back-ends, and returns its address.
+func awaitVIP(m *harness.Node, service string, backends int) (address string) {
 	m.T.Helper()
 	m.Await(fmt.Sprintf("%s has %d back-ends", service, backends), func() bool {
 		for _, v := range harness.Items[v1.VIP](m, "vips") {
@@ -112,7 +110,7 @@ func dial(ns string) func(context.Context, string, string) (net.Conn, error) {
 }
 
 // answers returns the names of the tasks that answer at an address over many requests. A failed request ends the list with "".
-func (c *cluster) answers(ns, address string) (names []string) {
+func answers(c *harness.Cluster, ns, address string) (names []string) {
 	client := &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, DialContext: dial(ns)}}
 	for range 80 {
 		var said struct{ Task string }
@@ -129,26 +127,21 @@ func (c *cluster) answers(ns, address string) (names []string) {
 }
 
 // awaitAnswers waits until exactly these tasks answer. A node may learn of them with a delay.
-func (c *cluster) awaitAnswers(who, ns, address string, tasks []v1.Task) {
+func awaitAnswers(c *harness.Cluster, who, ns, address string, tasks []v1.Task) {
 	c.T.Helper()
-	var want, got []string
+	var want []string
 	for _, x := range tasks {
 		want = append(want, x.Metadata.Name)
 	}
 	slices.Sort(want)
-	for deadline := time.Now().Add(harness.Timeout); ; time.Sleep(50 * time.Millisecond) {
-		if got = c.answers(ns, address); slices.Equal(got, want) {
-			return
-		}
-		if time.Now().After(deadline) {
-			c.T.Errorf("%s, at %s: %q answer, want %q", who, address, got, want)
-			return
-		}
-	}
+	c.AwaitSeeing(fmt.Sprintf("%q answer %s at %s", want, who, address), func() (string, bool) {
+		got := answers(c, ns, address)
+		return fmt.Sprint(got), slices.Equal(got, want)
+	})
 }
 
 // checkUDP sends datagrams from many ports, so that they reach all tasks. One that is lost is sent again.
-func (c *cluster) checkUDP(who, ns, address string) {
+func checkUDP(c *harness.Cluster, who, ns, address string) {
 	c.T.Helper()
 	for i := range 40 {
 		conn, err := dial(ns)(c.T.Context(), "udp4", address+":7777")
@@ -169,16 +162,16 @@ func (c *cluster) checkUDP(who, ns, address string) {
 }
 
 // testScaling removes and adds tasks while requests are sent, none of which fails.
-func (c *cluster) testScaling(m *machine, outside, address string) {
+func testScaling(c *harness.Cluster, m *harness.Node, outside, address string) {
 	c.T.Helper()
 	loads := map[string]*load.Generator{
-		"from a machine": load.Start(load.Config{URL: "http://" + address, Dial: dial(c.machines[1].NetNS), Every: 10 * time.Millisecond}),
-		"from outside":   load.Start(load.Config{URL: "http://" + c.machines[2].Address.Addr().String() + ":8000", Dial: dial(outside), Every: 10 * time.Millisecond}),
+		"from a machine": load.Start(load.Config{URL: "http://" + address, Dial: dial(c.Nodes[1].NetNS), Every: 10 * time.Millisecond}),
+		"from outside":   load.Start(load.Config{URL: "http://" + c.Nodes[2].Address.Addr().String() + ":8000", Dial: dial(outside), Every: 10 * time.Millisecond}),
 	}
 	for _, replicas := range []int{2, 7, 3, 6, 1} {
 		m.Ctl("scale", "service/web", "--replicas", fmt.Sprint(replicas))
-		m.vip("web", replicas)
-		m.awaitTasks(3 + replicas)
+		awaitVIP(m, "web", replicas)
+		m.AwaitTasks(3 + replicas)
 	}
 	for who, l := range loads {
 		l.Stop()

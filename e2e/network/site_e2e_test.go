@@ -6,8 +6,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"net"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -17,6 +15,7 @@ import (
 	"github.com/miekg/dns"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 )
 
 // site is a gateway with a strict rp_filter and dnsmasq, and the machines around it:
@@ -26,8 +25,8 @@ import (
 //	lte    a client on the internet, which a rule by source address leads back to
 //	vpn    a server of the company, in a table of its own as with Tailscale
 type site struct {
-	*cluster
-	gateway, office, vpn *machine
+	*harness.Cluster
+	gateway, office, vpn *harness.Node
 	firewall             string            // the owner's script
 	clients              map[string]string // network namespaces
 	targets              map[string]string // addresses with ports
@@ -91,18 +90,18 @@ spec:
 )
 
 // newSite builds the site, and records who reaches what. The firewall has to open the routed cells.
-func newSite(c *cluster, firewall string, routed ...string) *site {
-	s := &site{cluster: c, firewall: firewall}
-	s.gateway, s.office, s.vpn = c.machine("gateway"), c.machine("office"), c.machine("vpn")
-	plc, internet := c.machine("plc"), c.machine("internet")
-	s.gateway.shell(`cd /proc/sys/net/ipv4
+func newSite(c *harness.Cluster, firewall string, routed ...string) *site {
+	s := &site{Cluster: c, firewall: firewall}
+	s.gateway, s.office, s.vpn = c.Add("gateway"), c.Add("office"), c.Add("vpn")
+	plc, internet := c.Add("plc"), c.Add("internet")
+	shell(s.gateway, `cd /proc/sys/net/ipv4
 		echo 0 >ip_forward
 		echo 0 >conf/default/rp_filter
 		echo 1 >conf/all/rp_filter`)
-	s.office.shell("ip route replace default via " + s.gateway.Address.Addr().String())
+	shell(s.office, "ip route replace default via "+s.gateway.Address.Addr().String())
 	s.connect("field", plc, "192.168.7", "192.168.7.2")
 	s.connect("lte", internet, "203.0.113", "192.0.2.77")
-	s.gateway.shell(`ip route add default via 203.0.113.2 table 100
+	shell(s.gateway, `ip route add default via 203.0.113.2 table 100
 		ip route add throw 198.51.100.0/24 table 100
 		ip route add throw 192.168.7.0/24 table 100
 		ip rule add from 203.0.113.1 table 100
@@ -114,13 +113,13 @@ func newSite(c *cluster, firewall string, routed ...string) *site {
 	s.startDnsmasq()
 
 	s.clients, s.targets = map[string]string{}, s.machineTargets()
-	for _, m := range c.machines {
+	for _, m := range c.Nodes {
 		s.clients[m.Name] = m.NetNS
-		m.acceptAt(":22")
+		acceptAt(m, ":22")
 	}
-	s.gateway.acceptAt(":23")
-	plc.acceptAt(":502")
-	plc.acceptAt(":554")
+	acceptAt(s.gateway, ":23")
+	acceptAt(plc, ":502")
+	acceptAt(plc, ":554")
 	s.before = s.awaitOpen("before Warren", slices.Concat(routed,
 		pairs(append(neighbours, "gateway"), "ssh", "ssh on lte", "dnsmasq"),
 		pairs([]string{"gateway"}, neighbours...),
@@ -143,10 +142,10 @@ func (s *site) machineTargets() map[string]string {
 }
 
 // connect moves a machine behind a link of the gateway. The network is given by its first three bytes.
-func (s *site) connect(link string, m *machine, network, source string) {
-	s.gateway.shell(fmt.Sprintf(`ip link add %[1]s up type veth peer far netns %[2]s
+func (s *site) connect(link string, m *harness.Node, network, source string) {
+	shell(s.gateway, fmt.Sprintf(`ip link add %[1]s up type veth peer far netns %[2]s
 		ip address add %[3]s.1/24 dev %[1]s`, link, m.NetNS, network))
-	m.shell(fmt.Sprintf(`ip address flush eth0
+	shell(m, fmt.Sprintf(`ip address flush eth0
 		ip link set far up
 		echo 2 >/proc/sys/net/ipv4/conf/far/arp_announce
 		ip address add %[1]s.2/24 dev far
@@ -157,31 +156,23 @@ func (s *site) connect(link string, m *machine, network, source string) {
 
 func (s *site) connectVPN() {
 	s.connect("vpn", s.vpn, "100.64.0", "10.9.0.7")
-	s.gateway.shell("ip route add 10.0.0.0/8 via 100.64.0.2 table 52; ip rule add priority 5270 table 52")
+	shell(s.gateway, "ip route add 10.0.0.0/8 via 100.64.0.2 table 52; ip rule add priority 5270 table 52")
 }
 
-func (s *site) reloadFirewall() { s.gateway.shell(s.firewall) }
+func (s *site) reloadFirewall() { shell(s.gateway, s.firewall) }
 
 func (s *site) startDnsmasq() {
-	if out, err := exec.Command("../../hack/fixtures/name-servers").CombinedOutput(); err != nil {
-		s.T.Fatalf("hack/fixtures/name-servers: %v\n%s", err, out)
-	}
+	harness.Local(s.T, "../../hack/fixtures/name-servers").Must()
 	root, _ := filepath.Abs("../../.build/name-servers")
 	cmd := s.gateway.Program(root+"/usr/sbin/dnsmasq", "-d", "--conf-file=/dev/null", "--no-resolv",
 		"--address=/#/"+printerAddress) // every name, like a captive portal
 	cmd.Env = append(cmd.Env, "LD_LIBRARY_PATH="+root+"/libraries")
-	if err := cmd.Start(); err != nil {
-		s.T.Fatal(err)
-	}
-	s.T.Cleanup(func() { cmd.Process.Kill(); cmd.Wait() })
+	harness.Begin(s.T, cmd)
 }
 
 // acceptAt accepts connections until the test ends.
-func (m *machine) acceptAt(address string) {
-	var l net.Listener
-	if err := m.Do(func() (err error) { l, err = net.Listen("tcp4", address); return err }); err != nil {
-		m.T.Fatal(err)
-	}
+func acceptAt(m *harness.Node, address string) {
+	l := m.Listen(address)
 	m.T.Cleanup(func() { l.Close() })
 	go func() {
 		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
@@ -192,7 +183,7 @@ func (m *machine) acceptAt(address string) {
 
 // startWarren makes the gateway a manager, with networks that the VPN has a route to.
 func (s *site) startWarren() {
-	m, worker := s.gateway, s.machine("worker")
+	m, worker := s.gateway, s.Add("worker")
 	m.StartManager("--task-network", "10.0.0.0/16", "--service-network", "10.1.0.0/16")
 	m.AwaitNodes(v1.NodeReady, m.Name)
 	worker.Join(m)
@@ -200,7 +191,7 @@ func (s *site) startWarren() {
 	m.ImportImage(m)
 	worker.ImportImage(m)
 	m.Apply(siteServices)
-	tasks := m.awaitTasks(3)
+	tasks := m.AwaitTasks(3)
 	remote, db, web := tasks[0], tasks[1], tasks[2]
 	s.clients["task"] = filepath.Join(m.RunDir, "netns", web.Metadata.Name)
 	own := m.Address.Addr().String()
@@ -210,7 +201,7 @@ func (s *site) startWarren() {
 		"port of the field": "192.168.7.1:8001",
 		"task":              db.Status.Address + ":8080",
 		"remote task":       remote.Status.Address + ":8080",
-		"virtual IP":        m.vip("shop-db", 1) + ":80",
+		"virtual IP":        awaitVIP(m, "shop-db", 1) + ":80",
 		"names of tasks":    "10.0.1.1:53",
 		"restricted port":   own + ":8004",
 	})
@@ -230,22 +221,20 @@ services:
     networks: {field: {ipv4_address: 192.168.7.65}}
     deploy: {placement: {constraints: [node.name == gateway]}}
 `)
-	s.clients["sensor"] = filepath.Join(m.RunDir, "netns", m.awaitTasks(4)[0].Metadata.Name)
+	s.clients["sensor"] = filepath.Join(m.RunDir, "netns", m.AwaitTasks(4)[0].Metadata.Name)
 	s.targets["sensor"], s.targets["port of the sensor"] = "192.168.7.65:8080", m.Address.Addr().String()+":8086"
 }
 
 // warren runs a command that ends the gateway's node.
 func (s *site) warren(args ...string) {
 	s.T.Helper()
-	if out, err := s.gateway.Warren(args...).CombinedOutput(); err != nil {
-		s.T.Fatalf("warren %s: %v\n%s", args, err, out)
-	}
-	<-s.gateway.Exited
+	s.gateway.Warren(args...).Must()
+	s.gateway.AwaitExit()
 }
 
 // settings returns what a reset has to restore.
 func (s *site) settings() string {
-	return s.gateway.shell("ip rule; iptables -S; nft list tables; grep -r . /proc/sys/net/ipv4/conf | sort")
+	return shell(s.gateway, "ip rule; iptables -S; nft list tables; grep -r . /proc/sys/net/ipv4/conf | sort")
 }
 
 // probe returns the cells of the matrix that are open.

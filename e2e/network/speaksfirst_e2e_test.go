@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/host/network/netns"
 )
 
@@ -19,8 +20,8 @@ services:
 
 // TestServiceThatSpeaksFirstIsUpdated replaces a task before its UDP flow can expire.
 func TestServiceThatSpeaksFirstIsUpdated(t *testing.T) {
-	c := newCluster(t)
-	m := c.start("m")[0]
+	c := harness.New(t)
+	m := c.Start("m")[0]
 	outside, err := c.Network.AddHost("out")
 	if err != nil {
 		t.Fatal(err)
@@ -44,7 +45,7 @@ func TestServiceThatSpeaksFirstIsUpdated(t *testing.T) {
 	peerPort, published := netip.AddrPortFrom(outside.Address.Addr(), 5070), netip.AddrPortFrom(m.Address.Addr(), 5060)
 	for version := range 3 {
 		m.Apply(fmt.Sprintf(phoneProject, version), "--wait")
-		task := listen(c.netNS(m.taskOf("phone-sip")), 5060)
+		task := listen(netNS(c, taskOf(m, "phone-sip")), 5060)
 		m.Await("the task and its peer hear each other", func() bool {
 			out, back := passes(task, peer, published, peerPort), passes(peer, task, peerPort, published)
 			return out && back

@@ -18,17 +18,17 @@ func composeService(name, node, more string) string {
 }
 
 // tasksOf returns the tasks of the services with a prefix that are not being deleted.
-func (m *machine) tasksOf(prefix string) []v1.Task {
+func tasksOf(m *harness.Node, prefix string) []v1.Task {
 	return slices.DeleteFunc(harness.Items[v1.Task](m, "tasks"), func(t v1.Task) bool {
 		return !strings.HasPrefix(t.Spec.Service, prefix) || !t.Metadata.Deleted.IsZero()
 	})
 }
 
 // awaitOnly waits until a service has a single task, which is ready and meets a condition. That may be nil.
-func (m *machine) awaitOnly(service, what string, ok func(v1.Task) bool) (task v1.Task) {
+func awaitOnly(m *harness.Node, service, what string, ok func(v1.Task) bool) (task v1.Task) {
 	m.T.Helper()
 	m.Await(service+" "+what, func() bool {
-		all := slices.DeleteFunc(m.tasksOf(service), func(t v1.Task) bool { return t.Spec.Service != service })
+		all := slices.DeleteFunc(tasksOf(m, service), func(t v1.Task) bool { return t.Spec.Service != service })
 		if len(all) != 1 {
 			return false
 		}
@@ -39,7 +39,7 @@ func (m *machine) awaitOnly(service, what string, ok func(v1.Task) bool) (task v
 }
 
 // refusedStarts starts a server and clients that connect once, as soon as their process starts, and returns what those said that failed.
-func (m *machine) refusedStarts(project, serverNode, clientNode string, clients int) (failures []string) {
+func refusedStarts(m *harness.Node, project, serverNode, clientNode string, clients int) (failures []string) {
 	m.T.Helper()
 	file := "name: " + project + "\nservices:\n" +
 		composeService("srv", serverNode, `healthcheck: {test: [CMD, /hello, -ask, "8080"], start_period: 1m, start_interval: 100ms}`)
@@ -50,7 +50,7 @@ func (m *machine) refusedStarts(project, serverNode, clientNode string, clients 
 	m.Apply(file)
 	var tasks []v1.Task
 	m.Await("the clients have ended", func() bool {
-		tasks = m.tasksOf(project + "-c")
+		tasks = tasksOf(m, project+"-c")
 		return len(tasks) == clients && !slices.ContainsFunc(tasks, func(t v1.Task) bool { return !t.Status.Phase.Terminal() || t.Status.ExitCode == nil })
 	})
 	for _, t := range tasks {
@@ -63,13 +63,13 @@ func (m *machine) refusedStarts(project, serverNode, clientNode string, clients 
 
 // TestFirstConnection checks that the network of a task is complete when its process starts, and that no node which is away holds it up.
 func TestFirstConnection(t *testing.T) {
-	c := newCluster(t)
-	m := c.start("m")[0]
+	c := harness.New(t)
+	m := c.Start("m")[0]
 	measure := func(project, serverNode, clientNode string) {
 		const rounds, clients = 2, 10
 		var failures []string
 		for i := range rounds {
-			failures = append(failures, m.refusedStarts(fmt.Sprint(project, i), serverNode, clientNode, clients)...)
+			failures = append(failures, refusedStarts(m, fmt.Sprint(project, i), serverNode, clientNode, clients)...)
 		}
 		if t.Logf("%s: %d of %d first connections failed", project, len(failures), rounds*clients); len(failures) > 0 {
 			t.Errorf("%s: %s", project, failures)
@@ -77,35 +77,33 @@ func TestFirstConnection(t *testing.T) {
 	}
 	measure("alone", "m", "m")
 
-	w := c.machine("w")
+	w := c.Add("w")
 	w.Join(m)
 	m.AwaitNodes(v1.NodeReady, "m", "w")
 	w.ImportImage(m)
 	m.Apply("name: stay\nservices:\n" + composeService("far", "m", "restart: always") + composeService("srv", "w", "restart: always") +
 		composeService("client", "w", `restart: always, command: [-connect, "srv:8080"], depends_on: [srv]`))
-	far, before := m.awaitOnly("stay-far", "runs", nil), m.awaitOnly("stay-client", "runs", nil)
-	c.Await("the mesh is up", func() bool { return c.connects(before, far.Status.Address+":8080") == nil })
+	far, before := awaitOnly(m, "stay-far", "runs", nil), awaitOnly(m, "stay-client", "runs", nil)
+	c.Await("the mesh is up", func() bool { return connects(c, before, far.Status.Address+":8080") == nil })
 	measure("across", "w", "m")
 	measure("back", "m", "w")
-	announced := slices.DeleteFunc(m.tasksOf("back"), func(t v1.Task) bool { return t.Status.Announced != t.Status.Address })
-	if t.Logf("back: %d of %d tasks were announced", len(announced), len(m.tasksOf("back"))); len(announced) == 0 {
+	announced := slices.DeleteFunc(tasksOf(m, "back"), func(t v1.Task) bool { return t.Status.Announced != t.Status.Address })
+	if t.Logf("back: %d of %d tasks were announced", len(announced), len(tasksOf(m, "back"))); len(announced) == 0 {
 		t.Error("tasks only start because they have waited long enough")
 	}
 
 	if err := w.Cut(); err != nil {
 		t.Fatal(err)
 	}
-	if failures := m.refusedStarts("peerdown", "m", "m", 2); len(failures) > 0 {
+	if failures := refusedStarts(m, "peerdown", "m", "m", 2); len(failures) > 0 {
 		t.Errorf("while a node is away: %q", failures)
 	}
-	if err := w.Reboot(); err != nil {
-		t.Fatal(err)
-	}
+	w.CutPower()
 	if err := w.Cut(); err != nil {
 		t.Fatal(err)
 	}
 	w.Start("run")
-	w.awaitOnly("stay-client", "runs again after a power cut, without a manager", func(t v1.Task) bool {
-		return t.Status.PID != before.Status.PID && c.connects(t, t.Status.Address+":8080") == nil
+	awaitOnly(w, "stay-client", "runs again after a power cut, without a manager", func(t v1.Task) bool {
+		return t.Status.PID != before.Status.PID && connects(c, t, t.Status.Address+":8080") == nil
 	})
 }

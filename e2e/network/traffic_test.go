@@ -4,12 +4,14 @@ package network
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"path/filepath"
 	"strconv"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -23,34 +25,34 @@ import (
 const secret = "it was the best of times"
 
 // inTask runs f on a thread in the network of a task: sockets that f opens belong to the task.
-func (c *cluster) inTask(t v1.Task, f func() error) error {
-	return netns.Do(filepath.Join(c.machineOf(t).RunDir, "netns", t.Metadata.Name), f)
+func inTask(c *harness.Cluster, t v1.Task, f func() error) error {
+	return netns.Do(filepath.Join(c.Named(t.Spec.Node).RunDir, "netns", t.Metadata.Name), f)
 }
 
 // echoPort is the port at which startEcho lets a task answer by TCP and UDP.
 const echoPort = 7777
 
 // startEcho makes tasks echo what they receive, until the test or the task ends.
-func (c *cluster) startEcho(tasks ...v1.Task) {
+func startEcho(c *harness.Cluster, tasks ...v1.Task) {
 	c.T.Helper()
 	for _, t := range tasks {
-		if !c.served[t.Status.PID] {
-			c.served[t.Status.PID] = true
-			c.startEchoIn(t)
-		}
+		startEchoIn(c, t)
 	}
 }
 
-func (c *cluster) startEchoIn(t v1.Task) {
+func startEchoIn(c *harness.Cluster, t v1.Task) {
 	c.T.Helper()
 	var l net.Listener
 	var p net.PacketConn
-	err := c.inTask(t, func() (err error) {
+	err := inTask(c, t, func() (err error) {
 		if l, err = net.Listen("tcp4", fmt.Sprintf(":%d", echoPort)); err == nil {
 			p, err = net.ListenPacket("udp4", fmt.Sprintf(":%d", echoPort))
 		}
 		return err
 	})
+	if errors.Is(err, syscall.EADDRINUSE) { // it echoes already
+		return
+	}
 	if err != nil {
 		c.T.Fatal(err)
 	}
@@ -78,9 +80,9 @@ func (c *cluster) startEchoIn(t v1.Task) {
 func echoAddress(t v1.Task) string { return net.JoinHostPort(t.Status.Address, strconv.Itoa(echoPort)) }
 
 // echo sends from one task to another and checks the reply, by "tcp4" or "udp4".
-func (c *cluster) echo(network string, from, to v1.Task, size int) error {
+func echo(c *harness.Cluster, network string, from, to v1.Task, size int) error {
 	var conn net.Conn
-	err := c.inTask(from, func() (err error) {
+	err := inTask(c, from, func() (err error) {
 		conn, err = net.DialTimeout(network, echoAddress(to), 5*time.Second)
 		return err
 	})
@@ -101,31 +103,27 @@ func (c *cluster) echo(network string, from, to v1.Task, size int) error {
 }
 
 // checkAllEcho sends from every task to every other. It retries for a while: a node may be known later than its tasks.
-func (c *cluster) checkAllEcho(when string, tasks []v1.Task) {
+func checkAllEcho(c *harness.Cluster, when string, tasks []v1.Task) {
 	c.T.Helper()
-	deadline := time.Now().Add(harness.Timeout)
 	for _, from := range tasks {
 		for _, to := range tasks {
 			for network, size := range map[string]int{"tcp4": 200_000, "udp4": 1300} {
-				var err error
-				for ; ; time.Sleep(50 * time.Millisecond) {
-					if err = c.echo(network, from, to, size); err == nil || time.Now().After(deadline) {
-						break
-					}
-				}
-				if err != nil {
-					c.T.Errorf("%s: %s on %s does not reach %s on %s by %s: %v", when, from.Metadata.Name, from.Spec.Node, to.Metadata.Name, to.Spec.Node, network, err)
-				}
+				what := fmt.Sprintf("%s: %s on %s reaches %s on %s by %s",
+					when, from.Metadata.Name, from.Spec.Node, to.Metadata.Name, to.Spec.Node, network)
+				c.AwaitSeeing(what, func() (string, bool) {
+					err := echo(c, network, from, to, size)
+					return fmt.Sprint(err), err == nil
+				})
 			}
 		}
 	}
 }
 
 // stream sends a datagram every 10 ms from one task to another. The returned function stops it and reports how many were lost.
-func (c *cluster) stream(from, to v1.Task) (stop func() (lost, sent int64)) {
+func stream(c *harness.Cluster, from, to v1.Task) (stop func() (lost, sent int64)) {
 	c.T.Helper()
 	var conn net.Conn
-	err := c.inTask(from, func() (err error) {
+	err := inTask(c, from, func() (err error) {
 		conn, err = net.Dial("udp4", echoAddress(to))
 		return err
 	})
@@ -175,7 +173,7 @@ func (c *cluster) stream(from, to v1.Task) (stop func() (lost, sent int64)) {
 }
 
 // capture watches the cable of a machine while f runs. It returns the number of packets, and of those with the secret in plain text.
-func (m *machine) capture(f func()) (packets, plain int) {
+func capture(m *harness.Node, f func()) (packets, plain int) {
 	m.T.Helper()
 	var fd int
 	err := m.Do(func() (err error) {

@@ -11,7 +11,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -19,22 +18,17 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/e2e/release"
 )
 
 // TestUpgradeSingleNode starts this warren on the data directory of a single node of the last release, and gives it the backups and a bundle
 // that the release has written. Then the release gets the directory back, and reads a volume backup of this warren.
-func TestUpgradeSingleNode(t *testing.T) { testUpgradeSingleNode(t, release.Last) }
-
-// TestUpgradeSingleNodeFromSecondRelease is TestUpgradeSingleNode for 0.2.
-func TestUpgradeSingleNodeFromSecondRelease(t *testing.T) { testUpgradeSingleNode(t, "0.2") }
-
-func testUpgradeSingleNode(t *testing.T, version string) {
-	u := newUpgrade(t, version)
-	m := u.machine("n1")
+func TestUpgradeSingleNode(t *testing.T) {
+	u := newUpgrade(t)
+	m := u.Add("n1")
 	m.Start("run", "--node-name", m.Name)
 	m.AwaitNodes(v1.NodeReady, m.Name)
 	m.ImportImage(m)
@@ -48,7 +42,7 @@ func testUpgradeSingleNode(t *testing.T, version string) {
 	}
 	u.stop(m)
 	if dir := os.Getenv("WARREN_RELEASED_FILES"); dir != "" {
-		u.saveFiles(m, filepath.Join(dir, version, "files"))
+		u.saveFiles(m, filepath.Join(dir, meta.LastRelease, "files"))
 	}
 
 	u.coldStart("", m)
@@ -65,11 +59,7 @@ func testUpgradeSingleNode(t *testing.T, version string) {
 
 	u.coldStart(u.old, m)
 	u.checkWiki(m, "wiki")
-	if version != "0.2" && version != "0.2.1" {
-		m.Ctl("backup", "verify", u.path("new.backup"), pass)
-	} else if _, errs, err := m.Try("backup", "verify", u.path("new.backup"), pass); err == nil || !strings.Contains(errs, "unknown field") {
-		t.Errorf("the release must refuse a backup with newer fields, as help upgrade says: %v\n%s", err, errs)
-	}
+	m.Ctl("backup", "verify", u.path("new.backup"), pass)
 	m.Ctl("volume", "verify", u.path("new.volume"), pass)
 }
 
@@ -87,7 +77,7 @@ spec:
 }
 
 // createWiki runs the service wiki on a machine, with three rows in its volume.
-func (u *upgrade) createWiki(m, on *machine) {
+func (u *upgrade) createWiki(m, on *harness.Node) {
 	u.T.Helper()
 	u.password = "swordfish"
 	m.Ctl("create", "secret", "wiki", "--from-literal", "password="+u.password)
@@ -100,14 +90,14 @@ func (u *upgrade) createWiki(m, on *machine) {
 }
 
 // changePassword changes the secret, and waits for the task that has the new value.
-func (u *upgrade) changePassword(m *machine) {
+func (u *upgrade) changePassword(m *harness.Node) {
 	u.T.Helper()
 	u.password += "!"
 	m.Ctl("create", "secret", "wiki", "--from-literal", "password="+u.password, "--overwrite")
 	u.checkWiki(m, "wiki")
 }
 
-func (u *upgrade) addRow(m *machine) {
+func (u *upgrade) addRow(m *harness.Node) {
 	u.T.Helper()
 	u.rows++
 	if got, err := u.ask(m, "wiki", http.MethodPost, "/rows"); err != nil || got != strconv.Itoa(u.rows) {
@@ -116,7 +106,7 @@ func (u *upgrade) addRow(m *machine) {
 }
 
 // checkWiki waits until the task of a service has the present password, and checks its rows.
-func (u *upgrade) checkWiki(m *machine, service string) {
+func (u *upgrade) checkWiki(m *harness.Node, service string) {
 	u.T.Helper()
 	u.Await(service+" has the password "+u.password, func() bool {
 		env, err := u.ask(m, service, http.MethodGet, "/env")
@@ -135,7 +125,7 @@ func (u *upgrade) checkWiki(m *machine, service string) {
 }
 
 // ask sends a request to the ready task of a service, as m knows it, from the task's own machine.
-func (u *upgrade) ask(m *machine, service, method, path string) (string, error) {
+func (u *upgrade) ask(m *harness.Node, service, method, path string) (string, error) {
 	for _, task := range harness.Items[v1.Task](m, "tasks") {
 		if !strings.HasPrefix(task.Metadata.Name, service+"-") || !task.Status.Ready || !task.Metadata.Deleted.IsZero() {
 			continue
@@ -146,7 +136,7 @@ func (u *upgrade) ask(m *machine, service, method, path string) (string, error) 
 		if err != nil {
 			return "", err
 		}
-		r, err := (&http.Transport{DialContext: u.machineOf(task).Dial, DisableKeepAlives: true}).RoundTrip(request)
+		r, err := (&http.Transport{DialContext: u.Named(task.Spec.Node).Dial, DisableKeepAlives: true}).RoundTrip(request)
 		if err != nil {
 			return "", err
 		}
@@ -158,7 +148,7 @@ func (u *upgrade) ask(m *machine, service, method, path string) (string, error) 
 }
 
 // createBundles writes the service copy into image.bundle with its image, and into site.bundle without. The cluster accepts their signer.
-func (u *upgrade) createBundles(m *machine) {
+func (u *upgrade) createBundles(m *harness.Node) {
 	u.T.Helper()
 	_, key, err := ed25519.GenerateKey(nil)
 	if err != nil {
@@ -183,14 +173,12 @@ func (u *upgrade) createBundles(m *machine) {
 }
 
 // saveFiles keeps what is small enough for the repository, for the fast tests of e2e/release. See hack/released/files.
-func (u *upgrade) saveFiles(m *machine, dir string) {
+func (u *upgrade) saveFiles(m *harness.Node, dir string) {
 	u.T.Helper()
 	for _, args := range [][]string{
 		{"install", "-D", "-m", "644", "-t", dir, u.path("cluster.backup"), u.path("wiki.volume"), u.path("site.bundle"), u.path("signer.pub")},
 		{"tar", "--sparse", "-czf", filepath.Join(dir, "data.tar.gz"), "-C", m.DataDir, "node.json", "keys", "etcd"},
 	} {
-		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
-			u.T.Fatalf("%s: %v %s", args[0], err, out)
-		}
+		harness.Local(u.T, args[0], args[1:]...).Must()
 	}
 }

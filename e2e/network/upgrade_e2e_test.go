@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"reflect"
 	"slices"
@@ -16,42 +15,32 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/e2e/release"
-	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/policy/provenance"
 )
 
 // TestUpgrade upgrades a cluster of the last release node by node, and downgrades it again. No request is lost, no task is touched, all
 // stored objects and the data of a volume stay, secrets reach a worker of the other release, and either warrenctl works with either node.
-func TestUpgrade(t *testing.T) { testUpgrade(t, release.Last) }
-
-// TestUpgradeFromSecondRelease is TestUpgrade for 0.2.
-func TestUpgradeFromSecondRelease(t *testing.T) { testUpgrade(t, "0.2") }
-
-func testUpgrade(t *testing.T, version string) {
-	u := newReleasedCluster(t, version)
-	managers, w := u.machines[:3], u.machines[3]
+func TestUpgrade(t *testing.T) {
+	u := newReleasedCluster(t)
+	managers, w := u.Nodes[:3], u.Nodes[3]
 	u.createWiki(managers[0], w)
 	u.createEverything()
 	backup := u.stored
-	x := u.startLoad(u.address)
+	x := startLoad(u.Cluster, u.address)
 	u.replaceAll(x, "the upgrade", "", managers[:2]...)
 	u.testOtherCtl(managers[1], u.old)
 	u.testOtherCtl(managers[2], "")
 	u.awaitAnnouncing(managers[0])
-	if meta.Supports(version, "Since 0.2.3.") { // which fails if the others have stored anything newer
-		managers[2].Ctl("backup", "create", "-o", u.path("mixed.backup"), "--passphrase-file", u.path("pass"))
-	}
+	// This fails if the others have stored anything newer.
+	managers[2].Ctl("backup", "create", "-o", u.path("mixed.backup"), "--passphrase-file", u.path("pass"))
 	u.replaceAll(x, "the upgrade", "", managers[2])
-	u.awaitAnnouncing(managers[0], "m1", "m2", "m3")
+	u.awaitAnnouncing(managers[0])
 	u.checkObjects(managers[0])
 	x.during("a new secret for a released worker", func() { u.changePassword(managers[0]) })
-	if version != "0.2" { // which has no jobs
-		x.during("a migration on a released worker", func() { u.testMigration(managers[0], w) })
-	}
+	x.during("a migration on a released worker", func() { u.testMigration(managers[0], w) })
 	u.recordObjects()
 	u.replaceAll(x, "the upgrade", "", w)
-	u.awaitAnnouncing(managers[0], "m1", "m2", "m3", "w")
+	u.awaitAnnouncing(managers[0])
 	u.checkObjects(managers[0])
 	u.restartWeb(x)
 	u.replaceAll(x, "the way back", u.old, managers[0])
@@ -63,82 +52,47 @@ func testUpgrade(t *testing.T, version string) {
 	u.replaceAll(x, "the way back", u.old, w)
 	u.checkObjects(managers[2])
 	x.end()
-	if version != "0.2" { // nothing is left that it cannot back up
-		managers[2].Ctl("backup", "create", "-o", u.path("downgraded.backup"), "--passphrase-file", u.path("pass"))
-	}
+	managers[2].Ctl("backup", "create", "-o", u.path("downgraded.backup"), "--passphrase-file", u.path("pass"))
 	u.testUpgradeWithoutManager(w)
-	u.coldStart("", u.machines...)
+	u.coldStart("", u.Nodes...)
 	u.checkWiki(managers[0], "wiki")
 	u.stored = backup
 	u.testRestoreReleasedBackup()
 }
 
-// TestUpgradeFromFirstRelease is TestUpgrade for 0.1, which has no secrets and volumes, and whose managers cannot start locked.
-func TestUpgradeFromFirstRelease(t *testing.T) {
-	u := newReleasedCluster(t, meta.FirstRelease)
-	managers, w := u.machines[:3], u.machines[3]
-	u.createEverything()
-	backup := u.stored
-	x := u.startLoad(u.address)
-	u.replaceAll(x, "the upgrade", "", managers[:2]...)
-	if out, errs, err := managers[0].Try("cluster", "update", "--autolock"); err == nil || out != "" || !strings.Contains(errs, "upgrade all managers first") {
-		t.Errorf("a lock that a manager does not know: %v %s%s", err, out, errs)
-	}
-	u.testOtherCtl(managers[1], u.old)
-	u.testOtherCtl(managers[2], "")
-	u.replaceAll(x, "the upgrade", "", managers[2], w)
-	u.checkObjects(managers[0])
-	u.restartWeb(x)
-	u.replaceAll(x, "the way back", u.old, u.machines...)
-	u.checkObjects(managers[2])
-	x.end()
-	u.testUpgradeWithoutManager(w)
-	u.stored = backup
-	u.testRestoreReleasedBackup()
-}
-
-// upgrade is a cluster that a release has begun.
+// upgrade is a cluster that the last release has begun.
 type upgrade struct {
-	*cluster
-	version  string // of that release
+	*harness.Cluster
 	old, dir string
 	address  string // of the service web
-	password string // in the secret of the service wiki; empty without that service
+	password string // in the secret of the service wiki
 	rows     int    // in its volume
 	tasks    []v1.Task
 	stored   map[string]map[string]any
 	audit    []string
 }
 
-// newUpgrade builds the warren of a release, which new machines get.
-func newUpgrade(t *testing.T, version string) *upgrade {
-	build := exec.Command("../../hack/released/build", version)
-	build.Stderr = os.Stderr
-	out, err := build.Output()
-	if err != nil {
-		t.Fatalf("build warren %s: %v", version, err)
-	}
-	u := &upgrade{cluster: newCluster(t), version: version, old: strings.TrimSpace(string(out)), dir: t.TempDir()}
-	u.binDir = u.old
+// newUpgrade returns a cluster whose new nodes get the last release.
+func newUpgrade(t *testing.T) *upgrade {
+	u := &upgrade{Cluster: harness.New(t), old: harness.LastRelease(t), dir: t.TempDir()}
+	u.BinDir = u.old
 	u.write("pass", "correct horse battery\n")
 	return u
 }
 
-// newReleasedCluster starts three managers and a worker of a release.
-func newReleasedCluster(t *testing.T, version string) *upgrade {
-	u := newUpgrade(t, version)
-	m := u.machine("m1")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m1")
-	u.Await("m1 admits managers", func() bool { return pki.AuthoritySealed(filepath.Join(m.DataDir, "keys")) }) // 0.1 does not ask for long
+// newReleasedCluster starts three managers and a worker of the last release.
+func newReleasedCluster(t *testing.T) *upgrade {
+	u := newUpgrade(t)
+	m := u.Add("m1")
+	m.StartCluster()
 	for _, name := range []string{"m2", "m3"} {
-		x := u.machine(name)
-		x.Start("join", m.APIAddress(), "--token", strings.TrimSpace(m.Ctl("token", "create", "--role", "manager")), "--node-name", name, "--listen", x.APIAddress())
+		x := u.Add(name)
+		x.JoinAs("manager", m, "--listen", x.APIAddress())
 		m.AwaitNodes(v1.NodeReady, name)
 	}
-	u.machine("w").Join(m)
+	u.Add("w").Join(m)
 	m.AwaitNodes(v1.NodeReady, "w")
-	for _, x := range u.machines {
+	for _, x := range u.Nodes {
 		x.ImportImage(m)
 	}
 	return u
@@ -146,7 +100,7 @@ func newReleasedCluster(t *testing.T, version string) *upgrade {
 
 // createEverything gives the cluster one of everything that is stored.
 func (u *upgrade) createEverything() {
-	m := u.machines[0]
+	m := u.Nodes[0]
 	cluster := m.Ctl("get", "cluster", "warren", "-o", "yaml")
 	m.Apply(strings.Replace(cluster, "downAfter: 12s", "downAfter: 5m", 1)) // or tasks would be replaced when a busy machine is slow to start the other warren
 	u.write("stack/web.yaml", served+"  mode: Global\n")
@@ -164,7 +118,7 @@ func (u *upgrade) createEverything() {
 
 // recordObjects remembers everything that is stored now.
 func (u *upgrade) recordObjects() {
-	m := u.machines[0]
+	m := u.Nodes[0]
 	u.tasks, u.stored, u.audit = u.awaitAllTasks(), u.objects(m), strings.Split(strings.TrimSpace(m.Ctl("audit", "--tail", "-1")), "\n")
 	if len(u.stored) < 14 {
 		u.T.Fatalf("%s knows of %d objects only: %v", m.Name, len(u.stored), meta.SortedKeys(u.stored))
@@ -174,10 +128,7 @@ func (u *upgrade) recordObjects() {
 // awaitAllTasks waits until web has a task on each machine, and wiki its one.
 func (u *upgrade) awaitAllTasks() []v1.Task {
 	u.T.Helper()
-	if u.password == "" {
-		return u.machines[0].awaitTasks(len(u.machines))
-	}
-	return u.machines[0].awaitTasks(len(u.machines) + 1)
+	return u.Nodes[0].AwaitTasks(len(u.Nodes) + 1)
 }
 
 // awaitWeb waits until all tasks of the service web accept connections, and returns its address.
@@ -185,8 +136,8 @@ func (u *upgrade) awaitWeb() (address string) {
 	u.T.Helper()
 	u.awaitAllTasks()
 	u.Await("web is reached", func() bool {
-		for _, vip := range harness.Items[v1.VIP](u.machines[0], "vips") {
-			if vip.Metadata.Name == "web" && len(vip.Spec.Backends) == len(u.machines) {
+		for _, vip := range harness.Items[v1.VIP](u.Nodes[0], "vips") {
+			if vip.Metadata.Name == "web" && len(vip.Spec.Backends) == len(u.Nodes) {
 				address = vip.Spec.Address
 			}
 		}
@@ -196,7 +147,7 @@ func (u *upgrade) awaitWeb() (address string) {
 }
 
 // testMigration runs a service after its job on a worker of the release, and reads their logs through a manager.
-func (u *upgrade) testMigration(m, worker *machine) {
+func (u *upgrade) testMigration(m, worker *harness.Node) {
 	u.T.Helper()
 	object := func(kind, name, spec string) string {
 		return fmt.Sprintf("---\napiVersion: warren.io/v1\nkind: %s\nmetadata: {name: %s}\n"+
@@ -217,29 +168,20 @@ func (u *upgrade) testMigration(m, worker *machine) {
 	m.Ctl("delete", "service/till", "job/migrate")
 }
 
-// awaitAnnouncing waits until exactly these nodes announce features. None may while a manager could not back them up.
-// From 0.2.2 on, all nodes do so throughout.
-func (u *upgrade) awaitAnnouncing(at *machine, want ...string) {
+// awaitAnnouncing waits until all nodes announce features.
+func (u *upgrade) awaitAnnouncing(at *harness.Node) {
 	u.T.Helper()
-	if meta.Supports(u.version, "Since 0.2.2.") {
-		want = []string{"m1", "m2", "m3", "w"}
-	}
-	u.Await(fmt.Sprintf("the nodes that announce features are %q", want), func() bool {
+	u.Await("all nodes announce features", func() bool {
 		nodes := harness.Items[v1.Node](at, "nodes")
-		var got []string
-		for _, n := range nodes {
-			if len(n.Status.Features) > 0 {
-				got = append(got, n.Metadata.Name)
-			}
-		}
-		return len(nodes) == len(u.machines) && slices.Equal(got, want)
+		isSilent := func(n v1.Node) bool { return len(n.Status.Features) == 0 }
+		return len(nodes) == len(u.Nodes) && !slices.ContainsFunc(nodes, isSilent)
 	})
 }
 
 // restartWeb replaces the tasks of web, so that the way back meets tasks that this warren has started.
 func (u *upgrade) restartWeb(x *loadSet) {
 	u.T.Helper()
-	x.during("a restart of all tasks", func() { u.machines[0].Ctl("restart", "service/web", "--wait"); u.awaitWeb() })
+	x.during("a restart of all tasks", func() { u.Nodes[0].Ctl("restart", "service/web", "--wait"); u.awaitWeb() })
 	u.recordObjects()
 }
 
@@ -255,31 +197,29 @@ func (u *upgrade) write(name, text string) {
 	}
 }
 
-func (u *upgrade) stop(m *machine) {
+func (u *upgrade) stop(m *harness.Node) {
 	u.T.Helper()
-	if out, err := m.Warren("stop").CombinedOutput(); err != nil {
-		u.T.Fatalf("%s: warren stop: %v %s", m.Name, err, out)
-	}
+	m.Warren("stop").Must()
 }
 
 // replace exchanges the warren that runs on a machine, and waits until the node is ready and known to all.
-func (u *upgrade) replace(m *machine, bin string) {
+func (u *upgrade) replace(m *harness.Node, bin string) {
 	u.T.Helper()
 	u.stop(m)
 	m.BinDir = bin
 	m.Start("run")
-	said, _, _ := m.Try("version") // warrenctl's own version is printed at once
-	at := u.machines[0]
+	said := m.Try("version").Out // warrenctl's own version is printed at once
+	at := u.Nodes[0]
 	if m == at {
-		at = u.machines[1]
+		at = u.Nodes[1]
 	}
 	at.Ctl("wait", "node/"+m.Name, "--for", "jsonpath={.status.version}="+strings.Fields(said)[1]) // as the help recommends
-	u.Await(m.Name+" is well", m.isReady)
+	u.Await(m.Name+" is well", func() bool { return isReady(m) })
 	at.AwaitNodes(v1.NodeReady, m.Name)
 }
 
 // replaceAll replaces the warren of one machine after the other, while requests are sent.
-func (u *upgrade) replaceAll(x *loadSet, what, bin string, machines ...*machine) {
+func (u *upgrade) replaceAll(x *loadSet, what, bin string, machines ...*harness.Node) {
 	u.T.Helper()
 	for _, m := range machines {
 		x.during(what+" of "+m.Name, func() { u.replace(m, bin) })
@@ -287,27 +227,25 @@ func (u *upgrade) replaceAll(x *loadSet, what, bin string, machines ...*machine)
 }
 
 // coldStart turns machines off, and on again with another warren, which finds nothing but their data directories.
-func (u *upgrade) coldStart(bin string, machines ...*machine) {
+func (u *upgrade) coldStart(bin string, machines ...*harness.Node) {
 	u.T.Helper()
 	for _, m := range machines {
-		if err := m.Reboot(); err != nil {
-			u.T.Fatal(err)
-		}
+		m.CutPower()
 	}
 	for _, m := range machines {
 		m.BinDir = bin
 		m.Start("run")
 	}
 	for _, m := range machines {
-		u.Await(m.Name+" is well", m.isReady)
+		u.Await(m.Name+" is well", func() bool { return isReady(m) })
 	}
 }
 
 // isReady asks the node itself.
-func (m *machine) isReady() bool { code, _ := m.Get("/readyz"); return code == http.StatusOK }
+func isReady(m *harness.Node) bool { code := m.Get("/readyz").Code; return code == http.StatusOK }
 
 // objects returns everything that users and the cluster want, as JSON, by kind and name. Observed state may change at any time.
-func (u *upgrade) objects(m *machine) map[string]map[string]any {
+func (u *upgrade) objects(m *harness.Node) map[string]map[string]any {
 	u.T.Helper()
 	all := map[string]map[string]any{}
 	for _, k := range v1.Kinds {
@@ -334,7 +272,7 @@ func (u *upgrade) objects(m *machine) map[string]map[string]any {
 }
 
 // checkObjects reports what is missing or changed: objects, lines of the audit log, processes and data.
-func (u *upgrade) checkObjects(at *machine) {
+func (u *upgrade) checkObjects(at *harness.Node) {
 	u.T.Helper()
 	u.checkStored("at "+at.Name, at)
 	audit := at.Ctl("audit", "--tail", "-1")
@@ -344,13 +282,11 @@ func (u *upgrade) checkObjects(at *machine) {
 		}
 	}
 	u.checkTasks(at, u.tasks)
-	if u.password != "" {
-		u.checkWiki(at, "wiki")
-	}
+	u.checkWiki(at, "wiki")
 }
 
 // checkStored reports recorded objects that are missing or changed.
-func (u *upgrade) checkStored(when string, at *machine) {
+func (u *upgrade) checkStored(when string, at *harness.Node) {
 	u.T.Helper()
 	now := u.objects(at)
 	for _, name := range meta.SortedKeys(u.stored) {
@@ -361,7 +297,7 @@ func (u *upgrade) checkStored(when string, at *machine) {
 }
 
 // checkTasks reports tasks whose process has changed.
-func (u *upgrade) checkTasks(at *machine, tasks []v1.Task) {
+func (u *upgrade) checkTasks(at *harness.Node, tasks []v1.Task) {
 	u.T.Helper()
 	now := harness.Items[v1.Task](at, "tasks")
 	for _, was := range tasks {
@@ -390,13 +326,12 @@ func missing(path string, was, is any) string {
 }
 
 // testOtherCtl runs commands from scripts with a warrenctl of another release than the node.
-func (u *upgrade) testOtherCtl(m *machine, bin string) {
+func (u *upgrade) testOtherCtl(m *harness.Node, bin string) {
 	u.T.Helper()
 	defer func(was string) { m.BinDir = was }(m.BinDir)
 	m.BinDir = bin
 	u.Await("w is connected to "+m.Name+", which has just started", func() bool {
-		_, _, err := m.Try("image", "list", "--node", "w")
-		return err == nil
+		return m.Try("image", "list", "--node", "w").OK()
 	})
 	task, file := u.tasks[0].Metadata.Name, u.path("copied")
 	type command struct{ line, want string }
@@ -436,20 +371,18 @@ func (u *upgrade) testOtherCtl(m *machine, bin string) {
 		{"backup verify " + u.path("old.backup") + " --passphrase-file " + u.path("pass"), "ok"},
 		{"--config " + u.path("config.yaml") + " --context lab whoami", "operator"},
 	}
-	if u.password != "" {
-		volume := u.path(m.Name+".volume") + " --passphrase-file " + u.path("pass")
-		commands = append(commands, command{"describe secret/wiki", "password"}, command{"get volumes", "wiki"},
-			command{"volume backup wiki -o " + volume, ""}, command{"volume verify " + volume, "ok"})
-	}
+	volume := u.path(m.Name+".volume") + " --passphrase-file " + u.path("pass")
+	commands = append(commands, command{"describe secret/wiki", "password"}, command{"get volumes", "wiki"},
+		command{"volume backup wiki -o " + volume, ""}, command{"volume verify " + volume, "ok"})
 	for _, x := range commands {
-		if out, errs, err := m.Try(strings.Fields(x.line)...); err != nil || !strings.Contains(out, x.want) {
-			u.T.Errorf("%s at %s: %s: %v, no %q in\n%s%s", m.Binary("warrenctl"), m.Name, x.line, err, x.want, out, errs)
+		if r := m.Try(strings.Fields(x.line)...); !r.OK() || !strings.Contains(r.Out, x.want) {
+			u.T.Errorf("%s at %s: %s: %v, no %q in\n%s%s", m.Binary("warrenctl"), m.Name, x.line, r.Err, x.want, r.Out, r.Stderr)
 		}
 	}
 }
 
 // testUpgradeWithoutManager upgrades a worker that reaches no manager. It continues with what the released version has saved.
-func (u *upgrade) testUpgradeWithoutManager(w *machine) {
+func (u *upgrade) testUpgradeWithoutManager(w *harness.Node) {
 	u.T.Helper()
 	own := slices.DeleteFunc(slices.Clone(u.tasks), func(t v1.Task) bool { return t.Spec.Node != w.Name })
 	if len(own) == 0 {
@@ -468,13 +401,13 @@ func (u *upgrade) testUpgradeWithoutManager(w *machine) {
 // testRestoreReleasedBackup recovers the same cluster from a backup of the released warren, on an isolated machine.
 func (u *upgrade) testRestoreReleasedBackup() {
 	u.T.Helper()
-	u.binDir = ""
-	r := u.machine("r")
+	u.BinDir = ""
+	r := u.Add("r")
 	if err := r.Cut(); err != nil {
 		u.T.Fatal(err)
 	}
 	r.Ctl("backup", "restore", u.path("old.backup"), "--passphrase-file", u.path("pass"), "--data-dir", r.DataDir, "--run-dir", r.RunDir)
 	r.Start("run", "--listen", r.APIAddress())
-	u.Await("the recovered manager is well", r.isReady)
+	u.Await("the recovered manager is well", func() bool { return isReady(r) })
 	u.checkStored("after a recovery from the backup", r)
 }

@@ -16,6 +16,7 @@ import (
 	reflection "google.golang.org/grpc/reflection/grpc_reflection_v1"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 )
 
 // TestHTTP reads from the node as curl does.
@@ -23,9 +24,9 @@ func TestHTTP(t *testing.T) {
 	t.Parallel()
 	w := startNode(t, "--metrics-listen", "127.0.0.1:9100", "--log-format", "json")
 	w.Apply(service("web", image+"labels: {app: shop}"), "--wait")
-	task := w.awaitTask("web", "runs", ready)
-	w.visit(task)
-	w.Await("it has written its first line", func() bool { return strings.Contains(w.api("/v1/logs/"+task.Metadata.Name).body, "listening on") })
+	task := w.AwaitTask("web", "runs", ready)
+	visit(w, task)
+	w.Await("it has written its first line", func() bool { return strings.Contains(w.Get("/v1/logs/"+task.Metadata.Name).Body, "listening on") })
 	for path, want := range map[string]struct {
 		code int
 		word string
@@ -44,32 +45,34 @@ func TestHTTP(t *testing.T) {
 		"/v2/services":                       {404, "/v1/KIND"},
 		"/v1/tasks?labelSelector=app+in+web": {400, "error"},
 	} {
-		if a := w.api(path); a.code != want.code || !strings.Contains(a.body, want.word) {
-			t.Errorf("%s: %d %s, want %d with %s", path, a.code, a.body, want.code, want.word)
+		if a := w.Get(path); a.Code != want.code || !strings.Contains(a.Body, want.word) {
+			t.Errorf("%s: %d %s, want %d with %s", path, a.Code, a.Body, want.code, want.word)
 		}
 	}
 	var svc v1.Service
-	if err := json.Unmarshal([]byte(w.api("/v1/services/web").body), &svc); err != nil || svc.Kind != "Service" || svc.APIVersion != "warren.io/v1" {
+	if err := json.Unmarshal([]byte(w.Get("/v1/services/web").Body), &svc); err != nil || svc.Kind != "Service" || svc.APIVersion != "warren.io/v1" {
 		t.Errorf("%+v %v", svc, err)
 	}
 	r, err := w.HTTP().Post("http://warren/v1/services", "application/json", strings.NewReader("{}"))
 	if err != nil || r.StatusCode != 422 {
 		t.Errorf("POST: %+v %v", r, err)
 	}
-	a, err := get(w.hostHTTP, "http://127.0.0.1:9100/readyz")
-	if err != nil || a.code != 200 {
-		t.Errorf("readyz on the port: %+v %v", a, err)
+	a := w.Visit("http://127.0.0.1:9100/readyz")
+	if a.Err != nil || a.Code != 200 {
+		t.Errorf("readyz on the port: %+v %v", a, a.Err)
 	}
-	if a, err := get(w.hostHTTP, "http://127.0.0.1:9100/v1/services"); err != nil || a.code != 404 {
-		t.Errorf("services on the port: %+v %v", a, err)
+	if a := w.Visit("http://127.0.0.1:9100/v1/services"); a.Err != nil || a.Code != 404 {
+		t.Errorf("services on the port: %+v %v", a, a.Err)
 	}
-	w.awaitLog(`"msg":"node is up"`, `"node":"n1"`)
+	w.AwaitLog(`"msg":"node is up"`, `"node":"n1"`)
 }
 
 func TestGRPC(t *testing.T) {
 	t.Parallel()
-	w := startNode(t)
-	c, err := grpc.NewClient("unix://"+w.socketPath(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	w := harness.New(t).Add("a")
+	w.StartAlone()
+	w.AwaitReady()
+	c, err := grpc.NewClient("unix://"+w.Socket(), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"warren.io/warren/e2e/artifacts"
-	"warren.io/warren/e2e/testbed"
 )
 
 // TestAudit checks that the audit log survives kill -9 and never contains values of variables, and that a directory in its place blocks no
@@ -31,10 +30,7 @@ func TestAudit(t *testing.T) {
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("the log: %v %v", info, err)
 	}
-	if err := w.Kill(testbed.Warren); err != nil {
-		t.Fatal(err)
-	}
-	<-w.Exited
+	w.KillWarren()
 	kept := read()
 	if err := os.Rename(path, path+".away"); err != nil {
 		t.Fatal(err)
@@ -42,11 +38,11 @@ func TestAudit(t *testing.T) {
 	if err := os.Mkdir(path, 0o700); err != nil { // the log cannot be written now
 		t.Fatal(err)
 	}
-	w.start()
-	w.ready()
+	w.StartAlone()
+	w.AwaitReady()
 	w.Ctl("delete", "service/web")
-	w.Await("the loss is counted", func() bool { return strings.Contains(w.api("/metrics").body, "\nwarren_audit_lost_total 1\n") })
-	w.awaitLog("cannot write the audit log")
+	w.Await("the loss is counted", func() bool { return strings.Contains(w.Get("/metrics").Body, "\nwarren_audit_lost_total 1\n") })
+	w.AwaitLog("cannot write the audit log")
 	if err := os.Remove(path); err != nil {
 		t.Fatal(err)
 	}

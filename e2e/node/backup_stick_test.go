@@ -8,8 +8,6 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
-
-	"warren.io/warren/e2e/testbed"
 )
 
 // TestBackupsToAStick checks that the first backup of a kiosk has its manifests, and that no kind of backup is written
@@ -38,20 +36,17 @@ func TestBackupsToAStick(t *testing.T) {
 	isListed := func() bool { return strings.Contains(w.Ctl("get", "node/n1", "-o", "json"), stick+"/warren-") }
 	w.Await("the node lists a backup", isListed)
 
-	if err := w.Kill(testbed.Warren); err != nil {
-		t.Fatal(err)
-	}
-	<-w.Exited
+	w.KillWarren()
 	if err := unix.Unmount(stick, unix.MNT_DETACH); err != nil {
 		t.Fatal(err)
 	}
-	w.start(flags...)
-	w.ready()
+	w.StartAlone(flags...)
+	w.AwaitReady()
 	missing := "not mounted at " + stick
-	w.awaitCause("volume/db", missing)
-	w.Await("the check warns", func() bool { _, message := w.check("backup"); return strings.Contains(message, missing) })
+	awaitCause(w, "volume/db", missing)
+	w.Await("the check warns", func() bool { _, message := w.Check("backup"); return strings.Contains(message, missing) })
 	w.Await("the node lists no backup", func() bool { return !isListed() })
-	if w.try("volume", "backup", "db", "--to-directory", stick, "--passphrase-file", pass).code == 0 {
+	if w.Try("volume", "backup", "db", "--to-directory", stick, "--passphrase-file", pass).Code == 0 {
 		t.Error("a backup by hand succeeds without the stick")
 	}
 	if beneath, _ := os.ReadDir(stick); len(beneath) > 0 {

@@ -18,7 +18,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
-	"warren.io/warren/e2e/testbed"
+	"warren.io/warren/e2e/harness"
 )
 
 // backupDir returns a directory for backups, and a file with a passphrase.
@@ -30,20 +30,10 @@ func backupDir(t *testing.T) (dir, pass string) {
 	return dir, pass
 }
 
-// runWarren runs a command of warren, which must succeed.
-func (w *testNode) runWarren(verb string, args ...string) string {
-	w.T.Helper()
-	r := w.run("", artifacts.Warren, append([]string{verb}, args...)...)
-	if r.code != 0 {
-		w.T.Fatalf("warren %s %q: exit %d\n%s%s", verb, args, r.code, r.out, r.err)
-	}
-	return r.out + r.err
-}
-
-func (w *testNode) awaitReady(service string, n int) {
+func awaitReady(w *harness.Node, service string, n int) {
 	w.T.Helper()
 	w.Await(service+" is ready", func() bool {
-		all := w.current(service)
+		all := w.CurrentTasks(service)
 		for _, t := range all {
 			if !ready(t) {
 				return false
@@ -53,7 +43,7 @@ func (w *testNode) awaitReady(service string, n int) {
 	})
 }
 
-func namesOf(all []*v1.Task) (out []string) {
+func namesOf(all []v1.Task) (out []string) {
 	for _, t := range all {
 		out = append(out, t.Metadata.Name)
 	}
@@ -77,8 +67,8 @@ func TestRecoverOnAnotherMachine(t *testing.T) {
 	w := startNode(t, "--listen", "127.0.0.1:7070")
 	w.Apply(service("web", image+"replicas: 3\nenv: {PASSWORD: hunter2hunter2}"), "--wait")
 	w.Ctl("restart", "service/web", "--wait")
-	w.Await("the tasks from before are gone", func() bool { return len(w.tasks("web")) == 3 })
-	before, file := namesOf(w.current("web")), filepath.Join(dir, "a.backup")
+	w.Await("the tasks from before are gone", func() bool { return len(w.Tasks("web")) == 3 })
+	before, file := namesOf(w.CurrentTasks("web")), filepath.Join(dir, "a.backup")
 	w.Ctl("backup", "create", "-o", file, "--passphrase-file", pass)
 	data, err := os.ReadFile(file)
 	if err != nil || strings.Contains(string(data), "hunter2") || strings.Contains(string(data), "PRIVATE KEY") || strings.Contains(string(data), "web-") {
@@ -89,22 +79,22 @@ func TestRecoverOnAnotherMachine(t *testing.T) {
 	if err := os.CopyFS(keys, os.DirFS(filepath.Join(w.DataDir, "keys"))); err != nil {
 		t.Fatal(err)
 	}
-	w.terminate()
-	w.runWarren("reset", "--yes")
+	w.Terminate()
+	w.Warren("reset", "--yes").Must().Text()
 
 	w.Ctl("backup", "restore", file, "--passphrase-file", pass, "--data-dir", w.DataDir, "--run-dir", w.RunDir)
-	w.start("--listen", "127.0.0.1:7070")
-	w.ready()
+	w.StartAlone("--listen", "127.0.0.1:7070")
+	w.AwaitReady()
 	w.Ctl("image", "import", artifacts.HelloTar)
-	w.awaitReady("web", 3)
-	if got := namesOf(w.current("web")); strings.Join(got, " ") != strings.Join(before, " ") {
+	awaitReady(w, "web", 3)
+	if got := namesOf(w.CurrentTasks("web")); strings.Join(got, " ") != strings.Join(before, " ") {
 		t.Errorf("tasks %q, were %q", got, before)
 	}
-	if h := w.visit(w.current("web")[0]); !strings.Contains(strings.Join(h.Env, " "), "PASSWORD=hunter2hunter2") {
+	if h := visit(w, w.CurrentTasks("web")[0]); !strings.Contains(strings.Join(h.Env, " "), "PASSWORD=hunter2hunter2") {
 		t.Errorf("environment %q", h.Env)
 	}
 	w.Ctl("restart", "service/web", "--wait")
-	for _, name := range namesOf(w.current("web")) {
+	for _, name := range namesOf(w.CurrentTasks("web")) {
 		for _, was := range before {
 			if taskCount(t, name) <= taskCount(t, was) {
 				t.Errorf("after %s there is %s: a count went back", was, name)
@@ -121,40 +111,40 @@ func TestRecoverInPlace(t *testing.T) {
 	dir, pass := backupDir(t)
 	w := startNode(t)
 	w.Apply(service("web", image+"replicas: 2"), "--wait")
-	kept, file := w.tasks("web"), filepath.Join(dir, "a.backup")
+	kept, file := w.Tasks("web"), filepath.Join(dir, "a.backup")
 	w.Ctl("backup", "create", "-o", file, "--passphrase-file", pass)
 	w.Apply(service("late", image), "--wait")
-	late := w.tasks("late")[0]
-	w.terminate()
-	w.runWarren("recover", "--from", file, "--passphrase-file", pass, "--force")
-	w.start()
-	w.ready()
+	late := w.Tasks("late")[0]
+	w.Terminate()
+	w.Warren("recover", "--from", file, "--passphrase-file", pass, "--force").Must().Text()
+	w.StartAlone()
+	w.AwaitReady()
 	same := func() {
 		t.Helper()
-		w.awaitReady("web", 2)
-		for i, task := range w.current("web") {
+		awaitReady(w, "web", 2)
+		for i, task := range w.CurrentTasks("web") {
 			if task.Status.PID != kept[i].Status.PID || task.Status.Restarts != 0 || task.Metadata.UID != kept[i].Metadata.UID {
 				t.Errorf("%s was not taken over: %+v", task.Metadata.Name, task)
 			}
-			w.checkAlive(task)
+			checkAlive(w, task)
 		}
 	}
 	same()
-	w.Await("the unknown task is told of", func() bool { _, m := w.check("recovered"); return strings.Contains(m, late.Metadata.Name) })
-	w.Await("the event", func() bool { return len(w.events("cluster/warren", "UnknownTasks")) == 1 })
-	w.checkAlive(late)
+	w.Await("the unknown task is told of", func() bool { _, m := w.Check("recovered"); return strings.Contains(m, late.Metadata.Name) })
+	w.Await("the event", func() bool { return len(w.Events("cluster/warren", "UnknownTasks")) == 1 })
+	checkAlive(w, late)
 
-	w.terminate()
-	w.runWarren("recover", "--stop-unknown")
-	w.start()
-	w.ready()
+	w.Terminate()
+	w.Warren("recover", "--stop-unknown").Must().Text()
+	w.StartAlone()
+	w.AwaitReady()
 	w.Await("it is stopped", func() bool {
 		_, err := os.Stat(fmt.Sprintf("/proc/%d", late.Status.PID))
 		return errors.Is(err, fs.ErrNotExist)
 	})
 	same()
 
-	w.terminate()
+	w.Terminate()
 	old, err := filepath.Glob(filepath.Join(w.DataDir, "etcd.before-*"))
 	if err != nil || len(old) != 1 {
 		t.Fatal(old, err)
@@ -163,12 +153,12 @@ func TestRecoverInPlace(t *testing.T) {
 	if err := errors.Join(os.Rename(etcd, etcd+".right"), os.Rename(old[0], etcd)); err != nil {
 		t.Fatal(err)
 	}
-	w.start()
-	w.Await("the store from before is refused", func() bool { _, m := w.check("store"); return strings.Contains(m, "is from before that") })
+	w.StartAlone()
+	w.Await("the store from before is refused", func() bool { _, m := w.Check("store"); return strings.Contains(m, "is from before that") })
 	for _, task := range kept {
-		w.checkAlive(task)
+		checkAlive(w, task)
 	}
-	w.terminate()
+	w.Terminate()
 }
 
 func backupsIn(t *testing.T, dir string) (out []string) {
@@ -183,10 +173,10 @@ func backupsIn(t *testing.T, dir string) (out []string) {
 var age = regexp.MustCompile(`(?m)^warren_backup_age_seconds (\S+)$`)
 
 // awaitSchedule waits until the schedule has run again, which makes the last check younger.
-func (w *testNode) awaitSchedule() {
+func awaitSchedule(w *harness.Node) {
 	w.T.Helper()
 	read := func() float64 {
-		if m := age.FindStringSubmatch(w.api("/metrics").body); m != nil {
+		if m := age.FindStringSubmatch(w.Get("/metrics").Body); m != nil {
 			v, _ := strconv.ParseFloat(m[1], 64)
 			return v
 		}
@@ -208,29 +198,29 @@ func TestScheduledBackups(t *testing.T) {
 	t.Parallel()
 	top, pass := backupDir(t)
 	dir := filepath.Join(top, "backups")
-	w := newTestNode(t)
+	w := harness.New(t).Add("a")
 	flags := []string{"--backup-dir", dir, "--backup-every", "1s", "--backup-keep", "2", "--backup-passphrase-file", pass}
-	w.start(flags...)
-	w.ready()
+	w.StartAlone(flags...)
+	w.AwaitReady()
 	w.Await("the missing directory is told of", func() bool {
-		ok, m := w.check("backup")
+		ok, m := w.Check("backup")
 		return ok && strings.HasPrefix(m, "warning: read --backup-dir")
 	})
-	w.Await("an event", func() bool { return len(w.events("cluster/warren", "BackupFailed")) == 1 })
+	w.Await("an event", func() bool { return len(w.Events("cluster/warren", "BackupFailed")) == 1 })
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
 	w.Await("a backup", func() bool { return len(backupsIn(t, dir)) > 0 })
-	w.Await("all is well", func() bool { ok, m := w.check("backup"); return ok && m == "" })
+	w.Await("all is well", func() bool { ok, m := w.Check("backup"); return ok && m == "" })
 	w.Await("nothing changes for a while, and no backup is written", func() bool {
-		revision := w.revision()
-		w.awaitSchedule() // this one may have begun before
-		w.awaitSchedule()
+		revision := w.Revision()
+		awaitSchedule(w) // this one may have begun before
+		awaitSchedule(w)
 		before := backupsIn(t, dir)
-		w.awaitSchedule()
-		w.awaitSchedule()
+		awaitSchedule(w)
+		awaitSchedule(w)
 		got := backupsIn(t, dir)
-		if w.revision() != revision {
+		if w.Revision() != revision {
 			return false
 		}
 		if strings.Join(got, " ") != strings.Join(before, " ") {
@@ -244,24 +234,21 @@ func TestScheduledBackups(t *testing.T) {
 		w.Apply(service(fmt.Sprintf("n%d", i), image+"replicas: 0"))
 		w.Await("a new backup", func() bool { now := backupsIn(t, dir); return now[len(now)-1] > newest && len(now) <= 2 })
 	}
-	if n := w.events("cluster/warren", "BackupFailed"); len(n) != 1 || n[0].Status.Count > 1 {
+	if n := w.Events("cluster/warren", "BackupFailed"); len(n) != 1 || n[0].Status.Count > 1 {
 		t.Errorf("told more than once: %+v", n)
 	}
 	for round := range 4 {
 		w.Apply(service(fmt.Sprintf("k%d", round), image+"replicas: 0"))
 		time.Sleep(time.Duration(rand.IntN(1500)) * time.Millisecond) // any moment of the schedule
-		if err := w.Kill(testbed.Warren); err != nil {
-			t.Fatal(err)
-		}
-		<-w.Exited
-		w.checkBackups(dir, pass)
-		w.start(flags...)
-		w.ready()
+		w.KillWarren()
+		checkBackups(w, dir, pass)
+		w.StartAlone(flags...)
+		w.AwaitReady()
 	}
 }
 
 // checkBackups fails the test unless every file with a final name is a backup.
-func (w *testNode) checkBackups(dir, pass string) {
+func checkBackups(w *harness.Node, dir, pass string) {
 	w.T.Helper()
 	all := backupsIn(w.T, dir)
 	if len(all) == 0 {
@@ -276,19 +263,19 @@ func (w *testNode) checkBackups(dir, pass string) {
 func TestKilledBackupCreate(t *testing.T) {
 	t.Parallel()
 	dir, pass := backupDir(t)
-	w := newTestNode(t)
-	w.start()
-	w.ready()
+	w := harness.New(t).Add("a")
+	w.StartAlone()
+	w.AwaitReady()
 	file, done := filepath.Join(dir, "warren-a.backup"), 0
 	for round := range 12 {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Duration(rand.IntN(60*(round+1)))*time.Millisecond)
-		_ = w.Command(ctx, artifacts.Warrenctl, "backup", "create", "-o", file, "--passphrase-file", pass).Run() // killed in most cases
+		_ = w.Command(ctx, w.Binary("warrenctl"), "backup", "create", "-o", file, "--passphrase-file", pass).Run() // killed in most cases
 		cancel()
 		if _, err := os.Stat(file); err != nil {
 			continue
 		}
 		done++
-		w.checkBackups(dir, pass)
+		checkBackups(w, dir, pass)
 		if err := os.Remove(file); err != nil {
 			t.Fatal(err)
 		}
@@ -303,30 +290,30 @@ func TestKilledRecover(t *testing.T) {
 	dir, pass := backupDir(t)
 	w := startNode(t)
 	w.Apply(service("web", image), "--wait")
-	kept, file := w.tasks("web")[0], filepath.Join(dir, "a.backup")
+	kept, file := w.Tasks("web")[0], filepath.Join(dir, "a.backup")
 	w.Ctl("backup", "create", "-o", file, "--passphrase-file", pass)
-	w.terminate()
-	args := append(append([]string{"recover"}, w.dirFlags()...), "--from", file, "--passphrase-file", pass, "--force")
+	w.Terminate()
+	args := append(append([]string{"recover"}, dirFlags(w)...), "--from", file, "--passphrase-file", pass, "--force")
 	for range 5 {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Duration(100+rand.IntN(500))*time.Millisecond)
-		_ = w.Command(ctx, artifacts.Warren, args...).Run() // killed in most cases
+		_ = w.Command(ctx, w.Binary("warren"), args...).Run() // killed in most cases
 		cancel()
-		w.start()
+		w.StartAlone()
 		w.Await("the node says how it stands", func() bool {
-			_, m := w.check("store")
-			return w.readyz().code == 200 || strings.Contains(m, "restore ")
+			_, m := w.Check("store")
+			return w.Get("/readyz").Code == 200 || strings.Contains(m, "restore ")
 		})
-		w.checkAlive(kept)
-		w.terminate()
+		checkAlive(w, kept)
+		w.Terminate()
 	}
-	if r := w.run("", artifacts.Warren, args...); r.code != 0 {
+	if r := w.Warren(args...); r.Code != 0 {
 		t.Fatalf("recover: %+v", r)
 	}
-	w.start()
-	w.ready()
-	w.awaitReady("web", 1)
-	if now := w.current("web")[0]; now.Status.PID != kept.Status.PID || now.Status.Restarts != 0 {
+	w.StartAlone()
+	w.AwaitReady()
+	awaitReady(w, "web", 1)
+	if now := w.CurrentTasks("web")[0]; now.Status.PID != kept.Status.PID || now.Status.Restarts != 0 {
 		t.Errorf("%+v", now)
 	}
-	w.checkAlive(kept)
+	checkAlive(w, kept)
 }

@@ -4,11 +4,10 @@ package node
 
 import (
 	"bytes"
-	"context"
+	"encoding/json"
 	"errors"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -19,7 +18,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
 )
 
 // withFile returns an image with an additional layer of one file.
@@ -49,14 +48,12 @@ func sizeOf(t *testing.T, path string) int64 {
 // next bundle has only the changed file.
 func TestBundles(t *testing.T) {
 	t.Parallel()
-	w, desk := newTestNode(t), t.TempDir()
+	w, desk := harness.New(t).Add("a"), t.TempDir()
 	stick := filepath.Join(desk, "stick")
 	at := func(name string) string { return filepath.Join(desk, name) }
-	w.start("--bundles", stick)
-	w.ready()
-	if out, err := exec.Command("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "anna", "-f", at("key")).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	w.StartAlone("--bundles", stick)
+	w.AwaitReady()
+	harness.Local(t, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "anna", "-f", at("key")).Must()
 	public, err := os.ReadFile(at("key.pub"))
 	if err != nil {
 		t.Fatal(err)
@@ -69,11 +66,11 @@ func TestBundles(t *testing.T) {
 		args := append([]string{"bundle", "create", "-f", at("site"), "--name", "site", "--image", at(tag + ".tar"), "--key", at("key"), "-o", at(out)}, more...)
 		t.Log(w.Ctl(args...))
 	}
-	status := func() v1.BundleStatus { return only[v1.Bundle](w, "bundles").Status }
+	status := func() v1.BundleStatus { return harness.First[v1.Bundle](w, "bundles").Status }
 	create("one.bundle", "1")
 	contains(t, "verify", w.Ctl("bundle", "verify", at("one.bundle"), "--signers", at("key.pub")), "signed by", "anna (SHA256:", "warren.io/shop:1", "service/shop")
 
-	if r := w.try("bundle", "apply", at("one.bundle")); r.code != 1 || !strings.Contains(r.err, `accepts no bundles called "site"`) {
+	if r := w.Try("bundle", "apply", at("one.bundle")); r.Code != 1 || !strings.Contains(r.Stderr, `accepts no bundles called "site"`) {
 		t.Errorf("nobody has allowed it: %+v", r)
 	}
 	w.Apply("apiVersion: warren.io/v1\nkind: Bundle\nmetadata: {name: site}\nspec: {verify: [\"" + strings.TrimSpace(string(public)) + "\"]}\n")
@@ -84,14 +81,14 @@ func TestBundles(t *testing.T) {
 		t.Fatal(err)
 	}
 	write(t, at("half.bundle"), string(whole[:len(whole)*2/3]))
-	if r := w.try("bundle", "apply", at("half.bundle")); r.code != 1 || !strings.Contains(r.err, "is truncated") {
+	if r := w.Try("bundle", "apply", at("half.bundle")); r.Code != 1 || !strings.Contains(r.Stderr, "is truncated") {
 		t.Errorf("half of it: %+v", r)
 	}
 	slow, fast, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
 	}
-	apply := w.Command(context.Background(), artifacts.Warrenctl, "bundle", "apply", "-")
+	apply := w.Program(w.Binary("warrenctl"), "bundle", "apply", "-")
 	apply.Stdin = slow
 	if err := apply.Start(); err != nil {
 		t.Fatal(err)
@@ -103,18 +100,18 @@ func TestBundles(t *testing.T) {
 	if fast.Close(); apply.Wait() == nil {
 		t.Error("it was applied by a node that was killed")
 	}
-	w.start("--bundles", stick)
-	w.ready()
-	if st := status(); st.Number != 0 || len(w.list("services")) != 0 || w.images()["warren.io/shop:1"] != "" {
+	w.StartAlone("--bundles", stick)
+	w.AwaitReady()
+	if st := status(); st.Number != 0 || len(harness.Items[json.RawMessage](w, "services")) != 0 || listImages(w)["warren.io/shop:1"] != "" {
 		t.Fatalf("half of a bundle has changed something: %+v, %s", st, w.Ctl("image", "list"))
 	}
 
 	out := w.Ctl("bundle", "apply", at("one.bundle"))
 	contains(t, "apply", out, "service/shop created", "of anna (SHA256:", "one.receipt")
-	w.awaitTask("shop", "runs", ready)
+	w.AwaitTask("shop", "runs", ready)
 	contains(t, "get", w.Ctl("get", "bundles"), "Applied", "anna")
 	contains(t, "audit", w.Ctl("audit"), "of anna (SHA256:", "brought by")
-	if r := w.try("bundle", "apply", at("one.bundle")); r.code != 1 || !strings.Contains(r.err, "already") {
+	if r := w.Try("bundle", "apply", at("one.bundle")); r.Code != 1 || !strings.Contains(r.Stderr, "already") {
 		t.Errorf("once more: %+v", r)
 	}
 
@@ -133,11 +130,11 @@ func TestBundles(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	w.Await("the second is applied from the stick", func() bool { return strings.Contains(w.service("shop").Spec.Image, ":2") })
-	w.awaitTask("shop", "runs the second", func(task *v1.Task) bool { return ready(task) && strings.HasSuffix(task.Spec.Image, ":2") })
+	w.Await("the second is applied from the stick", func() bool { return strings.Contains(w.Service("shop").Spec.Image, ":2") })
+	w.AwaitTask("shop", "runs the second", func(task v1.Task) bool { return ready(task) && strings.HasSuffix(task.Spec.Image, ":2") })
 	w.Await("the receipt is on the stick", func() bool { _, err := os.Stat(filepath.Join(stick, "two.receipt")); return err == nil })
 	numberTwo := status().Number
-	if r := w.try("bundle", "apply", at("one.bundle")); r.code != 1 || !strings.Contains(r.err, "only newer ones are accepted") {
+	if r := w.Try("bundle", "apply", at("one.bundle")); r.Code != 1 || !strings.Contains(r.Stderr, "only newer ones are accepted") {
 		t.Errorf("the first after the second: %+v", r)
 	}
 
@@ -157,17 +154,17 @@ func TestBundles(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = syscall.Unmount(usb, syscall.MNT_DETACH) })
 	w.Await("the third is applied", func() bool { return status().Number > numberTwo })
-	w.awaitTask("shop", "runs the third", func(task *v1.Task) bool { return ready(task) && len(task.Spec.Env) == 1 })
+	w.AwaitTask("shop", "runs the third", func(task v1.Task) bool { return ready(task) && len(task.Spec.Env) == 1 })
 	w.Await("that there is no receipt is told", func() bool {
 		log, err := os.ReadFile(w.LogFile)
 		return err == nil && strings.Contains(string(log), "the receipt of a bundle cannot be written beside it")
 	})
 
 	// A bundle arrives while the node is off.
-	w.terminate()
+	w.Terminate()
 	write(t, at("site/shop.yaml"), service("shop", "image: warren.io/shop:2\nenv: {N: '4', M: '4'}"))
 	w.Ctl("bundle", "create", "-f", at("site"), "--name", "site", "--image", at("2.tar"), "--key", at("key"), "-o", filepath.Join(stick, "four.bundle"))
-	w.start("--bundles", stick)
-	w.ready()
-	w.awaitTask("shop", "runs the fourth", func(task *v1.Task) bool { return ready(task) && len(task.Spec.Env) == 2 })
+	w.StartAlone("--bundles", stick)
+	w.AwaitReady()
+	w.AwaitTask("shop", "runs the fourth", func(task v1.Task) bool { return ready(task) && len(task.Spec.Env) == 2 })
 }

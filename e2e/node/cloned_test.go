@@ -11,11 +11,11 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
 )
 
 // onBoard makes warren see a board with a serial number and no network interfaces, in a mount namespace of its own.
-func (w *testNode) onBoard(serial string) {
+func onBoard(w *harness.Node, serial string) {
 	w.T.Helper()
 	dir := w.T.TempDir()
 	write(w.T, filepath.Join(dir, "firmware/devicetree/base/serial-number"), serial)
@@ -24,12 +24,12 @@ exec unshare --mount --propagation slave sh -ec '
 mount -n --bind %s/firmware /sys/firmware
 mount -n -t tmpfs none /sys/class/net
 exec "$0" "$@"' %s "$@"
-`, dir, artifacts.Warren)
+`, dir, w.Cluster.Binary("warren"))
 	// Another process writes it, since a fork of this one would keep the file busy.
-	if r := w.run(script, "sh", "-c", `cat >"$0" && chmod +x "$0"`, filepath.Join(dir, "warren")); r.code != 0 {
-		w.T.Fatal(r.err)
+	if r := w.Run(script, "sh", "-c", `cat >"$0" && chmod +x "$0"`, filepath.Join(dir, "warren")); r.Code != 0 {
+		w.T.Fatal(r.Stderr)
 	}
-	w.succeeds(os.Symlink(artifacts.Warrenctl, filepath.Join(dir, "warrenctl")))
+	harness.Must(w.T, os.Symlink(w.Cluster.Binary("warrenctl"), filepath.Join(dir, "warrenctl")))
 	w.BinDir = dir
 }
 
@@ -37,40 +37,39 @@ exec "$0" "$@"' %s "$@"
 func TestImageForManySites(t *testing.T) {
 	t.Parallel()
 	const warning = "was set up on other hardware"
-	w := newTestNode(t)
+	w := harness.New(t).Add("a")
 	images, manifests := t.TempDir(), t.TempDir()
 	writeArchive(t, filepath.Join(images, "till.tar"), "warren.io/till:1", helloImage(t, "till", ""))
 	write(t, filepath.Join(manifests, "till.yaml"), service("till", "image: warren.io/till:1"))
-	warren := func(args ...string) result { return w.run("", w.Binary("warren"), args...) }
 	boot := func(serial string, warns bool) (cluster string) {
 		t.Helper()
-		w.succeeds(w.Reboot())
-		w.onBoard(serial)
-		w.start("--images", images, "--manifests", manifests)
-		w.ready()
-		w.awaitTask("till", "runs", ready)
+		w.CutPower()
+		onBoard(w, serial)
+		w.StartAlone("--images", images, "--manifests", manifests)
+		w.AwaitReady()
+		w.AwaitTask("till", "runs", ready)
 		w.Await("the condition", func() bool {
-			c := only[v1.Node](w, "nodes").Status.Conditions.Find(v1.ConditionSameHardware)
+			c := harness.First[v1.Node](w, "nodes").Status.Conditions.Find(v1.ConditionSameHardware)
 			return (c.Status == meta.False) == warns
 		})
-		for _, out := range []string{warren("check").out, w.try("why", "node/n1").out} {
+		for _, out := range []string{w.Warren("check").Out, w.Try("why", "node/n1").Out} {
 			if strings.Contains(out, warning) != warns {
 				t.Errorf("on board %s, want warning = %t:\n%s", serial, warns, out)
 			}
 		}
-		cluster = only[v1.Cluster](w, "clusters").Spec.ID
-		w.warrenExits(0, "stop", "--tasks")
+		cluster = harness.First[v1.Cluster](w, "clusters").Spec.ID
+		w.Warren("stop", "--tasks").Want(0, "")
 		return cluster
 	}
 	original := boot("1", false)
 	boot("2", true)
-	w.awaitLog(warning)
-	contains(t, "recover", warren("recover", "--accept-hardware").err, "now belongs on this machine")
+	w.AwaitLog(warning)
+	contains(t, "recover", w.Warren("recover", "--accept-hardware").Stderr, "now belongs on this machine")
 	if got := boot("2", false); got != original {
 		t.Errorf("cluster = %s on accepted hardware, want %s", got, original)
 	}
 
-	w.warrenExits(0, "reset", "--yes", "--yes-lose-volumes")
+	w.Warren("reset", "--yes", "--yes-lose-volumes").Want(0, "")
 	if left, _ := os.ReadDir(w.DataDir); len(left) > 0 {
 		t.Errorf("the image still has %v", left)
 	}

@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
 )
 
 const withBinds = `
@@ -49,26 +49,26 @@ func TestComposeWritableBinds(t *testing.T) {
 	for _, name := range []string{"cups/cupsd.conf", "cups/ppd/old", "cups/printers.conf", "state.json"} {
 		write(t, at(name), "first")
 	}
-	apply := func() string { return w.applyProject(at("compose.yaml"), fmt.Sprintf(withBinds, cleared), "--wait") }
+	apply := func() string { return applyProject(w, at("compose.yaml"), fmt.Sprintf(withBinds, cleared), "--wait") }
 	contains(t, "apply", apply(), "stays on its node")
 
-	web := w.awaitTask("office-web", "runs", ready)
+	web := w.AwaitTask("office-web", "runs", ready)
 	if zone, err := os.ReadFile("/etc/localtime"); err == nil && fileIn(web, "/etc/localtime") != string(zone) {
 		t.Error("the task does not have the time zone of its node")
 	}
 
-	cups := w.awaitTask("office-cups", "runs", ready)
+	cups := w.AwaitTask("office-cups", "runs", ready)
 	printers := inTask(cups, "/etc/cups/printers.conf")
 	write(t, printers+".N", "laser")
 	write(t, inTask(cups, "/state.json"), "written")
 	if err := errors.Join(os.Rename(printers, printers+".O"), os.Rename(printers+".N", printers)); err != nil {
 		t.Fatal(err)
 	}
-	w.awaitTask("office-cups", "has data", func(t *v1.Task) bool { return t.Status.ChangedFiles })
+	w.AwaitTask("office-cups", "has data", func(t v1.Task) bool { return t.Status.ChangedFiles })
 	check := func(after, conf, ppd string) {
 		t.Helper()
 		before := cups.Status.StartedAt
-		cups = w.awaitTask("office-cups", "runs after "+after, func(t *v1.Task) bool {
+		cups = w.AwaitTask("office-cups", "runs after "+after, func(t v1.Task) bool {
 			return ready(t) && t.Status.StartedAt.After(before)
 		})
 		got := []string{fileIn(cups, "/state.json")}
@@ -83,26 +83,25 @@ func TestComposeWritableBinds(t *testing.T) {
 	syscall.Kill(cups.Status.PID, syscall.SIGKILL)
 	check("a crash", "first", "first")
 
-	w.terminate()
-	w.start("--allow-host-path", cleared)
-	w.ready()
+	w.Terminate()
+	w.StartAlone("--allow-host-path", cleared)
+	w.AwaitReady()
 	write(t, at("cups/cupsd.conf"), "second")
 	os.RemoveAll(at("cups/ppd")) // which turns the Secret into a Config
 	apply()
 	check("an update", "second", noFile)
-	web = w.awaitReplicas("office-web", 1)[0]
+	web = awaitReplicas(w, "office-web", 1)[0]
 	if got := fileIn(web, "/etc/web/cupsd.conf"); got != "second" || web.Status.ChangedFiles {
 		t.Errorf("the reader has %q, and changedFiles is %t", got, web.Status.ChangedFiles)
 	}
 
-	if err := errors.Join(w.Reboot(), os.Remove(cleared)); err != nil {
-		t.Fatal(err)
-	}
-	<-w.Exited
-	w.start("--allow-host-path", cleared)
-	w.ready()
+	w.CutPower()
+	harness.Must(t, os.Remove(cleared))
+	w.AwaitExit()
+	w.StartAlone("--allow-host-path", cleared)
+	w.AwaitReady()
 	check("a reboot", "second", noFile)
-	w.awaitTask("office-web", "has its host path again", func(t *v1.Task) bool {
+	w.AwaitTask("office-web", "has its host path again", func(t v1.Task) bool {
 		return ready(t) && t.Status.StartedAt.After(web.Status.StartedAt)
 	})
 
@@ -118,11 +117,11 @@ func TestChangedUploadsAreKept(t *testing.T) {
 	backups, pass := backupDir(t)
 	w, dir := startNode(t, "--allow-host-path", backups), t.TempDir()
 	const project = "name: office\nservices: {cups: {image: 'warren.io/hello:1', volumes: ['%s:/etc/cups']}}\n"
-	apply := func(text string) *v1.Task {
-		w.applyProject(dir+"/compose.yaml", text, "--wait")
-		return w.awaitReplicas("office-cups", 1)[0]
+	apply := func(text string) v1.Task {
+		applyProject(w, dir+"/compose.yaml", text, "--wait")
+		return awaitReplicas(w, "office-cups", 1)[0]
 	}
-	check := func(after string, cups *v1.Task) {
+	check := func(after string, cups v1.Task) {
 		t.Helper()
 		if got := fileIn(cups, "/etc/cups/printers.conf") + fileIn(cups, "/etc/cups/ppd/laser"); got != "ownown" {
 			t.Fatalf("after %s the task has %q", after, got)
@@ -132,7 +131,7 @@ func TestChangedUploadsAreKept(t *testing.T) {
 	cups := apply(fmt.Sprintf(project, "./cups"))
 	write(t, inTask(cups, "/etc/cups/printers.conf"), "own")
 	write(t, inTask(cups, "/etc/cups/ppd/laser"), "own")
-	w.awaitTask("office-cups", "has data", func(t *v1.Task) bool { return t.Status.ChangedFiles })
+	w.AwaitTask("office-cups", "has data", func(t v1.Task) bool { return t.Status.ChangedFiles })
 
 	write(t, dir+"/cups/printers.conf", "bad")
 	write(t, dir+"/cups/ppd", "bad")
@@ -151,21 +150,21 @@ func TestChangedUploadsAreKept(t *testing.T) {
 		"spec: {stringData: {pass: correct horse battery}}}")
 	w.Apply("{apiVersion: warren.io/v1, kind: BackupTarget, metadata: {name: stick}, " +
 		"spec: {url: " + backups + ", passphrase: {secret: vault, key: pass}}}")
-	if run := w.try("backup", "run", "stick"); run.code != 3 || !strings.Contains(run.err, changes) {
-		t.Errorf("backup run exits with %d, want 3 for the changes: %s", run.code, run.err)
+	if run := w.Try("backup", "run", "stick"); run.Code != 3 || !strings.Contains(run.Stderr, changes) {
+		t.Errorf("backup run exits with %d, want 3 for the changes: %s", run.Code, run.Stderr)
 	}
-	contains(t, "why", w.try("why", "backuptarget/stick").out, changes)
-	recovery := w.run("", artifacts.Warren, "recover", "--from", backups, "--passphrase-file", pass, "--dry-run",
+	contains(t, "why", w.Try("why", "backuptarget/stick").Out, changes)
+	recovery := w.Warren("recover", "--from", backups, "--passphrase-file", pass, "--dry-run",
 		"--data-dir", t.TempDir(), "--lost-node", "n1")
-	contains(t, "recover", recovery.err, changes)
-	contains(t, "node rm", w.try("node", "rm", "n1").err, changes)
-	contains(t, "reset", w.run("", artifacts.Warren, "reset").err, "changes/office-cups")
+	contains(t, "recover", recovery.Stderr, changes)
+	contains(t, "node rm", w.Try("node", "rm", "n1").Stderr, changes)
+	contains(t, "reset", w.Warren("reset").Stderr, "changes/office-cups")
 
 	saved := t.TempDir()
-	w.run(w.Ctl("cp", "office-cups:/etc/cups", "-"), "tar", "-xp", "-C", saved)
+	w.Run(w.Ctl("cp", "office-cups:/etc/cups", "-"), "tar", "-xp", "-C", saved)
 	w.Ctl("volume", "import", "office-printers", saved+"/cups")
 	check("the move to a volume", apply(fmt.Sprintf(project, "printers")+"volumes: {printers: }"))
-	if run := w.try("backup", "run", "stick"); strings.Contains(run.err, changes) {
-		t.Errorf("with a volume, backup run still says: %s", run.err)
+	if run := w.Try("backup", "run", "stick"); strings.Contains(run.Stderr, changes) {
+		t.Errorf("with a volume, backup run still says: %s", run.Stderr)
 	}
 }

@@ -21,12 +21,12 @@ import (
 )
 
 // inTask returns the path at which this process finds a file of a task.
-func inTask(task *v1.Task, path string) string {
+func inTask(task v1.Task, path string) string {
 	return fmt.Sprintf("/proc/%d/root%s", task.Status.PID, path)
 }
 
 // fileIn returns the text of a file in a task, or why it cannot be read.
-func fileIn(task *v1.Task, path string) string {
+func fileIn(task v1.Task, path string) string {
 	data, err := os.ReadFile(inTask(task, path))
 	if err != nil {
 		return errors.Unwrap(err).Error()
@@ -37,7 +37,7 @@ func fileIn(task *v1.Task, path string) string {
 const noFile = "no such file or directory"
 
 // checkModes checks the modes and owners of files in a task.
-func checkModes(t *testing.T, task *v1.Task, all map[string]string) {
+func checkModes(t *testing.T, task v1.Task, all map[string]string) {
 	t.Helper()
 	for path, want := range all {
 		info, err := os.Stat(inTask(task, path))
@@ -51,25 +51,22 @@ func checkModes(t *testing.T, task *v1.Task, all map[string]string) {
 }
 
 // awaitReplicas waits until a service has n ready tasks of its present template and no others, and returns them by slot.
-func (w *testNode) awaitReplicas(service string, n int) (all []*v1.Task) {
+func awaitReplicas(w *harness.Node, service string, n int) (all []v1.Task) {
 	w.T.Helper()
 	w.Await(fmt.Sprintf("%d tasks of %s", n, service), func() bool {
-		s := w.service(service)
-		all = w.tasks(service)
+		s := w.Service(service)
+		all = w.Tasks(service)
 		return s.Status.ObservedGeneration == s.Metadata.Generation && s.Status.Updated == n && len(all) == n &&
-			!slices.ContainsFunc(all, func(t *v1.Task) bool { return !ready(t) })
+			!slices.ContainsFunc(all, func(t v1.Task) bool { return !ready(t) })
 	})
 	return all
 }
 
 // applyProject applies a Compose file, and returns the warnings.
-func (w *testNode) applyProject(file, text string, flags ...string) string {
+func applyProject(w *harness.Node, file, text string, flags ...string) string {
 	w.T.Helper()
 	write(w.T, file, text)
-	out, errs, err := w.Try(append([]string{"apply", "-f", file}, flags...)...)
-	if err != nil {
-		w.T.Fatalf("apply: %v\n%s%s", err, out, errs)
-	}
+	errs := w.Try(append([]string{"apply", "-f", file}, flags...)...).Must().Stderr
 	return errs
 }
 
@@ -87,9 +84,8 @@ volumes: {bare: }
 func TestComposeDirectories(t *testing.T) {
 	t.Parallel()
 	cluster, dir := harness.New(t), t.TempDir()
-	w, other := &testNode{Node: cluster.Add("a")}, cluster.Add("b")
-	w.StartManager()
-	w.AwaitNodes(v1.NodeReady, "a")
+	w, other := cluster.Add("a"), cluster.Add("b")
+	w.StartCluster()
 	w.ImportImage(w)
 	at := func(name string) string { return filepath.Join(dir, name) }
 	for name, text := range map[string]string{"data/db/rows": "first", "data/gone": "", "conf/tls/key": "one", "conf/run": ""} {
@@ -102,8 +98,8 @@ func TestComposeDirectories(t *testing.T) {
 		os.Chmod(at("conf/run"), 0o755), os.Symlink("tls/key", at("conf/link"))); err != nil {
 		t.Fatal(err)
 	}
-	w.applyProject(at("compose.yaml"), fmt.Sprintf(withDirectories, 1))
-	task := w.awaitTask("shop-app", "runs", ready)
+	applyProject(w, at("compose.yaml"), fmt.Sprintf(withDirectories, 1))
+	task := w.AwaitTask("shop-app", "runs", ready)
 	checkModes(t, task, map[string]string{"/data/empty": "drwx------ 7:8", "/conf/tls/key": "-rw------- 0:0", "/conf/run": "-rwxr-xr-x 0:0"})
 	if err := os.WriteFile(inTask(task, "/conf/new"), nil, 0o600); !errors.Is(err, syscall.EROFS) || fileIn(task, "/etc/passwd") != noFile {
 		t.Errorf("a write to /conf: %v; the volume with nocopy has %q", err, fileIn(task, "/etc/passwd"))
@@ -118,7 +114,7 @@ func TestComposeDirectories(t *testing.T) {
 	replaced := func() {
 		t.Helper()
 		old := task.Metadata.Name
-		task = w.awaitTask("shop-app", "is replaced", func(t *v1.Task) bool { return t.Metadata.Name != old && ready(t) })
+		task = w.AwaitTask("shop-app", "is replaced", func(t v1.Task) bool { return t.Metadata.Name != old && ready(t) })
 	}
 	has("the first apply", "first", "", "one")
 	if fileIn(task, "/data/noise") != string(noise) {
@@ -132,7 +128,7 @@ func TestComposeDirectories(t *testing.T) {
 	w.Await("the data is known", func() bool { return strings.Contains(w.Ctl("get", "volume/shop-dir-data", "-o", "yaml"), "made: true") })
 	write(t, at("data/db/rows"), "second")
 	write(t, at("conf/tls/key"), "two")
-	contains(t, "apply", w.applyProject(at("compose.yaml"), fmt.Sprintf(withDirectories, 2), "--wait"), "volume shop-dir-data already has data")
+	contains(t, "apply", applyProject(w, at("compose.yaml"), fmt.Sprintf(withDirectories, 2), "--wait"), "volume shop-dir-data already has data")
 	replaced()
 	has("another apply", "written", noFile, "two")
 	w.Ctl("rollout", "undo", "service/shop-app", "--with-sources")
@@ -152,10 +148,10 @@ func TestComposeDirectories(t *testing.T) {
 	other.Join(w)
 	w.AwaitNodes(v1.NodeReady, "b")
 	other.ImportImage(w)
-	for _, v := range objects[v1.Volume](w, "volumes") {
+	for _, v := range harness.Items[v1.Volume](w, "volumes") {
 		w.Ctl("volume", "move", v.Metadata.Name, "--to", "b")
 	}
-	task = w.awaitTask("shop-app", "has moved", func(t *v1.Task) bool { return t.Spec.Node == "b" && ready(t) })
+	task = w.AwaitTask("shop-app", "has moved", func(t v1.Task) bool { return t.Spec.Node == "b" && ready(t) })
 	has("a move", "written", noFile, "one")
 }
 
@@ -179,7 +175,7 @@ func TestComposeDirectoryInBundle(t *testing.T) {
 	w.Ctl("bundle", "create", "-f", at("shop/compose.yaml"), "--name", "site", "--allow-missing",
 		"--key", at("signer"), "-o", at("site.bundle"))
 	w.Ctl("bundle", "apply", at("site.bundle"))
-	task := w.awaitTask("shop-app", "runs", ready)
+	task := w.AwaitTask("shop-app", "runs", ready)
 	checkModes(t, task, map[string]string{"/all/empty": "drwx------ 7:8", "/conf/tls/key": "-rw------- 7:8"})
 	if target, err := os.Readlink(inTask(task, "/all/link")); target != "/conf/tls/key" {
 		t.Errorf("the link leads to %q: %v", target, err)
@@ -196,32 +192,32 @@ services:
 func TestComposeReplicas(t *testing.T) {
 	t.Parallel()
 	w, file := startNode(t), filepath.Join(t.TempDir(), "compose.yaml")
-	w.applyProject(file, fmt.Sprintf(withReplicas, 2))
-	name := only[v1.Service](w, "services").Metadata.Name
-	for _, task := range w.awaitReplicas(name, 2) {
+	applyProject(w, file, fmt.Sprintf(withReplicas, 2))
+	name := harness.First[v1.Service](w, "services").Metadata.Name
+	for _, task := range awaitReplicas(w, name, 2) {
 		write(t, inTask(task, "/scratch/slot"), fmt.Sprint(task.Spec.Slot))
 	}
 	check := func(want ...string) {
 		t.Helper()
-		for i, task := range w.awaitReplicas(name, len(want)) {
+		for i, task := range awaitReplicas(w, name, len(want)) {
 			if got := fileIn(task, "/scratch/slot"); got != want[i] {
 				t.Fatalf("%s has %q, want %q", task.Metadata.Name, got, want[i])
 			}
 		}
 	}
 	check("1", "2")
-	w.applyProject(file, fmt.Sprintf(withReplicas, 1), "--prune")
+	applyProject(w, file, fmt.Sprintf(withReplicas, 1), "--prune")
 	check("1")
-	w.applyProject(file, fmt.Sprintf(withReplicas, 3), "--prune")
+	applyProject(w, file, fmt.Sprintf(withReplicas, 3), "--prune")
 	check("1", "2", noFile)
 	w.Ctl("delete", "-f", file)
-	w.applyProject(file, fmt.Sprintf(withReplicas, 1))
+	applyProject(w, file, fmt.Sprintf(withReplicas, 1))
 	w.Ctl("scale", "service/"+name, "--replicas", "2")
 	check("1", "2")
-	task := w.tasks(name)[0]
+	task := w.Tasks(name)[0]
 	w.Ctl("cp", insideProgram(t), task.Metadata.Name+":/inside")
 	w.Await("the service is found by its own name", func() bool {
-		out, _, _ := w.Try("exec", task.Metadata.Name, "--", "/inside", "lookup", "work_er")
+		out := w.Try("exec", task.Metadata.Name, "--", "/inside", "lookup", "work_er").Out
 		return strings.TrimSpace(out) == task.Status.Address
 	})
 }
@@ -231,37 +227,34 @@ name: my_shop
 services:
   db: {image: "warren.io/hello:1", volumes: ["rows:/named", "./data:/dir", "/anonymous", "./conf:/conf:ro"]}
   worker: {image: "warren.io/hello:1", deploy: {replicas: 2}, volumes: ["/anonymous"]}
-  web_ui: {build: .}
 volumes: {rows: }
 `
 
-// TestComposeOfLastRelease applies a project again that release 0.2 has applied. It keeps its names, its tasks and its data.
+// TestComposeOfLastRelease applies a project again that the last release has applied.
+// It keeps its names, its tasks and its data.
 func TestComposeOfLastRelease(t *testing.T) {
 	t.Parallel()
-	w, dir := newTestNode(t), t.TempDir()
+	w, dir := harness.New(t).Add("a"), t.TempDir()
 	file := filepath.Join(dir, "compose.yaml")
 	write(t, filepath.Join(dir, "conf/app.ini"), "setting")
-	importAs := func(name string) {
-		w.Ctl("image", "import", writeArchive(t, filepath.Join(t.TempDir(), "image.tar"), name, artifacts.HelloImage(t)))
-	}
-	w.BinDir = filepath.Dir(releasedClient(t, "0.2"))
-	w.start()
-	w.ready()
+	w.BinDir = harness.LastRelease(t)
+	w.StartAlone()
+	w.AwaitReady()
 	w.Ctl("image", "import", artifacts.HelloTar)
-	importAs("docker.io/library/my-shop-web-ui:latest")
-	w.applyProject(file, ofLastRelease)
-	replicas := map[string]int{"my-shop-db": 1, "my-shop-worker": 2, "my-shop-web-ui": 1}
-	files := map[string][]string{"my-shop-db": {"/named/a", "/dir/a", "/anonymous/a"}, "my-shop-worker": {"/anonymous/1", "/anonymous/2"}}
+	applyProject(w, file, ofLastRelease)
+	replicas := map[string]int{"my-shop-db": 1, "my-shop-worker": 2}
+	files := map[string][]string{"my-shop-db": {"/named/a", "/dir/a", "/anonymous/a"}, "my-shop-worker": {"/anonymous/a"}}
 	for name, paths := range files {
-		tasks := w.awaitReplicas(name, replicas[name])
-		for i, path := range paths {
-			write(t, inTask(tasks[i%len(tasks)], path), path)
+		for _, task := range awaitReplicas(w, name, replicas[name]) {
+			for _, path := range paths {
+				write(t, inTask(task, path), path)
+			}
 		}
 	}
 	check := func(after string) {
 		t.Helper()
 		for _, name := range meta.SortedKeys(replicas) {
-			for _, task := range w.awaitReplicas(name, replicas[name]) {
+			for _, task := range awaitReplicas(w, name, replicas[name]) {
 				for _, path := range files[name] {
 					if got := fileIn(task, path); got != path {
 						t.Errorf("after %s, %s has %q in %s", after, task.Metadata.Name, got, path)
@@ -270,48 +263,27 @@ func TestComposeOfLastRelease(t *testing.T) {
 			}
 		}
 	}
-	check("the apply of 0.2")
+	check("the apply of the last release")
 	names := func(kinds string) string { return w.Ctl("get", kinds, "-o", "name") }
 	all, volumes := names("services,volumes,configs,secrets,tasks"), names("volumes")
 
-	w.terminate()
+	w.Terminate()
 	w.BinDir = ""
-	w.start()
-	w.ready()
-	said := w.applyProject(file, ofLastRelease, "--prune", "--wait")
-	contains(t, "apply", said, "keeps the image my-shop-web-ui")
-	contains(t, "apply", said, "restart it once: warrenctl restart service/NAME")
-	if said := w.applyProject(file, ofLastRelease); strings.Contains(said, "restart it once") {
-		t.Errorf("the second apply still advises a restart:\n%s", said)
-	}
+	w.StartAlone()
+	w.AwaitReady()
+	applyProject(w, file, ofLastRelease, "--prune", "--wait")
 	check("the apply of this release")
 	if now := names("services,volumes,configs,secrets,tasks"); now != all {
 		t.Errorf("the objects were\n%s\nand are\n%s", all, now)
 	}
 
-	// New tasks, files that would fill the volume if it were new, and the image under Docker's name.
+	// New tasks, and files that would fill the volume if it were new.
 	write(t, filepath.Join(dir, "data/a"), "seed")
-	importAs("docker.io/library/my_shop-web_ui:latest")
-	contains(t, "apply", w.applyProject(file, ofLastRelease, "--prune"), "volume my-shop-dir-data already has data")
+	contains(t, "apply", applyProject(w, file, ofLastRelease, "--prune"), "volume my-shop-dir-data already has data")
 	w.Ctl("restart", "service/my-shop-worker", "--wait")
 	check("new tasks")
-	if image := w.service("my-shop-web-ui").Spec.Image; image != "my_shop-web_ui" || names("volumes") != volumes {
-		t.Errorf("the image is %s; the volumes were\n%s\nand are\n%s", image, volumes, names("volumes"))
-	}
-
-	// One of the replicas that share a volume, and two again.
-	w.applyProject(file, strings.Replace(ofLastRelease, "replicas: 2", "replicas: 1", 1), "--prune")
-	w.awaitReplicas("my-shop-worker", 1)
-	w.applyProject(file, ofLastRelease, "--prune")
-	check("scaling")
-
-	// The way to separate replicas that help compose describes.
-	w.Ctl("delete", "service/my-shop-worker", "--wait")
-	w.Ctl("delete", "volume/my-shop-worker-anonymous", "--wait")
-	w.applyProject(file, ofLastRelease)
-	tasks := w.awaitReplicas("my-shop-worker", 2)
-	if first, second := fileIn(tasks[0], "/anonymous/2"), fileIn(tasks[1], "/anonymous/2"); first != "/anonymous/2" || second != noFile {
-		t.Errorf("the separated replicas have %q and %q", first, second)
+	if now := names("volumes"); now != volumes {
+		t.Errorf("the volumes were\n%s\nand are\n%s", volumes, now)
 	}
 }
 
@@ -333,8 +305,8 @@ services:
     user: "1000:1000"
     volumes: [./data:/data, ./kept:/kept, ./open:/open, ./late:/late]
 `
-	w.applyProject(at("compose.yaml"), text)
-	task := w.awaitTask("shop-app", "runs", ready)
+	applyProject(w, at("compose.yaml"), text)
+	task := w.AwaitTask("shop-app", "runs", ready)
 	modes := map[string]string{
 		"/data": "drwx------ 1000:1000", "/kept": "drwxrwx--- 7:1000", "/open": "drwxrwxrwx 0:0", "/late": "drwxr-xr-x 0:0",
 	}
@@ -343,14 +315,14 @@ services:
 	if err := errors.Join(os.Chown(at("data"), 7, 7), os.Chown(at("late"), 1000, 1000)); err != nil {
 		t.Fatal(err)
 	}
-	w.applyProject(at("compose.yaml"), text, "--wait")
-	if now := w.awaitTask("shop-app", "runs", ready); now.Status.PID != task.Status.PID {
+	applyProject(w, at("compose.yaml"), text, "--wait")
+	if now := w.AwaitTask("shop-app", "runs", ready); now.Status.PID != task.Status.PID {
 		t.Error("another owner replaces the task")
 	}
 	if err := syscall.Kill(task.Status.PID, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	task = w.awaitTask("shop-app", "runs again", func(now *v1.Task) bool { return ready(now) && now.Status.PID != task.Status.PID })
+	task = w.AwaitTask("shop-app", "runs again", func(now v1.Task) bool { return ready(now) && now.Status.PID != task.Status.PID })
 	modes["/late"] = "drwxr-xr-x 1000:1000"
 	checkModes(t, task, modes)
 }

@@ -15,6 +15,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 )
 
 // applications are Compose files in the style of well-known ones, which share a node, with the port of each.
@@ -39,24 +40,26 @@ func TestCompose(t *testing.T) {
 		t.Fatal(err)
 	}
 	apply()
-	w.awaitAllTasks()
+	awaitAllTasks(w)
 	for name, port := range applications {
-		w.Await(name+" answers", func() bool { return strings.HasPrefix(w.answerAt(fmt.Sprintf("127.0.0.1:%d", port)), name+"-") })
+		w.Await(name+" answers", func() bool { return strings.HasPrefix(answerAt(w, fmt.Sprintf("127.0.0.1:%d", port)), name+"-") })
 	}
-	probe := w.taskWithTools("probe", "networks: [visits-default]\ndns: {searches: [visits.warren]}")
+	probe := taskWithTools(w, "probe", "networks: [visits-default]\ndns: {searches: [visits.warren]}")
 	for name, service := range map[string]string{"visits_events_db": "visits-visits-events-db", "visits_db": "visits-visits-db", "db.stats": "stats-db"} {
-		w.Await(name+" leads to "+service, func() bool { return w.lookup(probe, name) == w.vipSpec(service).AllPortsAddress })
+		w.Await(name+" leads to "+service, func() bool {
+			return lookup(w, probe, name) == harness.Item[v1.VIP](w, "vips", service).Spec.AllPortsAddress
+		})
 	}
 
 	before := map[string]string{}
-	for _, s := range w.servicesWithRows() {
-		task := w.awaitTask(s, "runs", ready)
+	for _, s := range servicesWithRows(w) {
+		task := w.AwaitTask(s, "runs", ready)
 		for range 3 {
-			if _, err := w.hostHTTP.Post("http://"+task.Status.Address+":8080/rows", "text/plain", nil); err != nil {
+			if _, err := w.Browser().Post("http://"+task.Status.Address+":8080/rows", "text/plain", nil); err != nil {
 				t.Fatal(err)
 			}
 		}
-		before[s] = w.rows(task)
+		before[s] = countRows(w, task)
 	}
 	if len(before) < len(applications) {
 		t.Errorf("only %d of them keep something: %v", len(before), before)
@@ -67,15 +70,12 @@ func TestCompose(t *testing.T) {
 		}
 	}
 	w.Ctl("restart", "service/stats-db", "service/cloud-app")
-	if err := w.Reboot(); err != nil {
-		t.Fatal(err)
-	}
-	<-w.Exited
-	w.start()
-	w.ready()
-	w.awaitAllTasks()
+	w.CutPower()
+	w.StartAlone()
+	w.AwaitReady()
+	awaitAllTasks(w)
 	for s, rows := range before {
-		w.Await(s+" has its "+rows+" rows", func() bool { return w.rows(w.awaitTask(s, "runs", ready)) == rows })
+		w.Await(s+" has its "+rows+" rows", func() bool { return countRows(w, w.AwaitTask(s, "runs", ready)) == rows })
 	}
 }
 
@@ -98,19 +98,19 @@ func unpackProject(t *testing.T, archive, dir string) {
 }
 
 // awaitAllTasks waits until all tasks of all services are ready.
-func (w *testNode) awaitAllTasks() {
+func awaitAllTasks(w *harness.Node) {
 	w.T.Helper()
-	for _, s := range objects[v1.Service](w, "services") {
+	for _, s := range harness.Items[v1.Service](w, "services") {
 		w.Await(s.Metadata.Name+" runs", func() bool {
-			status := w.service(s.Metadata.Name).Status
+			status := w.Service(s.Metadata.Name).Status
 			return status.Desired > 0 && status.Ready == status.Desired && status.Updated == status.Desired
 		})
 	}
 }
 
 // servicesWithRows returns the services that keep rows.
-func (w *testNode) servicesWithRows() (names []string) {
-	for _, s := range objects[v1.Service](w, "services") {
+func servicesWithRows(w *harness.Node) (names []string) {
+	for _, s := range harness.Items[v1.Service](w, "services") {
 		if slices.Contains(s.Spec.Args, "-rows") {
 			names = append(names, s.Metadata.Name)
 		}

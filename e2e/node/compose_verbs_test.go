@@ -62,12 +62,12 @@ func TestComposeVerbs(t *testing.T) {
 	}
 
 	w.Ctl("apply", "-f", filepath.Join(dir, "compose.yaml"), "--set", "yard")
-	w.awaitTask("yard-db", "runs", ready)
+	w.AwaitTask("yard-db", "runs", ready)
 	changes, _, asksIfRenamed := strings.Cut(compose("up", "-d"), "warning: if it is to replace service yard-db")
 	if shows(changes, `^service/my-hall-the-gateway-\S+ created$`); !asksIfRenamed {
 		t.Error("nothing says that the project starts without the data of its like")
 	}
-	w.addRowTo("my-hall-db", "0")
+	addRowTo(w, "my-hall-db", "0")
 	shows(w.Ctl("get", "projects"), `^my-hall +Healthy +2/2 `)
 	shows(compose("ps"), `^my-hall-db-1-1 +Running(.|\n)*^my-hall-the-gateway-\S+ +Running`)
 	shows(compose("logs"), `^my-hall-db-1-1 +\|`)
@@ -84,7 +84,7 @@ func TestComposeVerbs(t *testing.T) {
 	shows(w.Ctl("events", "--project", "my_hall"), `my-hall-db`)
 	shows(compose("ps", "-q", "db"), `^task/my-hall-db-1-2$`)
 
-	neighbour := w.awaitTask("yard-db", "was replaced", func(t *v1.Task) bool { return ready(t) && t.Metadata.Name == "yard-db-1-2" })
+	neighbour := w.AwaitTask("yard-db", "was replaced", func(t v1.Task) bool { return ready(t) && t.Metadata.Name == "yard-db-1-2" })
 	if err := os.Remove(override); err != nil {
 		t.Fatal(err)
 	}
@@ -93,11 +93,11 @@ func TestComposeVerbs(t *testing.T) {
 	w.Ctl("patch", "volume/my-hall-data", "-p", `{"spec": {"snapshots": {"every": "6h"}}}`)
 	shows(compose("up", "-d", "--remove-orphans"), `^service/my-hall-the-gateway-\S+ deleted$`)
 	shows(w.Ctl("get", "volume/my-hall-data", "-o", "yaml"), `every: 6h`)
-	w.awaitCount("my-hall-db", "1")
+	awaitCount(w, "my-hall-db", "1")
 
 	shows(compose("down", "-v"), `^volume/my-hall-data deleted$`)
 	compose("up", "-d")
-	w.awaitCount("my-hall-db", "0")
+	awaitCount(w, "my-hall-db", "0")
 	if kept := w.Ctl("volume", "kept"); strings.Contains(kept, "my-hall-data") {
 		t.Errorf("down -v has kept the data:\n%s", kept)
 	}
@@ -105,16 +105,16 @@ func TestComposeVerbs(t *testing.T) {
 	notes := filepath.Join(t.TempDir(), "compose.yaml")
 	write(t, notes, hallNotes)
 	w.Ctl("apply", "-f", notes, "--set", "desk", "--profile", "tools")
-	w.addRowTo("desk-notes", "0")
+	addRowTo(w, "desk-notes", "0")
 	shows(compose("-f", notes, "-p", "desk", "restart"), `\Aservice/desk-notes restarting\n(service/desk-notes.*\n)*\z`)
 	compose("-p", "desk", "down", "-v")
 	w.Ctl("apply", "-f", notes, "--set", "desk")
-	w.awaitCount("desk-notes", "1")
+	awaitCount(w, "desk-notes", "1")
 
 	w.Ctl("delete", "--project", "my-hall", "--wait")
 	shows(w.Ctl("get", "projects"), `^my-hall +Empty +0/0 `)
 	w.Ctl("delete", "volume/my-hall-data", "--wait")
 	w.Await("the node reports the kept data", func() bool { return strings.Contains(w.Ctl("volume", "kept"), "my-hall-data") })
-	shows(w.try("apply", "-f", filepath.Join(dir, "compose.yaml"), "--set", "my-hall").err, `is of the project my_hall`)
-	w.awaitTask("yard-db", "is untouched", func(t *v1.Task) bool { return ready(t) && t.Metadata.UID == neighbour.Metadata.UID })
+	shows(w.Try("apply", "-f", filepath.Join(dir, "compose.yaml"), "--set", "my-hall").Stderr, `is of the project my_hall`)
+	w.AwaitTask("yard-db", "is untouched", func(t v1.Task) bool { return ready(t) && t.Metadata.UID == neighbour.Metadata.UID })
 }

@@ -3,11 +3,13 @@
 package node
 
 import (
+	"encoding/json"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
 )
 
 // TestContainerdOfSomebodyElse uses a running containerd for the node's own containers only, and removes just those from it.
@@ -15,42 +17,42 @@ func TestContainerdOfSomebodyElse(t *testing.T) {
 	t.Parallel()
 	owner := startNode(t)
 	owner.Apply(service("theirs", image), "--wait")
-	theirs := owner.awaitTask("theirs", "runs", ready)
+	theirs := owner.AwaitTask("theirs", "runs", ready)
 	socket := filepath.Join(owner.Host.RunDir, "containerd", "containerd.sock")
 
-	w := newTestNode(t)
+	w := harness.New(t).Add("a")
 	w.Env = append(w.Env, "TMPDIR=/proc/none") // a node needs no temporary directory
-	w.start("--containerd", socket)
-	w.ready()
+	w.StartAlone("--containerd", socket)
+	w.AwaitReady()
 	w.Ctl("image", "import", artifacts.HelloTar)
 	w.Apply(service("ours", image), "--wait")
-	ours := w.awaitTask("ours", "runs", ready)
-	if h := w.visit(ours); h.Service != "ours" {
+	ours := w.AwaitTask("ours", "runs", ready)
+	if h := visit(w, ours); h.Service != "ours" {
 		t.Errorf("answers as %+v", h)
 	}
-	for _, x := range []*testNode{owner, w} {
-		if n := len(x.list("tasks")); n != 1 {
+	for _, x := range []*harness.Node{owner, w} {
+		if n := len(harness.Items[json.RawMessage](x, "tasks")); n != 1 {
 			t.Errorf("one node has %d tasks", n)
 		}
 	}
-	w.terminate()
-	w.checkAlive(ours)
-	if r := w.run("", artifacts.Warren, append(w.dirFlags(), "reset")...); r.code == 0 {
+	w.Terminate()
+	checkAlive(w, ours)
+	if r := w.Warren(append(dirFlags(w), "reset")...); r.Code == 0 {
 		t.Errorf("flags before the verb: %+v", r)
 	}
-	if r := w.run("", artifacts.Warren, "stop", "--tasks", "--containerd", socket); r.code != 0 {
+	if r := w.Warren("stop", "--tasks", "--containerd", socket); r.Code != 0 {
 		t.Errorf("stop: %+v", r)
 	}
-	w.awaitNoOrphans()
-	owner.checkAlive(theirs)
-	w.start("--containerd", socket)
-	w.ready()
-	w.awaitTask("ours", "runs again", ready)
-	w.terminate()
-	r := w.run("", artifacts.Warren, "reset", "--yes", "--containerd", socket)
-	if r.code != 0 || !strings.HasPrefix(r.err, "removed the node in ") {
+	awaitNoOrphans(w)
+	checkAlive(owner, theirs)
+	w.StartAlone("--containerd", socket)
+	w.AwaitReady()
+	w.AwaitTask("ours", "runs again", ready)
+	w.Terminate()
+	r := w.Warren("reset", "--yes", "--containerd", socket)
+	if r.Code != 0 || !strings.HasPrefix(r.Stderr, "removed the node in ") {
 		t.Fatalf("reset: %+v", r)
 	}
-	w.awaitNoOrphans()
-	owner.checkAlive(theirs)
+	awaitNoOrphans(w)
+	checkAlive(owner, theirs)
 }

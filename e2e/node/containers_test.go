@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/host"
 )
 
@@ -26,17 +27,17 @@ preStop: {exec: {command: [/hello, -ask, "8080"]}}`) +
 restart: {delay: 100ms, maxDelay: 100ms}
 initContainers: [{name: bad, args: [-exit, "7"]}]`) +
 		service("rude", image+"preStop: {exec: {command: [/hello, -ask, \"9\"]}}"))
-	web := w.awaitTask("web", "is ready: it reaches its sidecar at localhost", ready)
+	web := w.AwaitTask("web", "is ready: it reaches its sidecar at localhost", ready)
 	name := web.Metadata.Name
 	if web.Status.Restarts != 0 {
 		t.Errorf("it was started %d times more", web.Status.Restarts)
 	}
 	contains(t, "logs of an init container", w.Ctl("logs", name, "--container", "first"), "line 1")
 	contains(t, "logs of the sidecar", w.Ctl("logs", "service/web", "-c", "side"), "listening on")
-	if r := w.try("exec", name, "--container", "side", "--", "/hello", "-ask", "8080"); r.code != 0 {
-		t.Errorf("the sidecar does not reach the task: %s", r.err)
+	if r := w.Try("exec", name, "--container", "side", "--", "/hello", "-ask", "8080"); r.Code != 0 {
+		t.Errorf("the sidecar does not reach the task: %s", r.Stderr)
 	}
-	x := w.awaitTask("broken", "its init container fails", func(t *v1.Task) bool { return t.Status.Reason == v1.ReasonCrashLoop })
+	x := w.AwaitTask("broken", "its init container fails", func(t v1.Task) bool { return t.Status.Reason == v1.ReasonCrashLoop })
 	if contains(t, "message", x.Status.Message, "init container bad: exited with code 7"); x.Status.PID != 0 || x.Status.Ready {
 		t.Errorf("it runs all the same: %+v", x.Status)
 	}
@@ -44,19 +45,19 @@ initContainers: [{name: bad, args: [-exit, "7"]}]`) +
 
 	// A restart of warren changes nothing. A sidecar that ends is restarted, and the task is not ready meanwhile.
 	w.KillWarren()
-	w.start()
-	w.ready()
-	if again := w.awaitTask("web", "is as it was", ready); again.Status.PID != web.Status.PID || again.Status.Restarts != 0 {
+	w.StartAlone()
+	w.AwaitReady()
+	if again := w.AwaitTask("web", "is as it was", ready); again.Status.PID != web.Status.PID || again.Status.Restarts != 0 {
 		t.Errorf("it was started again: %+v", again.Status)
 	}
-	w.awaitTask("rude", "runs", ready)
+	w.AwaitTask("rude", "runs", ready)
 
 	w.Ctl("delete", "service/web", "service/rude")
 	w.Await("they are gone with all containers", func() bool {
-		return len(w.tasks("web")) == 0 && len(w.tasks("rude")) == 0 && !strings.Contains(w.Ctl("top", "tasks"), "web")
+		return len(w.Tasks("web")) == 0 && len(w.Tasks("rude")) == 0 && !strings.Contains(w.Ctl("top", "tasks"), "web")
 	})
 	failed := func(service string) (all []string) {
-		for _, e := range objects[v1.Event](w, "events") {
+		for _, e := range harness.Items[v1.Event](w, "events") {
 			if e.Spec.Reason == host.ReasonPreStop && strings.HasPrefix(e.Spec.About.Name, service) {
 				all = append(all, e.Status.Message)
 			}
@@ -77,14 +78,14 @@ func TestDependsOn(t *testing.T) {
 	t.Parallel()
 	w := startNode(t)
 	w.Apply(service("web", image+"dependsOn: [{service: db}, {service: migrate, condition: Completed}]"))
-	waits := func(for_ string) func(*v1.Task) bool {
-		return func(t *v1.Task) bool { return strings.Contains(t.Status.Message, for_) }
+	waits := func(for_ string) func(v1.Task) bool {
+		return func(t v1.Task) bool { return strings.Contains(t.Status.Message, for_) }
 	}
-	w.awaitTask("web", "waits", waits("waits for service db, which does not exist"))
+	w.AwaitTask("web", "waits", waits("waits for service db, which does not exist"))
 	w.Apply(service("db", image+"readiness: {http: {path: /nothing, port: 8080}, interval: 100ms}"))
-	w.awaitTask("web", "waits", waits("waits until service db is ready"))
+	w.AwaitTask("web", "waits", waits("waits until service db is ready"))
 	w.Apply(service("db", image+"readiness: {tcp: {port: 8080}, interval: 100ms}"))
-	w.awaitTask("web", "waits", waits("waits for service migrate"))
+	w.AwaitTask("web", "waits", waits("waits for service migrate"))
 	w.Apply(service("migrate", image+"args: [-exit, \"0\"]\nrestart: {policy: OnFailure}"))
-	w.awaitTask("web", "runs", ready)
+	w.AwaitTask("web", "runs", ready)
 }

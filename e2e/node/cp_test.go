@@ -17,7 +17,7 @@ import (
 
 func TestCopy(t *testing.T) {
 	w := startNode(t)
-	task := w.taskWithTools("web", "user: \"1000:1001\"")
+	task := taskWithTools(w, "web", "user: \"1000:1001\"")
 	name, dir := task.Metadata.Name, t.TempDir()
 	root := fmt.Sprintf("/proc/%d/root", task.Status.PID)
 
@@ -57,12 +57,12 @@ func TestCopy(t *testing.T) {
 		}
 		w.Ctl("cp", links, name+":/links")
 		for _, path := range []string{"/links/abs/secret", "/links/up/secret", "/../.." + secret, "/links/magic" + secret} {
-			if r := w.try("cp", name+":"+path, filepath.Join(dir, "stolen")); r.code != 1 {
+			if r := w.Try("cp", name+":"+path, filepath.Join(dir, "stolen")); r.Code != 1 {
 				t.Errorf("%s: %+v", path, r)
 			}
 		}
 		for _, path := range []string{"/links/abs/planted", "/links/up/planted", "/../.." + dir + "/planted"} {
-			if r := w.try("cp", secret, name+":"+path); r.code != 1 {
+			if r := w.Try("cp", secret, name+":"+path); r.Code != 1 {
 				t.Errorf("to %s: %+v", path, r)
 			}
 		}
@@ -78,7 +78,7 @@ func TestCopy(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, "big"), big, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		before, begin := w.residentKiB(), time.Now()
+		before, begin := residentKiB(w.Cmd.Process.Pid), time.Now()
 		w.Ctl("cp", filepath.Join(dir, "big"), name+":/big")
 		there := time.Since(begin)
 		w.Ctl("cp", name+":/big", filepath.Join(dir, "big2"))
@@ -86,7 +86,7 @@ func TestCopy(t *testing.T) {
 		if err != nil || !bytes.Equal(got, big) {
 			t.Errorf("%d bytes back, %v", len(got), err)
 		}
-		grown := w.residentKiB() - before
+		grown := residentKiB(w.Cmd.Process.Pid) - before
 		t.Logf("150 MiB in %v, and back in %v; the node's memory grew by %d KiB", there, time.Since(begin)-there, grown)
 		if grown > 40<<10 {
 			t.Errorf("the node's memory grew by %d KiB", grown)
@@ -94,30 +94,21 @@ func TestCopy(t *testing.T) {
 	})
 	t.Run("errors", func(t *testing.T) {
 		w.Apply(service("ro", image+"readOnlyRootFilesystem: true"), "--wait")
-		ro := w.awaitTask("ro", "runs", ready).Metadata.Name
-		r := w.try("cp", filepath.Join(dir, "secret"), ro+":/new")
-		if r.code != 1 || !strings.HasPrefix(r.err, "warrenctl: write "+ro+":/new: file system is read-only\ntry: ") {
+		ro := w.AwaitTask("ro", "runs", ready).Metadata.Name
+		r := w.Try("cp", filepath.Join(dir, "secret"), ro+":/new")
+		if r.Code != 1 || !strings.HasPrefix(r.Stderr, "warrenctl: write "+ro+":/new: file system is read-only\ntry: ") {
 			t.Errorf("read-only: %+v", r)
 		}
-		r = w.try("cp", name+":/none", dir)
-		if r.code != 1 || r.err != "warrenctl: read "+name+":/none: no such file or directory\n" {
+		r = w.Try("cp", name+":/none", dir)
+		if r.Code != 1 || r.Stderr != "warrenctl: read "+name+":/none: no such file or directory\n" {
 			t.Errorf("no file: %+v", r)
 		}
-		r = w.try("cp", filepath.Join(dir, "secret"), name+":/none/new")
-		if r.code != 1 || r.err != "warrenctl: write "+name+":/none/new: no such file or directory\n" {
+		r = w.Try("cp", filepath.Join(dir, "secret"), name+":/none/new")
+		if r.Code != 1 || r.Stderr != "warrenctl: write "+name+":/none/new: no such file or directory\n" {
 			t.Errorf("no folder: %+v", r)
 		}
-		if r := w.try("cp", ro+":/hello", filepath.Join(dir, "hello")); r.code != 0 {
+		if r := w.Try("cp", ro+":/hello", filepath.Join(dir, "hello")); r.Code != 0 {
 			t.Errorf("reading what is read-only: %+v", r)
 		}
 	})
-}
-
-// residentKiB returns the node's private resident memory in KiB.
-func (w *testNode) residentKiB() (kib int) {
-	data, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", w.Cmd.Process.Pid))
-	for line := range strings.Lines(string(data)) {
-		_, _ = fmt.Sscanf(line, "RssAnon: %d kB", &kib)
-	}
-	return kib
 }

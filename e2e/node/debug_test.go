@@ -17,52 +17,53 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
 )
 
 // TestPprof checks that profiles are off by default, and never on the port for metrics.
 func TestPprof(t *testing.T) {
 	t.Parallel()
-	w := newTestNode(t)
-	w.start()
-	w.ready()
-	if a := w.api("/debug/pprof/goroutine?debug=1"); a.code != http.StatusNotFound || !strings.Contains(a.body, "start warren with --pprof") {
-		t.Errorf("off: %d %s", a.code, a.body)
+	w := harness.New(t).Add("a")
+	w.StartAlone()
+	w.AwaitReady()
+	if a := w.Get("/debug/pprof/goroutine?debug=1"); a.Code != http.StatusNotFound || !strings.Contains(a.Body, "start warren with --pprof") {
+		t.Errorf("off: %d %s", a.Code, a.Body)
 	}
-	w.terminate()
-	w.start("--pprof", "--metrics-listen", "127.0.0.1:9100")
-	w.ready()
-	if a := w.api("/debug/pprof/goroutine?debug=1"); a.code != http.StatusOK || !strings.Contains(a.body, "etcdserver") {
-		t.Errorf("on: %d %.300s", a.code, a.body)
+	w.Terminate()
+	w.StartAlone("--pprof", "--metrics-listen", "127.0.0.1:9100")
+	w.AwaitReady()
+	if a := w.Get("/debug/pprof/goroutine?debug=1"); a.Code != http.StatusOK || !strings.Contains(a.Body, "etcdserver") {
+		t.Errorf("on: %d %.300s", a.Code, a.Body)
 	}
-	if a := w.api("/debug/pprof/heap"); a.code != http.StatusOK || len(a.body) < 1000 {
-		t.Errorf("heap: %d %d bytes", a.code, len(a.body))
+	if a := w.Get("/debug/pprof/heap"); a.Code != http.StatusOK || len(a.Body) < 1000 {
+		t.Errorf("heap: %d %d bytes", a.Code, len(a.Body))
 	}
 	// The runtime begins a new part of a trace each second.
-	if a := w.api("/debug/pprof/trace?seconds=2"); a.code != http.StatusOK || !strings.HasPrefix(a.body, "go 1.") {
-		t.Errorf("trace: %d %.30q", a.code, a.body)
+	if a := w.Get("/debug/pprof/trace?seconds=2"); a.Code != http.StatusOK || !strings.HasPrefix(a.Body, "go 1.") {
+		t.Errorf("trace: %d %.30q", a.Code, a.Body)
 	}
-	if a, err := get(w.hostHTTP, "http://127.0.0.1:9100/debug/pprof/heap"); err != nil || a.code != http.StatusNotFound {
-		t.Errorf("on the port for metrics: %d %v", a.code, err)
+	if a := w.Visit("http://127.0.0.1:9100/debug/pprof/heap"); a.Err != nil || a.Code != http.StatusNotFound {
+		t.Errorf("on the port for metrics: %d %v", a.Code, a.Err)
 	}
 }
 
 // TestDebugBundle checks that a bug report has everything useful and no secrets.
 func TestDebugBundle(t *testing.T) {
 	t.Parallel()
-	w := newTestNode(t)
+	w := harness.New(t).Add("a")
 	credentials := filepath.Join(t.TempDir(), "credentials.json")
 	login := base64.StdEncoding.EncodeToString([]byte("robot:marker-registry"))
 	write(t, credentials, `{"auths": {"127.0.0.1:5000": {"auth": "`+login+`"}, "other": {"username": "u", "password": "marker-plain"}}}`)
-	w.start("--registry-credentials", credentials, "--listen", "127.0.0.1:7070")
-	w.ready()
+	w.StartAlone("--registry-credentials", credentials, "--listen", "127.0.0.1:7070")
+	w.AwaitReady()
 	w.Ctl("image", "import", artifacts.HelloTar)
 	w.Apply(service("web", image+"env: {DATABASE_URL: 'postgres://db:marker-env@db', API_KEY: marker-key}\nargs: ['--', --token, marker-1]") +
 		service("broken", imageLine("none:1")+"env: [SECRET=marker-list]"))
-	w.awaitTask("web", "runs", ready)
+	w.AwaitTask("web", "runs", ready)
 	// Events show changes with their values; one for each reason is kept.
 	w.Apply(service("web", image+"env: {DATABASE_URL: 'postgres://db:marker-env2@db', API_KEY: marker-key2}\nargs: ['--', --token, marker-2]"), "--wait")
-	w.visit(w.awaitTask("web", "has one task again", ready)) // the log of another would go during the report
-	w.awaitTask("broken", "says why", func(t *v1.Task) bool { return t.Status.Reason == "ImagePull" })
+	visit(w, w.AwaitTask("web", "has one task again", ready)) // the log of another would go during the report
+	w.AwaitTask("broken", "says why", func(t v1.Task) bool { return t.Status.Reason == "ImagePull" })
 	path := filepath.Join(t.TempDir(), "bundle.tar.gz")
 	if out := w.Ctl("debug", "bundle", "-o", path, "--logs"); out != path+"\n" {
 		t.Errorf("it prints %q", out)
@@ -150,10 +151,10 @@ func keyLines(t *testing.T, dir string) (lines []string) {
 // TestDebugBundleOfASickNode checks that the log of a node without a store is in the report: it has no resources to show, but says why.
 func TestDebugBundleOfASickNode(t *testing.T) {
 	t.Parallel()
-	w := newTestNode(t)
-	w.smallDisk("10M")
-	w.start()
-	w.awaitStoreCheck("store is full")
+	w := harness.New(t).Add("a")
+	smallDisk(w, "10M")
+	w.StartAlone()
+	awaitStoreCheck(w, "store is full")
 	path := filepath.Join(t.TempDir(), "bundle.tar.gz")
 	w.Ctl("debug", "bundle", "-o", path, "--logs")
 	texts := unpack(t, path)

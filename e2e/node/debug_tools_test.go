@@ -3,16 +3,17 @@
 package node
 
 import (
-	"context"
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
 )
 
 func debugArgs(target string, rest ...string) []string {
@@ -20,17 +21,11 @@ func debugArgs(target string, rest ...string) []string {
 }
 
 // startDebugger runs a command until it has printed a line, and returns its task.
-func (w *testNode) startDebugger(line string, args []string) (s *session, task *v1.Task) {
+func startDebugger(w *harness.Node, line string, args []string) (s *harness.Process, task v1.Task) {
 	w.T.Helper()
-	cmd := w.Command(context.Background(), artifacts.Warrenctl, args...)
-	cmd.Stderr = os.Stderr
-	out, err := cmd.StdoutPipe()
-	if err != nil {
-		w.T.Fatal(err)
-	}
-	s = w.session(cmd, out)
-	s.expect(line)
-	for _, t := range objects[v1.Task](w, "tasks") {
+	s = w.Begin(args...)
+	s.AwaitLine("^" + regexp.QuoteMeta(line) + "$")
+	for _, t := range harness.Items[v1.Task](w, "tasks") {
 		if t.Spec.Debug != nil && t.Status.Phase == v1.TaskRunning {
 			task = t
 		}
@@ -64,39 +59,39 @@ func TestDebugTask(t *testing.T) {
 	w := startNode(t, "--allow-host-path", dir)
 	w.Apply(service("web", image+"user: \"1000\"\nreadOnlyRootFilesystem: true\nreadiness: {http: {port: 8080}}\nports: [{port: 8080}]\n"+
 		fmt.Sprintf("mounts: [{hostPath: %s, path: /t, readOnly: true}]", dir)), "--wait")
-	web := w.awaitTask("web", "runs", ready)
+	web := w.AwaitTask("web", "runs", ready)
 	name := web.Metadata.Name
 	const tool = "/proc/1/root/t/inside" // only the target has it
 
 	for _, address := range []string{"127.0.0.1:8080", "web:8080"} {
 		w.Ctl(debugArgs("service/web", "--", "/hello", "-connect", address, "-exit", "0")...)
 	}
-	if r := w.run("ping", artifacts.Warrenctl, debugArgs(name, "-i", "--", tool, "cat")...); r.out != "ping" || r.code != 0 {
+	if r := w.Feed("ping", debugArgs(name, "-i", "--", tool, "cat")...); r.Out != "ping" || r.Code != 0 {
 		t.Errorf("with input: %+v", r)
 	}
-	if r := w.try(debugArgs(name, "--", "nothing")...); r.code != 127 {
+	if r := w.Try(debugArgs(name, "--", "nothing")...); r.Code != 127 {
 		t.Errorf("without such a command: %+v", r)
 	}
 	testTerminal(w, debugArgs(name, "-it", "--", tool, "sizes")...)
 	w.Ctl(debugArgs(name, "--", tool, "parent")...)
-	if jobs := w.list("jobs"); len(jobs) > 0 {
+	if jobs := harness.Items[json.RawMessage](w, "jobs"); len(jobs) > 0 {
 		t.Errorf("jobs are left: %s", jobs)
 	}
 
-	s, debugger := w.startDebugger("child", debugArgs(name, "--", tool, "parent", "wait"))
+	s, debugger := startDebugger(w, "child", debugArgs(name, "--", tool, "parent", "wait"))
 	checkSameNamespaces(t, debugger.Status.PID, web.Status.PID)
-	_ = s.cmd.Process.Kill()
-	s.code()
+	_ = s.Cmd.Process.Kill()
+	s.Wait()
 	w.Ctl("wait", "job/"+debugger.Spec.Job, "--for", "condition=Failed")
 	if orphans := childrenOf(web.Status.PID); orphans != "" {
 		t.Errorf("the target has inherited the processes %s", orphans)
 	}
-	w.checkAlive(web)
-	w.visit(web)
+	checkAlive(w, web)
+	visit(w, web)
 
-	s, _ = w.startDebugger("waiting", debugArgs(name, "--", tool, "signals"))
+	s, _ = startDebugger(w, "waiting", debugArgs(name, "--", tool, "signals"))
 	w.Ctl("restart", name, "--wait")
-	if code := s.code(); code == 0 {
+	if code := s.Wait().Code; code == 0 {
 		t.Error("the debugger has succeeded, although its target has ended")
 	}
 }
@@ -106,11 +101,11 @@ func TestDebugNode(t *testing.T) {
 	const address = "127.0.0.1:7070"
 	w := startNode(t, "--listen", address)
 	args := debugArgs("node/n1", "--", "/host"+insideProgram(t), "signals")
-	contains(t, "without the permission", w.try(args...).err, "Privileged")
+	contains(t, "without the permission", w.Try(args...).Stderr, "Privileged")
 
 	w.Ctl("cluster", "set", "allow=Privileged")
 	w.Ctl("node", "drain", "n1")
-	s, debugger := w.startDebugger("waiting", args)
+	s, debugger := startDebugger(w, "waiting", args)
 	checkSameNamespaces(t, debugger.Status.PID, w.Cmd.Process.Pid)
 
 	operator := []string{"--config", filepath.Join(t.TempDir(), "config.yaml"), "--context", "shop"}
@@ -118,13 +113,13 @@ func TestDebugNode(t *testing.T) {
 	w.Ctl(append(operator, "login", address, "--token", token)...)
 	name := debugger.Metadata.Name
 	for _, refused := range [][]string{args, {"exec", name, "--", "/hello", "-exit", "0"}, {"cp", name + ":/hello", t.TempDir()}} {
-		contains(t, "an operator's "+refused[0], w.try(append(operator, refused...)...).err, "requires the role admin")
+		contains(t, "an operator's "+refused[0], w.Try(append(operator, refused...)...).Stderr, "requires the role admin")
 	}
-	beside := w.try(append(operator, debugArgs(name, "--", "/hello", "-exit", "0")...)...)
-	contains(t, "a debugger beside it", beside.err, "is a debugger itself")
+	beside := w.Try(append(operator, debugArgs(name, "--", "/hello", "-exit", "0")...)...)
+	contains(t, "a debugger beside it", beside.Stderr, "is a debugger itself")
 
-	_ = s.cmd.Process.Signal(syscall.SIGTERM)
-	if code := s.code(); code != 9 {
+	_ = s.Cmd.Process.Signal(syscall.SIGTERM)
+	if code := s.Wait().Code; code != 9 {
 		t.Errorf("exit code %d, want 9", code)
 	}
 }
@@ -133,12 +128,12 @@ func TestRestartAndTopOfOneTask(t *testing.T) {
 	t.Parallel()
 	w := startNode(t)
 	w.Apply(service("web", image+"replicas: 2"), "--wait")
-	both := w.current("web")
+	both := w.CurrentTasks("web")
 	name, other := both[0].Metadata.Name, both[1]
 	if out := w.Ctl("top", name, "--interval", "10ms"); !strings.Contains(out, name) || strings.Contains(out, other.Metadata.Name) {
 		t.Errorf("top %s:\n%s", name, out)
 	}
 	contains(t, "restart", w.Ctl("restart", name, "--wait"), "replaced by web-")
 	w.Await("the old process ends", func() bool { return syscall.Kill(both[0].Status.PID, 0) != nil })
-	w.checkAlive(other)
+	checkAlive(w, other)
 }

@@ -35,9 +35,9 @@ services:
 `, version)
 	}
 	w.Apply(file(1))
-	app, plain := w.awaitTask("shop-app", "runs although seed has failed", ready), w.awaitTask("shop-plain", "runs", ready)
-	w.awaitTask("shop-strict", "waits", func(t *v1.Task) bool { return t.Status.Reason == v1.ReasonDependency })
-	w.awaitTask("shop-stranger", "is rejected", func(t *v1.Task) bool { return strings.Contains(t.Status.Message, `group "nosuch" is not in`) })
+	app, plain := w.AwaitTask("shop-app", "runs although seed has failed", ready), w.AwaitTask("shop-plain", "runs", ready)
+	w.AwaitTask("shop-strict", "waits", func(t v1.Task) bool { return t.Status.Reason == v1.ReasonDependency })
+	w.AwaitTask("shop-stranger", "is rejected", func(t v1.Task) bool { return strings.Contains(t.Status.Message, `group "nosuch" is not in`) })
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", app.Status.PID))
 	contains(t, "status of the process", string(status), "Groups:\t44 1000 4711")
 	w.Await("the version of db is known", func() bool {
@@ -50,11 +50,11 @@ services:
 	})
 
 	w.Apply(file(2))
-	next := w.awaitTask("shop-app", "is replaced", func(t *v1.Task) bool { return ready(t) && t.Metadata.Name != app.Metadata.Name })
-	if db := w.awaitTask("shop-db", "runs", ready); db.Metadata.Name == "shop-db-1-1" || next.Status.StartedAt.Before(db.Status.StartedAt) {
+	next := w.AwaitTask("shop-app", "is replaced", func(t v1.Task) bool { return ready(t) && t.Metadata.Name != app.Metadata.Name })
+	if db := w.AwaitTask("shop-db", "runs", ready); db.Metadata.Name == "shop-db-1-1" || next.Status.StartedAt.Before(db.Status.StartedAt) {
 		t.Errorf("app has started at %s, %s at %s", next.Status.StartedAt, db.Metadata.Name, db.Status.StartedAt)
 	}
-	if now := w.awaitTask("shop-plain", "runs", ready); now.Status.PID != plain.Status.PID {
+	if now := w.AwaitTask("shop-plain", "runs", ready); now.Status.PID != plain.Status.PID {
 		t.Error("a service without restart was restarted")
 	}
 }
@@ -64,14 +64,14 @@ func TestTasksOfSet(t *testing.T) {
 	t.Parallel()
 	w := startNode(t)
 	w.Apply(service("web", image) + service("other", image))
-	before := w.awaitTask("web", "runs", ready)
+	before := w.AwaitTask("web", "runs", ready)
 	w.Apply(service("web", image)+service("api", image), "--set", "shop")
-	w.awaitTask("api", "runs", ready)
+	w.AwaitTask("api", "runs", ready)
 	w.Await("the tasks are listed", func() bool {
 		return strings.Join(strings.Fields(w.Ctl("get", "tasks", "-l", "warren.io/set=shop", "-o", "name")), " ") == "task/api-1-1 task/web-1-1"
 	})
 	w.Apply(service("web", image)+service("api", image), "--set", "shop", "--prune")
-	if now := w.awaitTask("web", "runs", ready); now.Status.PID != before.Status.PID {
+	if now := w.AwaitTask("web", "runs", ready); now.Status.PID != before.Status.PID {
 		t.Error("the label has restarted the task")
 	}
 }
@@ -90,18 +90,15 @@ services:
   out: {image: "warren.io/hello:1", volumes: ["DIR/x:/x", "DIR/x/y:/y", "DIR/z:/z"]}
 `, "DIR", dir))
 	w.Await("the node reports its paths", func() bool { return strings.Contains(w.Ctl("get", "nodes", "-o", "yaml"), "hostPaths") })
-	_, said, err := w.Try("apply", "-f", project)
-	if err != nil {
-		t.Fatal(err, said)
-	}
+	said := w.Try("apply", "-f", project).Must().Stderr
 	contains(t, "warning", said, strings.ReplaceAll("cluster set allow-host-path=DIR/x allow-host-path=DIR/z\n", "DIR", dir))
-	task := w.awaitTask("p-short", "runs", ready)
+	task := w.AwaitTask("p-short", "runs", ready)
 	w.Ctl("cp", project, task.Metadata.Name+":/data/copy")
 	if _, err := os.Stat(dir + "/srv/a/b/copy"); err != nil {
 		t.Error(err)
 	}
-	w.awaitTask("p-long", "fails", func(t *v1.Task) bool { return strings.Contains(t.Status.Message, "/srv/c does not exist") })
-	w.awaitTask("p-out", "is pending", func(t *v1.Task) bool { return len(t.Status.Pending) > 0 })
+	w.AwaitTask("p-long", "fails", func(t v1.Task) bool { return strings.Contains(t.Status.Message, "/srv/c does not exist") })
+	w.AwaitTask("p-out", "is pending", func(t v1.Task) bool { return len(t.Status.Pending) > 0 })
 	for _, name := range []string{"/srv/c", "/x", "/z"} {
 		if _, err := os.Stat(dir + name); err == nil {
 			t.Errorf("%s was created", name)

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 )
 
 // TestDevices checks that tasks have devices for themselves, also across a restart of warren and an update, and that a task without one
@@ -22,13 +23,13 @@ func TestDevices(t *testing.T) {
 	w := startNode(t, "--device", "disk=/dev/loop5", "--device", "disk=/dev/loop6")
 	ask := image + "devices: [{class: disk}]"
 	w.Apply(service("one", ask)+service("two", ask), "--wait")
-	one, two := w.awaitTask("one", "runs", ready), w.awaitTask("two", "runs", ready)
-	w.devices(one, two)
+	one, two := w.AwaitTask("one", "runs", ready), w.AwaitTask("two", "runs", ready)
+	devicesOf(w, one, two)
 	w.KillWarren()
-	w.start("--device", "disk=/dev/loop5", "--device", "disk=/dev/loop6")
-	w.ready()
+	w.StartAlone("--device", "disk=/dev/loop5", "--device", "disk=/dev/loop6")
+	w.AwaitReady()
 	w.Apply(service("three", ask))
-	task := w.awaitTask("three", "says why it is pending", func(t *v1.Task) bool { return len(t.Status.Pending) == 1 })
+	task := w.AwaitTask("three", "says why it is pending", func(t v1.Task) bool { return len(t.Status.Pending) == 1 })
 	if p := task.Status.Pending[0]; p.Cause != "device" {
 		t.Errorf("%+v", p)
 	}
@@ -37,15 +38,15 @@ func TestDevices(t *testing.T) {
 
 	w.Apply(service("two", ask+"\nenv: {NEW: 1}"), "--wait")
 	w.Ctl("delete", "service/one")
-	w.devices(w.awaitTask("two", "runs anew", func(t *v1.Task) bool { return ready(t) && t.Metadata.Name != two.Metadata.Name }), w.awaitTask("three", "runs", ready))
+	devicesOf(w, w.AwaitTask("two", "runs anew", func(t v1.Task) bool { return ready(t) && t.Metadata.Name != two.Metadata.Name }), w.AwaitTask("three", "runs", ready))
 }
 
-// devices checks that each task has one device of each kind and may use it.
-func (w *testNode) devices(tasks ...*v1.Task) {
+// devicesOf checks that each task has one device of each kind and may use it.
+func devicesOf(w *harness.Node, tasks ...v1.Task) {
 	w.T.Helper()
 	var all []string
 	for _, task := range tasks {
-		s := &fieldCheck{T: w.T, w: w, task: task, hello: w.visit(task)}
+		s := &fieldCheck{T: w.T, w: w, task: task, hello: visit(w, task)}
 		for _, path := range []string{"/dev/loop5", "/dev/loop6"} {
 			var own, real unix.Stat_t
 			if unix.Stat(s.path(path), &own) != nil {
@@ -77,7 +78,7 @@ func TestSidecarOptions(t *testing.T) {
 initContainers: [{name: first, args: [-exit, "0"], devices: [{class: disk}]}]
 sidecars:
 - {name: side, command: [/hello], env: {PORT: 9090}, devices: [{class: disk}], capabilities: {drop: [ALL], add: [NET_ADMIN]}, tty: true}`), "--wait")
-	web := w.awaitTask("web", "runs", ready)
+	web := w.AwaitTask("web", "runs", ready)
 	if web.Status.Restarts != 0 || !slices.Equal(web.Status.Devices, []string{"/dev/loop7"}) {
 		t.Errorf("%+v", web.Status)
 	}
@@ -90,11 +91,11 @@ sidecars:
 	if err != nil {
 		t.Fatal(err)
 	}
-	own := *web
+	own := web
 	if own.Status.PID, err = strconv.Atoi(string(pid)); err != nil {
 		t.Fatal(err)
 	}
-	side, task := &fieldCheck{T: t, w: w, task: &own}, &fieldCheck{T: t, w: w, task: web}
+	side, task := &fieldCheck{T: t, w: w, task: own}, &fieldCheck{T: t, w: w, task: web}
 	contains(t, "status of the sidecar", side.proc("status"), "CapEff:\t0000000000001000\n")
 	contains(t, "status of the task", task.proc("status"), "CapEff:\t00000000a80425fb\n")
 	for _, x := range []struct {

@@ -13,15 +13,16 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
 )
 
 // smallDisk puts the data directory on a file system of its own, which the testbed unmounts.
-func (w *testNode) smallDisk(size string) {
+func smallDisk(w *harness.Node, size string) {
 	w.T.Helper()
-	w.mountTmpfs(w.DataDir, size)
+	mountTmpfs(w, w.DataDir, size)
 }
 
-func (w *testNode) mountTmpfs(dir, size string) {
+func mountTmpfs(w *harness.Node, dir, size string) {
 	w.T.Helper()
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size="+size); err != nil {
 		w.T.Fatal(err)
@@ -30,7 +31,7 @@ func (w *testNode) mountTmpfs(dir, size string) {
 
 // readOnly makes the data directory read-only for files opened from now on, or undoes that. The kernel does it by itself to a failing file
 // system, but refuses while files are open for writing.
-func (w *testNode) readOnly(on bool) {
+func readOnly(w *harness.Node, on bool) {
 	w.T.Helper()
 	dir := w.DataDir
 	var err error
@@ -45,13 +46,13 @@ func (w *testNode) readOnly(on bool) {
 }
 
 // fill writes a file until at most leave bytes are free.
-func (w *testNode) fill(leave int64) (path string) {
+func fill(w *harness.Node, leave int64) (path string) {
 	w.T.Helper()
-	return w.fillBy(filepath.Join(w.DataDir, "ballast"), leave)
+	return fillBy(w, filepath.Join(w.DataDir, "ballast"), leave)
 }
 
 // fillBy does it with a file anywhere on that disk. It takes the space at once: a writer that goes on would use up the reserve, too.
-func (w *testNode) fillBy(path string, leave int64) string {
+func fillBy(w *harness.Node, path string, leave int64) string {
 	w.T.Helper()
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -76,55 +77,55 @@ func (w *testNode) fillBy(path string, leave int64) string {
 }
 
 // awaitStoreCheck waits until the message of the store's check contains all words.
-func (w *testNode) awaitStoreCheck(words ...string) {
+func awaitStoreCheck(w *harness.Node, words ...string) {
 	w.T.Helper()
 	w.Await("the store says "+strings.Join(words, ", "), func() bool {
-		ok, message := w.check("store")
+		ok, message := w.Check("store")
 		for _, word := range words {
 			ok = ok || !strings.Contains(message, word)
 		}
-		return !ok && w.readyz().code == 503 // the store may restart in between
+		return !ok && w.Get("/readyz").Code == 503 // the store may restart in between
 	})
 }
 
 // fillToLastByte fills the disk, and again if a write of etcd, some seconds after its start, finds the disk full: the store then restarts,
 // which frees a few MiB.
-func (w *testNode) fillToLastByte() {
+func fillToLastByte(w *harness.Node) {
 	w.T.Helper()
 	w.Await("the store says that nothing is free", func() bool {
-		w.fill(0)
-		ok, message := w.check("store")
+		fill(w, 0)
+		ok, message := w.Check("store")
 		return !ok && strings.Contains(message, ": 0 MiB are free at")
 	})
 }
 
 // checkWorks checks that the node is healthy again: a new service runs, and an old task is untouched.
-func (w *testNode) checkWorks(name string, kept *v1.Task) {
+func checkWorks(w *harness.Node, name string, kept v1.Task) {
 	w.T.Helper()
-	w.Await("the node is ready again", func() bool { return w.readyz().code == 200 })
+	w.Await("the node is ready again", func() bool { return w.Get("/readyz").Code == 200 })
 	w.Apply(service(name, image), "--wait")
-	w.checkAlive(w.awaitTask(name, "runs", ready))
-	w.checkAlive(kept)
-	if now := w.awaitTask(kept.Spec.Service, "runs", ready); now.Metadata.Name != kept.Metadata.Name || now.Status.Restarts != kept.Status.Restarts || now.Status.PID != kept.Status.PID {
+	checkAlive(w, w.AwaitTask(name, "runs", ready))
+	checkAlive(w, kept)
+	if now := w.AwaitTask(kept.Spec.Service, "runs", ready); now.Metadata.Name != kept.Metadata.Name || now.Status.Restarts != kept.Status.Restarts || now.Status.PID != kept.Status.PID {
 		w.T.Errorf("%s with %d became %s with %d", kept.Metadata.Name, kept.Status.PID, now.Metadata.Name, now.Status.PID)
 	}
 }
 
 func TestDiskFull(t *testing.T) {
 	t.Parallel()
-	w := newTestNode(t)
-	w.smallDisk("300M")
-	w.start()
-	w.ready()
+	w := harness.New(t).Add("a")
+	smallDisk(w, "300M")
+	w.StartAlone()
+	w.AwaitReady()
 	w.Ctl("image", "import", artifacts.HelloTar)
 	w.Apply(service("web", image), "--wait")
-	kept := w.awaitTask("web", "runs", ready)
-	w.checkAlive(kept)
+	kept := w.AwaitTask("web", "runs", ready)
+	checkAlive(w, kept)
 
 	other := writeImage(t, "warren.io/other:1", "other")
 
 	// Soon full: the cluster's status says so, too.
-	soon := w.fill(60 << 20)
+	soon := fill(w, 60<<20)
 	w.Await("an event tells that the disk will be full", func() bool {
 		return strings.Contains(w.Ctl("events"), "the disk is nearly full")
 	})
@@ -133,142 +134,142 @@ func TestDiskFull(t *testing.T) {
 	}
 
 	// Nearly full: reads work, changes are refused, and a crashed process is restarted.
-	ballast := w.fill(16 << 20)
-	w.awaitStoreCheck("store is full", "MiB are free at")
-	r := w.run(service("more", image), artifacts.Warrenctl, "apply", "-f", "-")
-	if r.code != 1 || !strings.Contains(r.err, "MiB are free at") || strings.Contains(r.out, "created") {
+	ballast := fill(w, 16<<20)
+	awaitStoreCheck(w, "store is full", "MiB are free at")
+	r := w.Feed(service("more", image), "apply", "-f", "-")
+	if r.Code != 1 || !strings.Contains(r.Stderr, "MiB are free at") || strings.Contains(r.Out, "created") {
 		t.Errorf("apply on a full disk: %+v", r)
 	}
 	contains(t, "reads go on", w.Ctl("get", "tasks"), kept.Metadata.Name)
-	_, _ = get(w.hostHTTP, "http://"+kept.Status.Address+":8080/crash") // no time to answer
-	if again := w.visit(kept); again.Task != kept.Metadata.Name {
+	w.Visit("http://" + kept.Status.Address + ":8080/crash") // no time to answer
+	if again := visit(w, kept); again.Task != kept.Metadata.Name {
 		t.Errorf("after a crash %+v answers", again)
 	}
 	if err := os.Remove(ballast); err != nil {
 		t.Fatal(err)
 	}
-	kept = w.awaitTask("web", "was started again, and is told so", func(t *v1.Task) bool { return ready(t) && t.Status.Restarts == 1 })
-	w.checkWorks("later", kept)
+	kept = w.AwaitTask("web", "was started again, and is told so", func(t v1.Task) bool { return ready(t) && t.Status.Restarts == 1 })
+	checkWorks(w, "later", kept)
 
 	// Full to the last byte, also for a warren that starts now.
-	ballast = w.fill(8 << 20) // nothing is written from here on: runtime/etcd tests writes that fail half-way
-	w.awaitStoreCheck("MiB are free at")
-	w.emptyReserve()
-	w.fillToLastByte()
+	ballast = fill(w, 8<<20) // nothing is written from here on: runtime/etcd tests writes that fail half-way
+	awaitStoreCheck(w, "MiB are free at")
+	emptyReserve(w)
+	fillToLastByte(w)
 	w.Await("an import on a full disk is refused", func() bool {
-		w.fill(0) // the store may have restarted, which frees a few MiB
-		r := w.try("image", "import", other)
-		if r.code == 0 {
-			w.try("image", "rm", "warren.io/other:1")
+		fill(w, 0) // the store may have restarted, which frees a few MiB
+		r := w.Try("image", "import", other)
+		if r.Code == 0 {
+			w.Try("image", "rm", "warren.io/other:1")
 		}
-		return r.code == 1 && strings.Contains(r.err, "no space left on device")
+		return r.Code == 1 && strings.Contains(r.Stderr, "no space left on device")
 	})
-	w.checkAlive(kept)
-	w.terminate()
-	w.start()
-	w.awaitStoreCheck("MiB are free at")
-	w.awaitLog("level=ERROR", "store cannot start, trying again; tasks keep running", "MiB are free at")
-	w.checkAlive(kept)
+	checkAlive(w, kept)
+	w.Terminate()
+	w.StartAlone()
+	awaitStoreCheck(w, "MiB are free at")
+	w.AwaitLog("level=ERROR", "store cannot start, trying again; tasks keep running", "MiB are free at")
+	checkAlive(w, kept)
 	if err := os.Remove(ballast); err != nil {
 		t.Fatal(err)
 	}
-	w.checkWorks("last", kept)
+	checkWorks(w, "last", kept)
 	w.Ctl("image", "import", other)
 	contains(t, "images", w.Ctl("image", "list"), "warren.io/other:1")
 
 	// Full because of a task: nothing can be deleted while the store is down, but stopping the tasks frees the space.
-	writer := w.awaitTask("web", "runs", ready).Status.PID
-	w.terminate()
-	w.emptyReserve()
-	w.fillBy(fmt.Sprintf("/proc/%d/root/ballast", writer), 0)
-	w.start()
-	w.awaitStoreCheck("MiB are free at")
-	if r := w.run("", artifacts.Warren, "stop", "--tasks"); r.code != 0 {
+	writer := w.AwaitTask("web", "runs", ready).Status.PID
+	w.Terminate()
+	emptyReserve(w)
+	fillBy(w, fmt.Sprintf("/proc/%d/root/ballast", writer), 0)
+	w.StartAlone()
+	awaitStoreCheck(w, "MiB are free at")
+	if r := w.Warren("stop", "--tasks"); r.Code != 0 {
 		t.Fatalf("warren stop --tasks on a full disk: %+v", r)
 	}
-	w.awaitEnd()
-	w.start()
-	w.Await("all is well again", func() bool { return w.readyz().code == 200 && w.runsExactly("web", "later", "last") })
+	harness.Must(w.T, w.AwaitExit())
+	w.StartAlone()
+	w.Await("all is well again", func() bool { return w.Get("/readyz").Code == 200 && runsExactly(w, "web", "later", "last") })
 }
 
 // TestKioskOnFullDisk checks that the directory is applied without help as soon as there is space.
 func TestKioskOnFullDisk(t *testing.T) {
 	t.Parallel()
-	w := newTestNode(t)
-	w.smallDisk("300M")
+	w := harness.New(t).Add("a")
+	smallDisk(w, "300M")
 	dir := filepath.Join(t.TempDir(), "boot")
 	write(t, filepath.Join(dir, "a.yaml"), service("alpha", image))
-	w.start("--manifests", dir)
-	w.ready()
+	w.StartAlone("--manifests", dir)
+	w.AwaitReady()
 	w.Ctl("image", "import", artifacts.HelloTar)
-	kept := w.awaitTask("alpha", "runs", ready)
-	ballast := w.fill(16 << 20)
-	w.awaitStoreCheck("store is full")
+	kept := w.AwaitTask("alpha", "runs", ready)
+	ballast := fill(w, 16<<20)
+	awaitStoreCheck(w, "store is full")
 	write(t, filepath.Join(dir, "b.yaml"), service("beta", image))
 	w.Await("the check says why", func() bool {
-		ok, message := w.check("manifests")
+		ok, message := w.Check("manifests")
 		return !ok && strings.Contains(message, "store is full")
 	})
-	w.checkAlive(kept)
+	checkAlive(w, kept)
 	if err := os.Remove(ballast); err != nil {
 		t.Fatal(err)
 	}
-	w.Await("beta runs", func() bool { return w.runsExactly("alpha", "beta") })
-	w.awaitManifestsOK()
-	w.checkAlive(kept)
+	w.Await("beta runs", func() bool { return runsExactly(w, "alpha", "beta") })
+	awaitManifestsOK(w)
+	checkAlive(w, kept)
 }
 
 func TestUnwritableAtStart(t *testing.T) {
 	t.Parallel()
-	w := newTestNode(t)
-	w.smallDisk("300M")
-	w.readOnly(true)
-	w.start()
-	w.awaitStoreCheck("read-only file system")
-	w.awaitLog("level=ERROR", "read-only file system", "tasks keep running")
-	if r := w.try("get", "nodes"); r.code != 1 || !strings.Contains(r.err, "read-only file system") {
+	w := harness.New(t).Add("a")
+	smallDisk(w, "300M")
+	readOnly(w, true)
+	w.StartAlone()
+	awaitStoreCheck(w, "read-only file system")
+	w.AwaitLog("level=ERROR", "read-only file system", "tasks keep running")
+	if r := w.Try("get", "nodes"); r.Code != 1 || !strings.Contains(r.Stderr, "read-only file system") {
 		t.Errorf("get: %+v", r)
 	}
-	if a := w.api("/healthz"); a.code != 200 {
+	if a := w.Get("/healthz"); a.Code != 200 {
 		t.Errorf("healthz: %+v", a)
 	}
-	w.terminate() // waiting for a disk does not delay the end
-	w.start()
-	w.awaitStoreCheck("read-only file system")
-	w.readOnly(false)
-	w.ready()
+	w.Terminate() // waiting for a disk does not delay the end
+	w.StartAlone()
+	awaitStoreCheck(w, "read-only file system")
+	readOnly(w, false)
+	w.AwaitReady()
 	w.Ctl("image", "import", artifacts.HelloTar)
 	w.Apply(service("web", image), "--wait")
-	kept := w.awaitTask("web", "runs", ready)
+	kept := w.AwaitTask("web", "runs", ready)
 
 	// The same with a node that already has tasks.
-	w.terminate()
-	w.readOnly(true)
-	w.start()
-	w.awaitStoreCheck("read-only file system")
-	w.checkAlive(kept)
-	w.readOnly(false)
-	w.checkWorks("later", kept)
+	w.Terminate()
+	readOnly(w, true)
+	w.StartAlone()
+	awaitStoreCheck(w, "read-only file system")
+	checkAlive(w, kept)
+	readOnly(w, false)
+	checkWorks(w, "later", kept)
 }
 
 func TestUnwritableWhileRunning(t *testing.T) {
 	t.Parallel()
-	w := newTestNode(t)
-	w.smallDisk("300M")
-	w.start()
-	w.ready()
+	w := harness.New(t).Add("a")
+	smallDisk(w, "300M")
+	w.StartAlone()
+	w.AwaitReady()
 	w.Ctl("image", "import", artifacts.HelloTar)
 	w.Apply(service("web", image), "--wait")
-	kept := w.awaitTask("web", "runs", ready)
-	w.readOnly(true)
-	w.awaitStoreCheck("read-only file system")
-	r := w.run(service("more", image), artifacts.Warrenctl, "apply", "-f", "-")
-	if r.code != 1 || !strings.Contains(r.err, "read-only file system") {
+	kept := w.AwaitTask("web", "runs", ready)
+	readOnly(w, true)
+	awaitStoreCheck(w, "read-only file system")
+	r := w.Feed(service("more", image), "apply", "-f", "-")
+	if r.Code != 1 || !strings.Contains(r.Stderr, "read-only file system") {
 		t.Errorf("apply: %+v", r)
 	}
-	w.checkAlive(kept)
-	w.readOnly(false)
-	w.checkWorks("later", kept)
+	checkAlive(w, kept)
+	readOnly(w, false)
+	checkWorks(w, "later", kept)
 }
 
 // TestForeignStore checks that a node does not obey an emptied or foreign store, whose empty list would stop every task.
@@ -276,32 +277,32 @@ func TestForeignStore(t *testing.T) {
 	t.Parallel()
 	w := startNode(t)
 	w.Apply(service("web", image+"replicas: 2"), "--wait")
-	kept := w.tasks("web")
+	kept := w.Tasks("web")
 	store, away := filepath.Join(w.DataDir, "etcd"), filepath.Join(w.DataDir, "etcd.away")
 	stay := func(words ...string) {
 		t.Helper()
-		w.start()
-		w.awaitStoreCheck(append(words, "store belongs to another cluster", "restore", "or run warren reset")...)
-		w.awaitLog("level=ERROR", "node is not admitted to the cluster; tasks keep running", words[0])
+		w.StartAlone()
+		awaitStoreCheck(w, append(words, "store belongs to another cluster", "restore", "or run warren reset")...)
+		w.AwaitLog("level=ERROR", "node is not admitted to the cluster; tasks keep running", words[0])
 		for _, task := range kept {
-			w.checkAlive(task)
+			checkAlive(w, task)
 		}
-		if r := w.run(service("evil", image), artifacts.Warrenctl, "apply", "-f", "-"); r.code != 1 || !strings.Contains(r.err, words[0]) {
+		if r := w.Feed(service("evil", image), "apply", "-f", "-"); r.Code != 1 || !strings.Contains(r.Stderr, words[0]) {
 			t.Errorf("apply: %+v", r)
 		}
-		w.terminate()
+		w.Terminate()
 	}
-	w.terminate()
+	w.Terminate()
 	if err := os.Rename(store, away); err != nil {
 		t.Fatal(err)
 	}
 	stay("is empty")
 	stay("is empty") // and not only the first time
 
-	other := newTestNode(t)
-	other.start()
-	other.ready()
-	other.terminate()
+	other := harness.New(t).Add("a")
+	other.StartAlone()
+	other.AwaitReady()
+	other.Terminate()
 	if err := errors.Join(os.RemoveAll(store), os.Rename(filepath.Join(other.Host.DataDir, "etcd"), store)); err != nil {
 		t.Fatal(err)
 	}
@@ -310,13 +311,13 @@ func TestForeignStore(t *testing.T) {
 	if err := errors.Join(os.RemoveAll(store), os.Rename(away, store)); err != nil {
 		t.Fatal(err)
 	}
-	w.start()
-	w.ready()
-	for i, task := range w.tasks("web") {
+	w.StartAlone()
+	w.AwaitReady()
+	for i, task := range w.Tasks("web") {
 		if task.Status.PID != kept[i].Status.PID || task.Status.Restarts != 0 {
 			t.Errorf("%s was started again", task.Metadata.Name)
 		}
-		w.checkAlive(task)
+		checkAlive(w, task)
 	}
 	if left := w.Orphans(t, kept[0].Metadata.Name, kept[1].Metadata.Name); len(left) > 0 {
 		t.Errorf("left: %q", left)
@@ -328,38 +329,38 @@ func TestDataDirectoryGone(t *testing.T) {
 	t.Parallel()
 	w := startNode(t)
 	w.Apply(service("web", image), "--wait")
-	kept := w.awaitTask("web", "runs", ready)
-	w.terminate()
+	kept := w.AwaitTask("web", "runs", ready)
+	w.Terminate()
 	away := w.DataDir + ".away"
 	if err := errors.Join(os.Rename(w.DataDir, away), os.Mkdir(w.DataDir, 0o755)); err != nil {
 		t.Fatal(err)
 	}
-	w.start()
-	w.awaitStoreCheck("tasks of an earlier node are running under "+w.RunDir, "restore its previous content, or run warren reset")
-	w.checkAlive(kept)
-	if r := w.run("", artifacts.Warren, "stop"); r.code != 0 {
+	w.StartAlone()
+	awaitStoreCheck(w, "tasks of an earlier node are running under "+w.RunDir, "restore its previous content, or run warren reset")
+	checkAlive(w, kept)
+	if r := w.Warren("stop"); r.Code != 0 {
 		t.Errorf("stop of a node that stays out: %+v", r)
 	}
-	w.awaitEnd()
+	harness.Must(w.T, w.AwaitExit())
 	if err := errors.Join(os.RemoveAll(w.DataDir), os.Rename(away, w.DataDir)); err != nil {
 		t.Fatal(err)
 	}
-	w.start()
-	w.checkWorks("later", kept)
+	w.StartAlone()
+	checkWorks(w, "later", kept)
 
 	// The other way out: unknown tasks are removed on request.
-	w.terminate()
+	w.Terminate()
 	if err := os.RemoveAll(w.DataDir); err != nil {
 		t.Fatal(err)
 	}
-	w.start()
-	w.awaitStoreCheck("tasks of an earlier node are running under")
-	w.terminate()
-	w.checkAlive(kept)
-	if r := w.run("", artifacts.Warren, "reset", "--yes"); r.code != 0 {
+	w.StartAlone()
+	awaitStoreCheck(w, "tasks of an earlier node are running under")
+	w.Terminate()
+	checkAlive(w, kept)
+	if r := w.Warren("reset", "--yes"); r.Code != 0 {
 		t.Errorf("reset: %+v", r)
 	}
-	w.awaitNoOrphans()
-	w.start()
-	w.ready()
+	awaitNoOrphans(w)
+	w.StartAlone()
+	w.AwaitReady()
 }

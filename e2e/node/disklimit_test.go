@@ -19,7 +19,7 @@ func checkDiskLimit(s *fieldCheck) {
 	if err := os.WriteFile(s.path("/tmp/many"), make([]byte, 6<<20), 0o600); err != nil {
 		s.Fatal(err)
 	}
-	again := s.w.awaitTask("disk", "is started again", func(t *v1.Task) bool { return ready(t) && t.Status.Restarts == 1 })
+	again := s.w.AwaitTask("disk", "is started again", func(t v1.Task) bool { return ready(t) && t.Status.Restarts == 1 })
 	s.equal("name of the task", again.Metadata.Name, name)
 	s.equal("reason of the end", again.Status.ExitReason, "DiskLimit")
 	s.task = again

@@ -3,9 +3,7 @@
 package node
 
 import (
-	"bufio"
 	"bytes"
-	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -13,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -23,7 +22,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/harness"
 )
 
@@ -40,17 +38,17 @@ func insideProgram(t *testing.T) string {
 }
 
 // taskWithTools starts a task with the test program at /inside.
-func (w *testNode) taskWithTools(name, spec string) *v1.Task {
+func taskWithTools(w *harness.Node, name, spec string) v1.Task {
 	w.T.Helper()
 	w.Apply(service(name, image+spec), "--wait")
-	task := w.awaitTask(name, "runs", ready)
+	task := w.AwaitTask(name, "runs", ready)
 	w.Ctl("cp", insideProgram(w.T), task.Metadata.Name+":/inside")
 	return task
 }
 
 func TestExec(t *testing.T) {
 	w := startNode(t)
-	task := w.taskWithTools("web", "user: \"1000:1001\"\nworkingDir: /home\nenv: {GREETING: hi}")
+	task := taskWithTools(w, "web", "user: \"1000:1001\"\nworkingDir: /home\nenv: {GREETING: hi}")
 	name := task.Metadata.Name
 
 	t.Run("confined as the task", func(t *testing.T) {
@@ -77,33 +75,33 @@ func TestExec(t *testing.T) {
 	t.Run("as somebody else", func(t *testing.T) { testExecUser(w, name) })
 	t.Run("streams and codes", func(t *testing.T) {
 		big := strings.Repeat("0123456789abcde\n", 200_000)
-		r := w.run(big, artifacts.Warrenctl, "exec", "-i", name, "--", "/inside", "cat")
-		if r.code != 0 || r.out != big || r.err != "end of input\n" {
-			t.Errorf("cat of %d bytes: code %d, %d bytes back, %q", len(big), r.code, len(r.out), r.err)
+		r := w.Feed(big, "exec", "-i", name, "--", "/inside", "cat")
+		if r.Code != 0 || r.Out != big || r.Stderr != "end of input\n" {
+			t.Errorf("cat of %d bytes: code %d, %d bytes back, %q", len(big), r.Code, len(r.Out), r.Stderr)
 		}
-		if r := w.run("ignored", artifacts.Warrenctl, "exec", "service/web", "--", "/inside", "cat"); r.out != "" || r.code != 0 {
+		if r := w.Feed("ignored", "exec", "service/web", "--", "/inside", "cat"); r.Out != "" || r.Code != 0 {
 			t.Errorf("without -i: %+v", r)
 		}
 		for _, code := range []int{0, 3, 255} {
-			if r := w.try("exec", "web", "--", "/inside", "exit", fmt.Sprint(code)); r.code != code || r.err != "" {
+			if r := w.Try("exec", "web", "--", "/inside", "exit", fmt.Sprint(code)); r.Code != code || r.Stderr != "" {
 				t.Errorf("exit %d: %+v", code, r)
 			}
 		}
 	})
 	t.Run("errors", func(t *testing.T) {
-		r := w.try("exec", name, "--", "/nothing")
-		if want := fmt.Sprintf("warrenctl: exec in %s: command not found: \"/nothing\": no such file or directory\n", name); r.code != 127 || r.err != want {
+		r := w.Try("exec", name, "--", "/nothing")
+		if want := fmt.Sprintf("warrenctl: exec in %s: command not found: \"/nothing\": no such file or directory\n", name); r.Code != 127 || r.Stderr != want {
 			t.Errorf("no command: %+v", r)
 		}
-		if r := w.try("exec", name, "--", "nothing"); r.code != 127 || !strings.Contains(r.err, "command not found: \"nothing\"") {
+		if r := w.Try("exec", name, "--", "nothing"); r.Code != 127 || !strings.Contains(r.Stderr, "command not found: \"nothing\"") {
 			t.Errorf("no command in PATH: %+v", r)
 		}
-		if r := w.try("exec", "none", "--", "/inside"); r.code != 1 || r.err != "warrenctl: task \"none\": not found\ntry: warrenctl get tasks\n" {
+		if r := w.Try("exec", "none", "--", "/inside"); r.Code != 1 || r.Stderr != "warrenctl: task \"none\": not found\ntry: warrenctl get tasks\n" {
 			t.Errorf("no task: %+v", r)
 		}
 		w.Apply(service("once", image+"args: [-exit, \"0\"]\nrestart: {policy: Never}"))
-		over := w.awaitTask("once", "is over", func(t *v1.Task) bool { return t.Status.Phase == v1.TaskComplete })
-		if r := w.try("exec", over.Metadata.Name, "--", "/hello"); r.code != 1 || !strings.Contains(r.err, "is not running; it is ") {
+		over := w.AwaitTask("once", "is over", func(t v1.Task) bool { return t.Status.Phase == v1.TaskComplete })
+		if r := w.Try("exec", over.Metadata.Name, "--", "/hello"); r.Code != 1 || !strings.Contains(r.Stderr, "is not running; it is ") {
 			t.Errorf("task that is over: %+v", r)
 		}
 	})
@@ -116,9 +114,9 @@ func TestExec(t *testing.T) {
 }
 
 // testExecAfterUpdate reaches the new task of a service while the old one is still stopping.
-func testExecAfterUpdate(w *testNode) {
+func testExecAfterUpdate(w *harness.Node) {
 	const spec = "stopGracePeriod: 5m\nupdate: {order: StartFirst, minHealthyTime: 0s}\n"
-	old := w.taskWithTools("slow", spec+"args: [-stop-slow, 5m]")
+	old := taskWithTools(w, "slow", spec+"args: [-stop-slow, 5m]")
 	w.Apply(service("slow", image+spec+"env: {RELEASE: two}"), "--wait")
 	w.Ctl("cp", insideProgram(w.T), "service/slow:/inside")
 	contains(w.T, "environment", w.Ctl("exec", "service/slow", "--", "/inside", "about"), "RELEASE=two")
@@ -128,7 +126,7 @@ func testExecAfterUpdate(w *testNode) {
 }
 
 // testExecUser runs commands with another user, directory and environment than the task's, but the same capabilities.
-func testExecUser(w *testNode, name string) {
+func testExecUser(w *harness.Node, name string) {
 	about := func(flags ...string) map[string]any {
 		got := map[string]any{}
 		if err := json.Unmarshal([]byte(w.Ctl(append(append([]string{"exec"}, flags...), name, "/inside", "about")...)), &got); err != nil {
@@ -147,10 +145,10 @@ func testExecUser(w *testNode, name string) {
 	if got := about("-w", "..")["dir"]; got != "/" {
 		w.T.Errorf("-w .. of /home is %v", got)
 	}
-	if r := w.try("exec", "-u", "nobody-here", name, "/inside", "about"); r.code != 1 || !strings.Contains(r.err, `user "nobody-here"`) {
+	if r := w.Try("exec", "-u", "nobody-here", name, "/inside", "about"); r.Code != 1 || !strings.Contains(r.Stderr, `user "nobody-here"`) {
 		w.T.Errorf("a user that is not there: %+v", r)
 	}
-	if r := w.try("exec", "-w", "/not-there", name, "/inside", "about"); r.code == 0 || !strings.Contains(r.err, "/not-there") {
+	if r := w.Try("exec", "-w", "/not-there", name, "/inside", "about"); r.Code == 0 || !strings.Contains(r.Stderr, "/not-there") {
 		w.T.Errorf("a directory that is not there: %+v", r)
 	}
 }
@@ -185,84 +183,38 @@ func resize(t *testing.T, f *os.File, width, height uint16) {
 	}
 }
 
-// session is a running warrenctl whose output is watched.
-type session struct {
-	w     *testNode
-	cmd   *exec.Cmd
-	lines chan string
-}
-
-func (w *testNode) session(cmd *exec.Cmd, out io.Reader) *session {
-	s := &session{w: w, cmd: cmd, lines: make(chan string, 1000)}
-	if err := cmd.Start(); err != nil {
-		w.T.Fatal(err)
-	}
-	go func() {
-		defer close(s.lines)
-		for in := bufio.NewScanner(out); in.Scan(); {
-			s.lines <- strings.TrimRight(in.Text(), "\r")
-		}
-	}()
-	return s
-}
-
-func (s *session) expect(line string) {
-	s.w.T.Helper()
-	for limit := time.After(harness.Timeout); ; {
-		select {
-		case got, ok := <-s.lines:
-			if got == line {
-				return
-			}
-			if !ok {
-				s.w.T.Fatalf("output ended before %q", line)
-			}
-		case <-limit:
-			s.w.T.Fatalf("no line %q", line)
-		}
-	}
-}
-
-func (s *session) code() int {
-	_ = s.cmd.Wait()
-	return s.cmd.ProcessState.ExitCode()
-}
-
 // testTerminal checks raw keys, the initial size, changed sizes and the exit code.
-func testTerminal(w *testNode, args ...string) {
+func testTerminal(w *harness.Node, args ...string) {
 	master, slave := pty(w.T, 91, 33)
-	cmd := w.Command(context.Background(), artifacts.Warrenctl, args...)
+	cmd := w.Program(w.Binary("warrenctl"), args...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = slave, slave, slave
-	cmd.Env = append(os.Environ(), "TERM=vt100", "WARREN_SERVER=unix://"+w.socketPath())
-	s := w.session(cmd, master)
+	cmd.Env = append(os.Environ(), "TERM=vt100", "WARREN_SERVER=unix://"+w.Socket())
+	s := harness.Begin(w.T, cmd)
+	go io.Copy(s, master)
 	_ = slave.Close()
-	s.expect("size 91x33")
+	s.AwaitLine("^size 91x33$")
 	resize(w.T, master, 120, 40)
 	_ = cmd.Process.Signal(syscall.SIGWINCH) // the kernel sends it only to the terminal's own session
-	s.expect("size 120x40")
+	s.AwaitLine("^size 120x40$")
 	_, _ = master.Write([]byte("q\r"))
-	s.expect("bye")
-	if code := s.code(); code != 7 {
+	s.AwaitLine("^bye$")
+	if code := s.Wait().Code; code != 7 {
 		w.T.Errorf("exit code %d, want 7", code)
 	}
 }
 
-func testPortForward(w *testNode, task string) {
-	cmd := w.Command(context.Background(), artifacts.Warrenctl, "exec", task, "--", "/inside", "signals")
-	out, err := cmd.StdoutPipe()
-	if err != nil {
-		w.T.Fatal(err)
-	}
-	s := w.session(cmd, out)
-	s.expect("waiting")
+func testPortForward(w *harness.Node, task string) {
+	cmd := w.Program(w.Binary("warrenctl"), "exec", task, "--", "/inside", "signals")
+	s := harness.Begin(w.T, cmd)
+	s.AwaitLine("^waiting$")
 	for _, x := range []struct {
 		signal syscall.Signal
 		line   string
 	}{{syscall.SIGINT, "got interrupt"}, {syscall.SIGUSR1, "got user defined signal 1"}, {syscall.SIGHUP, "got hangup"}, {syscall.SIGTERM, "got terminated"}} {
 		_ = cmd.Process.Signal(x.signal)
-		s.expect(x.line)
+		s.AwaitLine("^" + regexp.QuoteMeta(x.line) + "$")
 	}
-	if code := s.code(); code != 9 {
+	if code := s.Wait().Code; code != 9 {
 		w.T.Errorf("exit code %d, want 9", code)
 	}
 }
@@ -274,7 +226,7 @@ type execTraces struct {
 	open      int
 }
 
-func (w *testNode) traces(task *v1.Task) (x execTraces) {
+func traces(w *harness.Node, task v1.Task) (x execTraces) {
 	data, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", task.Status.PID))
 	all, _ := filepath.Glob("/proc/[0-9]*/cgroup")
 	for _, file := range all {
@@ -296,30 +248,30 @@ func (w *testNode) traces(task *v1.Task) (x execTraces) {
 }
 
 // tracesOfTask returns the traces when the last command has gone.
-func (w *testNode) tracesOfTask(task *v1.Task) (x execTraces) {
+func tracesOfTask(w *harness.Node, task v1.Task) (x execTraces) {
 	w.T.Helper()
-	w.Await("only the task itself runs", func() bool { x = w.traces(task); return len(x.processes) == 1 })
+	w.Await("only the task itself runs", func() bool { x = traces(w, task); return len(x.processes) == 1 })
 	return x
 }
 
 // goroutines reads the number of goroutines from the node's metrics.
-func (w *testNode) goroutines() int {
+func goroutines(w *harness.Node) int {
 	n := 0
-	for line := range strings.Lines(w.api("/metrics").body) {
+	for line := range strings.Lines(w.Get("/metrics").Body) {
 		_, _ = fmt.Sscanf(line, "go_goroutines %d", &n)
 	}
 	return n
 }
 
-func checkNothingLeft(w *testNode, task *v1.Task) {
+func checkNothingLeft(w *harness.Node, task v1.Task) {
 	name := task.Metadata.Name
 	w.Ctl("exec", name, "--", "/inside", "exit", "0") // warm up whatever is created once
-	before, routines := w.tracesOfTask(task), w.goroutines()
+	before, routines := tracesOfTask(w, task), goroutines(w)
 	begin := time.Now()
 	var all sync.WaitGroup
 	for i := range 100 {
 		all.Go(func() {
-			if r := w.try("exec", name, "--", "/inside", "exit", fmt.Sprint(i)); r.code != i {
+			if r := w.Try("exec", name, "--", "/inside", "exit", fmt.Sprint(i)); r.Code != i {
 				w.T.Errorf("exit %d: %+v", i, r)
 			}
 		})
@@ -328,11 +280,11 @@ func checkNothingLeft(w *testNode, task *v1.Task) {
 	w.T.Logf("100 commands in parallel took %v", time.Since(begin))
 
 	// One that leaves a child with its output, and two whose caller is killed.
-	if r := w.try("exec", name, "--", "/inside", "parent"); r.code != 0 || r.out != "child\n" {
+	if r := w.Try("exec", name, "--", "/inside", "parent"); r.Code != 0 || r.Out != "child\n" {
 		w.T.Errorf("a child that is left: %+v", r)
 	}
 	for _, args := range [][]string{{"parent", "wait"}, {"flood"}} {
-		cmd := w.Command(context.Background(), artifacts.Warrenctl, append([]string{"exec", name, "--", "/inside"}, args...)...)
+		cmd := w.Program(w.Binary("warrenctl"), append([]string{"exec", name, "--", "/inside"}, args...)...)
 		out, err := cmd.StdoutPipe()
 		if err == nil {
 			err = cmd.Start()
@@ -348,61 +300,53 @@ func checkNothingLeft(w *testNode, task *v1.Task) {
 	}
 	var now execTraces
 	w.Await("nothing is left of commands", func() bool {
-		now = w.traces(task)
-		return slices.Equal(now.processes, before.processes) && len(now.files) == 0 && now.open <= before.open+3 && w.goroutines() <= routines+5
+		now = traces(w, task)
+		return slices.Equal(now.processes, before.processes) && len(now.files) == 0 && now.open <= before.open+3 && goroutines(w) <= routines+5
 	})
-	w.T.Logf("open files %d before, %d after; goroutines %d and %d", before.open, now.open, routines, w.goroutines())
+	w.T.Logf("open files %d before, %d after; goroutines %d and %d", before.open, now.open, routines, goroutines(w))
 }
 
 // testExecOverKill checks that a restarted node ends the commands whose output nobody reads any more.
-func testExecOverKill(w *testNode, task *v1.Task) {
-	cmd := w.Command(context.Background(), artifacts.Warrenctl, "exec", task.Metadata.Name, "--", "/inside", "parent", "wait")
-	out, err := cmd.StdoutPipe()
-	if err != nil {
-		w.T.Fatal(err)
-	}
-	before := w.tracesOfTask(task)
-	s := w.session(cmd, out)
-	s.expect("child")
+func testExecOverKill(w *harness.Node, task v1.Task) {
+	cmd := w.Program(w.Binary("warrenctl"), "exec", task.Metadata.Name, "--", "/inside", "parent", "wait")
+	before := tracesOfTask(w, task)
+	s := harness.Begin(w.T, cmd)
+	s.AwaitLine("^child$")
 	w.KillWarren()
-	if code := s.code(); code != 1 {
+	if code := s.Wait().Code; code != 1 {
 		w.T.Errorf("exec ended with %d when the node was killed", code)
 	}
-	w.start()
-	w.ready()
+	w.StartAlone()
+	w.AwaitReady()
 	var now execTraces
 	defer func() { w.T.Logf("after the kill: processes %q, files %q", now.processes, now.files) }()
 	w.Await("nothing is left of the command", func() bool {
-		now = w.traces(task)
+		now = traces(w, task)
 		return slices.Equal(now.processes, before.processes) && len(now.files) == 0
 	})
 	if !slices.ContainsFunc(now.processes, func(p string) bool { return strings.Contains(p, "hello") }) {
 		w.T.Errorf("the task is gone: %v", now.processes)
 	}
-	if r := w.try("exec", task.Metadata.Name, "--", "/inside", "exit", "4"); r.code != 4 {
+	if r := w.Try("exec", task.Metadata.Name, "--", "/inside", "exit", "4"); r.Code != 4 {
 		w.T.Errorf("exec after it: %+v", r)
 	}
 }
 
 // testExecTaskEnds checks that a command ends with its task, and says so.
-func testExecTaskEnds(w *testNode) {
-	name := w.taskWithTools("short", "").Metadata.Name
-	cmd := w.Command(context.Background(), artifacts.Warrenctl, "exec", name, "--", "/inside", "parent", "wait")
-	out, err := cmd.StdoutPipe()
-	if err != nil {
-		w.T.Fatal(err)
-	}
+func testExecTaskEnds(w *harness.Node) {
+	name := taskWithTools(w, "short", "").Metadata.Name
+	cmd := w.Program(w.Binary("warrenctl"), "exec", name, "--", "/inside", "parent", "wait")
 	var errs strings.Builder
 	cmd.Stderr = &errs
-	s := w.session(cmd, out)
-	s.expect("child")
+	s := harness.Begin(w.T, cmd)
+	s.AwaitLine("^child$")
 	w.Ctl("delete", "service/short")
-	code := s.code()
+	code := s.Wait().Code
 	if code != 137 && (code != 1 || !strings.Contains(errs.String(), "not running") && !strings.Contains(errs.String(), "does not run")) {
 		w.T.Errorf("code %d, %s", code, errs.String())
 	}
 	w.Await("nothing is left of the task", func() bool {
 		_, err := os.Stat(filepath.Join(w.RunDir, "exec", name))
-		return os.IsNotExist(err) && len(w.tasks("short")) == 0
+		return os.IsNotExist(err) && len(w.Tasks("short")) == 0
 	})
 }

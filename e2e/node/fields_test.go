@@ -22,6 +22,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/testbed"
 	"warren.io/warren/runtime/host/network/netns"
 	"warren.io/warren/runtime/manifest"
@@ -30,8 +31,8 @@ import (
 // fieldCheck is a running task as the machine shows it.
 type fieldCheck struct {
 	*testing.T
-	w     *testNode
-	task  *v1.Task
+	w     *harness.Node
+	task  v1.Task
 	spec  specs.Spec // the specification for runc
 	hello hello      // what the process says about itself
 }
@@ -123,10 +124,10 @@ ports: [{port: 80, targetPort: 8080}]`, func(s *fieldCheck) {
 		node, _ := os.Readlink(fmt.Sprintf("/proc/%d/ns/net", s.w.Cmd.Process.Pid))
 		s.equal("network namespace", own, node)
 		s.equal("address", s.task.Status.Address, "10.0.1.1")
-		s.answersAt(s.w.Address.Addr().String()+":8080", s.w.vip("host-network").Address+":80")
+		s.answersAt(s.w.Address.Addr().String()+":8080", harness.Item[v1.VIP](s.w, "vips", "host-network").Spec.Address+":80")
 		var answer []byte
-		err := netns.Do(fmt.Sprintf("/proc/%d/ns/net", s.w.awaitTask("reached", "runs", ready).Status.PID), func() error {
-			c, err := net.DialTimeout("tcp4", s.w.vip("host-network").Address+":80", 30*time.Second)
+		err := netns.Do(fmt.Sprintf("/proc/%d/ns/net", s.w.AwaitTask("reached", "runs", ready).Status.PID), func() error {
+			c, err := net.DialTimeout("tcp4", harness.Item[v1.VIP](s.w, "vips", "host-network").Spec.Address+":80", 30*time.Second)
 			if err != nil {
 				return err
 			}
@@ -221,12 +222,12 @@ dns: {searches: [example.org], options: ["ndots:2"]}`, func(s *fieldCheck) {
 		}},
 	"reached": {"ports", `
 ports: [{port: 80, targetPort: 8080, publish: Host, hostPort: 8099}, {port: 81, targetPort: 8080}]`, func(s *fieldCheck) {
-		s.answersAt(s.w.vip("reached").Address+":80", s.w.vip("reached").Address+":81", s.w.Address.Addr().String()+":8099")
+		s.answersAt(harness.Item[v1.VIP](s.w, "vips", "reached").Spec.Address+":80", harness.Item[v1.VIP](s.w, "vips", "reached").Spec.Address+":81", s.w.Address.Addr().String()+":8099")
 	}},
 	"headless": {"vip", "vip: None\nports: [{port: 80, targetPort: 8080}]", func(s *fieldCheck) {
-		s.w.Await("headless has a back-end", func() bool { return len(s.w.vip("headless").Backends) == 1 })
-		s.equal("virtual IP", s.w.vip("headless").Address, "")
-		s.equal("back-end", s.w.vip("headless").Backends[0].Address, s.task.Status.Address)
+		s.w.Await("headless has a back-end", func() bool { return len(harness.Item[v1.VIP](s.w, "vips", "headless").Spec.Backends) == 1 })
+		s.equal("virtual IP", harness.Item[v1.VIP](s.w, "vips", "headless").Spec.Address, "")
+		s.equal("back-end", harness.Item[v1.VIP](s.w, "vips", "headless").Spec.Backends[0].Address, s.task.Status.Address)
 	}},
 	"named": {"aliases", "aliases: [also_named]\nports: [{port: 80, targetPort: 8080}]", func(s *fieldCheck) {
 		_, server, _ := strings.Cut(s.file("/etc/resolv.conf"), "nameserver ")
@@ -236,11 +237,11 @@ ports: [{port: 80, targetPort: 8080, publish: Host, hostPort: 8099}, {port: 81, 
 				answer, err = dns.Exchange(new(dns.Msg).SetQuestion("also_named.warren.", dns.TypeA), strings.Fields(server)[0]+":53")
 				return err
 			})
-			return err == nil && len(answer.Answer) == 1 && strings.HasSuffix(answer.Answer[0].String(), "\t"+s.w.vip("named").Address)
+			return err == nil && len(answer.Answer) == 1 && strings.HasSuffix(answer.Answer[0].String(), "\t"+harness.Item[v1.VIP](s.w, "vips", "named").Spec.Address)
 		})
 	}},
 	"apart": {"networks", "networks: [red]", func(s *fieldCheck) {
-		other := s.w.awaitTask("reached", "runs", ready)
+		other := s.w.AwaitTask("reached", "runs", ready)
 		err := netns.Do(fmt.Sprintf("/proc/%d/ns/net", other.Status.PID), func() error {
 			c, err := net.DialTimeout("tcp4", s.task.Status.Address+":8080", 30*time.Second)
 			if err == nil {
@@ -249,7 +250,7 @@ ports: [{port: 80, targetPort: 8080, publish: Host, hostPort: 8099}, {port: 81, 
 			return err
 		})
 		s.equal("a task of the default network is refused", errors.Is(err, unix.ECONNREFUSED), true)
-		s.equal("the node itself is not", s.w.answerAt(s.task.Status.Address+":8080"), s.task.Metadata.Name)
+		s.equal("the node itself is not", answerAt(s.w, s.task.Status.Address+":8080"), s.task.Metadata.Name)
 	}},
 	"global": {"mode", "mode: Global", func(s *fieldCheck) {
 		s.equal("node of the only task", s.task.Spec.OnlyNode, "n1")
@@ -324,10 +325,10 @@ func TestFields(t *testing.T) {
 	w.Apply(stack.String(), "--wait")
 	for name, c := range fieldCases {
 		t.Run(name, func(t *testing.T) {
-			w := *w
+			w := new(*w)
 			w.T = t
-			s := &fieldCheck{T: t, w: &w, task: w.awaitTask(name, "runs", ready)}
-			s.hello = w.visit(s.task)
+			s := &fieldCheck{T: t, w: w, task: w.AwaitTask(name, "runs", ready)}
+			s.hello = visit(w, s.task)
 			s.readSpec()
 			c.check(s)
 		})
@@ -490,7 +491,7 @@ func (s *fieldCheck) equal(what string, got, want any) {
 func (s *fieldCheck) answersAt(addresses ...string) {
 	s.Helper()
 	for _, address := range addresses {
-		s.w.Await(s.task.Metadata.Name+" answers at "+address, func() bool { return s.w.answerAt(address) == s.task.Metadata.Name })
+		s.w.Await(s.task.Metadata.Name+" answers at "+address, func() bool { return answerAt(s.w, address) == s.task.Metadata.Name })
 	}
 }
 
@@ -589,20 +590,20 @@ func TestFieldsOfNumbers(t *testing.T) {
 		service("memory", image+"resources: {reservations: {memory: 900Gi}}") +
 		service("disk", image+"resources: {reservations: {disk: 900Ti}}") +
 		service("pids", image+"resources: {reservations: {pids: 100000000}}"))
-	w.Await("three tasks", func() bool { return w.service("three").Status.Ready == 3 })
+	w.Await("three tasks", func() bool { return w.Service("three").Status.Ready == 3 })
 	addresses := map[string]bool{}
-	for i, task := range w.tasks("three") {
+	for i, task := range w.Tasks("three") {
 		if task.Spec.Slot != i+1 {
 			t.Errorf("%s has slot %d", task.Metadata.Name, task.Spec.Slot)
 		}
 		addresses[task.Status.Address] = true
-		w.checkAlive(task)
+		checkAlive(w, task)
 	}
 	if len(addresses) != 3 {
 		t.Errorf("addresses %v", addresses)
 	}
 	for _, cause := range []string{"cpu", "memory", "pids", "disk"} {
-		task := w.awaitTask(cause, "says why it is pending", func(t *v1.Task) bool { return len(t.Status.Pending) == 1 })
+		task := w.AwaitTask(cause, "says why it is pending", func(t v1.Task) bool { return len(t.Status.Pending) == 1 })
 		if p := task.Status.Pending[0]; p.Cause != cause || p.Nodes != 1 || !strings.Contains(p.Message, "1 node lacks") {
 			t.Errorf("%s is pending: %+v", task.Metadata.Name, p)
 		}

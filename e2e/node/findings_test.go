@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/manifest"
 )
 
@@ -24,7 +25,7 @@ func TestFindingsByEveryWayIn(t *testing.T) {
 	kiosk, dir := t.TempDir(), t.TempDir()
 	write(t, filepath.Join(kiosk, "a.yaml"), portSecret("1", ""))
 	w := startNode(t, "--manifests", kiosk)
-	w.awaitManifestsOK()
+	awaitManifestsOK(w)
 
 	answer, err := w.HTTP().Post("http://warren/v1/check", "application/yaml", strings.NewReader(files("by-api")))
 	if err != nil {
@@ -49,63 +50,63 @@ func TestFindingsByEveryWayIn(t *testing.T) {
 		t.Helper()
 		var text string
 		w.Await(ref+" has failed", func() bool {
-			text = w.try("why", ref).out
+			text = w.Try("why", ref).Out
 			return strings.HasPrefix(text, ref+" has failed")
 		})
 		expect("why "+ref, name, text)
 	}
 
 	write(t, filepath.Join(dir, "a.yaml"), files("by-hand"))
-	expect("diff", "by-hand", w.try("diff", "-f", dir).err)
-	expect("a dry run", "by-hand", w.try("apply", "-f", dir, "--dry-run").err)
-	expect("apply", "by-hand", w.try("apply", "-f", dir).err)
+	expect("diff", "by-hand", w.Try("diff", "-f", dir).Stderr)
+	expect("a dry run", "by-hand", w.Try("apply", "-f", dir, "--dry-run").Stderr)
+	expect("apply", "by-hand", w.Try("apply", "-f", dir).Stderr)
 
 	write(t, filepath.Join(kiosk, "b.yaml"), files("by-kiosk"))
 	expectOfSource("set/manifests", "by-kiosk")
 
 	bundle := filepath.Join(t.TempDir(), "site.bundle")
 	write(t, filepath.Join(dir, "a.yaml"), files("by-bundle"))
-	w.Ctl("bundle", "create", "-f", dir, "--key", w.acceptBundles(), "--allow-missing", "-o", bundle)
-	expect("bundle apply", "by-bundle", w.try("bundle", "apply", bundle).err)
+	w.Ctl("bundle", "create", "-f", dir, "--key", acceptBundles(w), "--allow-missing", "-o", bundle)
+	expect("bundle apply", "by-bundle", w.Try("bundle", "apply", bundle).Stderr)
 	expectOfSource("bundle/site", "by-bundle")
 
-	repo := w.serveGit()
+	repo := serveGit(w)
 	repo.Commit(map[string]string{"a.yaml": files("by-git")})
-	w.followWithPrune(repo)
+	followWithPrune(w, repo)
 	expectOfSource("gitsource/site", "by-git")
 	w.Ctl("gitops", "suspend", "site")
 	repo.Commit(map[string]string{"a.yaml": files("by-next")})
-	expect("gitops diff", "by-next", w.try("gitops", "diff", "site").out)
+	expect("gitops diff", "by-next", w.Try("gitops", "diff", "site").Out)
 }
 
 func TestRestartAfterRollback(t *testing.T) {
 	t.Parallel()
 	w, quick := startNode(t), "update: {minHealthyTime: 2s}\n"
 	w.Apply(portSecret("8080", "")+checkedWeb("1", quick), "--wait")
-	if r := w.applies(checkedWeb("2", quick+"args: [-no-such-flag]")); r.code != 3 {
+	if r := w.Feed(checkedWeb("2", quick+"args: [-no-such-flag]"), "apply", "-f", "-", "--wait"); r.Code != 3 {
 		t.Fatalf("apply = %+v, want a rollback", r)
 	}
 	for _, verb := range [][]string{{"restart", "service/web", "--wait"}, {"service", "update", "web", "--force"}} {
-		before := w.awaitVersion("1").Metadata.Name
-		r := w.try(verb...)
-		if r.code != 0 || !strings.Contains(r.err, "stays on revision 1") {
+		before := awaitVersion(w, "1").Metadata.Name
+		r := w.Try(verb...)
+		if r.Code != 0 || !strings.Contains(r.Stderr, "stays on revision 1") {
 			t.Fatalf("%s = %+v, want a restart of revision 1", verb, r)
 		}
-		if !slices.ContainsFunc(w.tasks("web"), func(x *v1.Task) bool { return ready(x) && x.Metadata.Name != before }) {
+		if !slices.ContainsFunc(w.Tasks("web"), func(x v1.Task) bool { return ready(x) && x.Metadata.Name != before }) {
 			t.Errorf("%s has ended before a new task was ready", verb)
 		}
-		w.checkAlive(w.awaitVersion("1"))
-		if r := w.service("web").Status.Rollout; r.Phase != v1.RolledBack || r.Revision != 2 {
+		checkAlive(w, awaitVersion(w, "1"))
+		if r := w.Service("web").Status.Rollout; r.Phase != v1.RolledBack || r.Revision != 2 {
 			t.Errorf("rollout = %+v, want revision 2 rolled back", r)
 		}
 	}
-	_, body := w.Get("/v1/services/web/undo")
+	body := w.Get("/v1/services/web/undo").Body
 	contains(t, "the undo", body, `"to":1`, `"findings":[]`)
-	_, body = w.Get("/v1/images")
+	body = w.Get("/v1/images").Body
 	contains(t, "the images", body, "warren.io/hello:1", `"services":["web"]`)
 
-	r := w.try("rollout", "restart", "service/web", "--wait")
-	contains(t, "the retry", r.err, "trying revision 2 again", "was rolled back to revision 1")
+	r := w.Try("rollout", "restart", "service/web", "--wait")
+	contains(t, "the retry", r.Stderr, "trying revision 2 again", "was rolled back to revision 1")
 }
 
 // TestForwardOnly breaks a forward-only service from git. It stays as it is until somebody reverts the commit.
@@ -116,22 +117,20 @@ func TestForwardOnly(t *testing.T) {
 		return map[string]string{"web.yaml": portSecret("8080", "") + checkedWeb(version, update+args)}
 	}
 	w := startNode(t)
-	repo := w.serveGit()
+	repo := serveGit(w)
 	repo.Commit(files("1", ""))
-	w.followWithPrune(repo)
+	followWithPrune(w, repo)
 	w.Ctl("gitops", "sync", "site", "--wait")
 
 	broken := repo.Commit(files("2", "args: [-no-such-flag]"))
-	if r := w.try("gitops", "sync", "site", "--wait"); r.code == 0 {
+	if r := w.Try("gitops", "sync", "site", "--wait"); r.Code == 0 {
 		t.Fatalf("sync = %+v, want a failure", r)
 	}
-	w.Await("the update has stopped", func() bool {
-		return strings.Contains(w.try("why", "service/web").out, "update.forwardOnly is set")
-	})
-	if applied := only[v1.GitSource](w, "gitsources").Status.Applied; applied != broken {
+	w.AwaitOutput(`update\.forwardOnly is set`, "why", "service/web")
+	if applied := harness.First[v1.GitSource](w, "gitsources").Status.Applied; applied != broken {
 		t.Errorf("applied commit = %s, want the failed one, %s", applied, broken)
 	}
-	tasks := w.current("web")
+	tasks := w.CurrentTasks("web")
 	if len(tasks) != 1 {
 		t.Fatalf("web has %d tasks, want 1", len(tasks))
 	}
@@ -143,5 +142,5 @@ func TestForwardOnly(t *testing.T) {
 
 	repo.Commit(files("1", ""))
 	w.Ctl("gitops", "sync", "site", "--wait")
-	w.checkAlive(w.awaitVersion("1"))
+	checkAlive(w, awaitVersion(w, "1"))
 }

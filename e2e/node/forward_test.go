@@ -3,7 +3,6 @@
 package node
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"net"
@@ -14,41 +13,29 @@ import (
 	"testing"
 	"time"
 
-	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/harness"
 )
 
 func TestPortForward(t *testing.T) {
 	w := startNode(t)
 	w.Apply(service("web", image+"replicas: 2"), "--wait")
-	cmd := w.Command(context.Background(), artifacts.Warrenctl, "port-forward", "service/web", "0:8080", "0:81")
-	out, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	cmd := w.Program(w.Binary("warrenctl"), "port-forward", "service/web", "0:8080", "0:81")
 	var errs strings.Builder
 	cmd.Stderr = &errs
-	s := w.session(cmd, out)
+	s := harness.Begin(w.T, cmd)
 	local := func() string {
-		select {
-		case line := <-s.lines:
-			at, rest, _ := strings.Cut(line, " -> ")
-			t.Log(rest)
-			return at
-		case <-time.After(harness.Timeout):
-			t.Fatal("port-forward says nothing")
-			return ""
-		}
+		at, _, _ := strings.Cut(s.AwaitLine(" -> "), " -> ")
+		return at
 	}
 	open, closed := local(), local()
 	answer := func() {
-		a, err := get(w.hostHTTP, "http://"+open+"/healthz")
-		if err != nil || a.body != "ok\n" && a.body != "ok" {
-			t.Errorf("%+v %v", a, err)
+		a := w.Visit("http://" + open + "/healthz")
+		if a.Err != nil || a.Body != "ok\n" && a.Body != "ok" {
+			t.Errorf("%+v %v", a, a.Err)
 		}
 	}
 	answer()
-	routines := w.goroutines()
+	routines := goroutines(w)
 	begin := time.Now()
 	var all sync.WaitGroup
 	for range 200 {
@@ -68,20 +55,20 @@ func TestPortForward(t *testing.T) {
 		t.Errorf("half-closed: %q %v", text, err)
 	}
 	_ = c.Close()
-	if _, err := get(w.hostHTTP, "http://"+closed+"/"); err == nil {
+	if err := w.Visit("http://" + closed + "/").Err; err == nil {
 		t.Error("a port where nobody listens answers")
 	}
 
 	// The task is replaced: the next connection goes to another.
 	w.Ctl("scale", "service/web=1")
-	w.awaitTask("web", "one is left", ready)
+	w.AwaitTask("web", "one is left", ready)
 	w.Await("an answer of the task that is left", func() bool {
-		a, err := get(w.hostHTTP, "http://"+open+"/healthz")
-		return err == nil && a.code == http.StatusOK
+		a := w.Visit("http://" + open + "/healthz")
+		return a.Err == nil && a.Code == http.StatusOK
 	})
-	w.Await("connections are gone", func() bool { return w.goroutines() <= routines+5 })
+	w.Await("connections are gone", func() bool { return goroutines(w) <= routines+5 })
 	_ = cmd.Process.Signal(syscall.SIGINT)
-	if code := s.code(); code != 130 {
+	if code := s.Wait().Code; code != 130 {
 		t.Errorf("exit code %d", code)
 	}
 	contains(t, "stderr", errs.String(), "port 81: connection refused: nothing is listening on 10.")

@@ -14,6 +14,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/testbed"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/store"
@@ -21,27 +22,27 @@ import (
 
 // fullNode is a single manager on an ext4 of its own. It runs the service web, which writes a file when it starts.
 type fullNode struct {
-	*testNode
+	*harness.Node
 	disk  *testbed.Disk
 	tools string // has the program inside, and is /tools in tasks
 }
 
 func startFullNode(t *testing.T) *fullNode {
 	t.Helper()
-	w := &fullNode{testNode: newTestNode(t), tools: filepath.Dir(insideProgram(t))}
+	w := &fullNode{Node: harness.New(t).Add("a"), tools: filepath.Dir(insideProgram(t))}
 	var err error
 	if w.disk, err = w.AddDisk(); err != nil {
 		t.Fatal(err)
 	}
 	w.startAgain()
-	w.ready()
+	w.AwaitReady()
 	w.Ctl("image", "import", artifacts.HelloTar)
 	w.Apply(w.inside("web", "daemon", "") + "  readiness: {tcp: {port: 8080}, interval: 200ms}\n")
-	w.Await("there is a reserve", func() bool { return w.reserveSize() >= 56<<20 })
+	w.Await("there is a reserve", func() bool { return reserveSize(w.Node) >= 56<<20 })
 	return w
 }
 
-func (w *fullNode) startAgain() { w.start("--allow-host-path", w.tools) }
+func (w *fullNode) startAgain() { w.StartAlone("--allow-host-path", w.tools) }
 
 // inside returns a service that runs that program, with a volume at /data unless its name is empty.
 func (w *fullNode) inside(name, args, volume string) string {
@@ -56,7 +57,7 @@ func (w *fullNode) inside(name, args, volume string) string {
 // addLeftovers adds what an operator may remove: the volume old with the snapshot one, and an image.
 func (w *fullNode) addLeftovers() {
 	w.Apply(withVolume("old", ""))
-	w.awaitTask("old", "runs", ready)
+	w.AwaitTask("old", "runs", ready)
 	w.Ctl("volume", "snapshot", "old", "one")
 	w.Ctl("patch", "service/old", "-p", `{"spec": {"replicas": 0}}`)
 	w.Ctl("image", "import", writeImage(w.T, "warren.io/other:1", "other"))
@@ -81,11 +82,11 @@ func (w *fullNode) awaitFull() {
 // operate finds the fault, and removes the leftovers and the file /data/junk of a service.
 func (w *fullNode) operate(service string) {
 	w.T.Helper()
-	w.Await("the node reports its disk", func() bool { return v1.DiskFaultOf(only[v1.Node](w.testNode, "nodes")).Reason != "" })
+	w.Await("the node reports its disk", func() bool { return v1.DiskFaultOf(new(harness.First[v1.Node](w.Node, "nodes"))).Reason != "" })
 	w.Await("there is an event", func() bool {
-		return len(w.events("node/n1", v1.ConditionDiskFull))+len(w.events("node/n1", v1.ConditionDiskFault)) > 0
+		return len(w.Events("node/n1", v1.ConditionDiskFull))+len(w.Events("node/n1", v1.ConditionDiskFault)) > 0
 	})
-	w.awaitWhy("node/n1", w.DataDir)
+	awaitWhy(w.Node, "node/n1", w.DataDir)
 	contains(w.T, "logs", w.Ctl("logs", "service/"+service), "recording")
 	w.Ctl("exec", "service/"+service, "--", "/tools/inside", "remove", "/data/junk")
 	w.Ctl("volume", "rm", "old@one")
@@ -95,12 +96,12 @@ func (w *fullNode) operate(service string) {
 }
 
 // awaitService waits until the store takes a change, and the services have processes other than in before.
-func (w *fullNode) awaitService(round string, before ...*v1.Task) {
+func (w *fullNode) awaitService(round string, before ...v1.Task) {
 	w.T.Helper()
-	w.Await("the store answers after "+round, func() bool { return w.try("get", "services").code == 0 })
+	w.AwaitCtl("get", "services")
 	w.Ctl("patch", "service/web", "-p", `{"metadata": {"labels": {"round": "`+round+`"}}}`)
 	for _, old := range before {
-		w.awaitTask(old.Spec.Service, "runs after "+round, func(t *v1.Task) bool { return ready(t) && t.Status.PID != old.Status.PID })
+		w.AwaitTask(old.Spec.Service, "runs after "+round, func(t v1.Task) bool { return ready(t) && t.Status.PID != old.Status.PID })
 	}
 	w.awaitFull()
 }
@@ -108,7 +109,7 @@ func (w *fullNode) awaitService(round string, before ...*v1.Task) {
 // restart stops warren and starts it again, once gently and once not.
 func (w *fullNode) restart() {
 	w.T.Helper()
-	w.terminate()
+	w.Terminate()
 	w.startAgain()
 	w.awaitService("a-restart")
 	w.KillWarren()
@@ -121,14 +122,14 @@ func (w *fullNode) reboot() {
 	if err := w.disk.Repair(); err != nil {
 		w.T.Fatal(err)
 	}
-	<-w.Exited
+	w.AwaitExit()
 	w.startAgain()
 }
 
 func (w *fullNode) stopRecorder() {
 	w.T.Helper()
 	w.Ctl("scale", "service/rec", "--replicas", "0")
-	w.Await("the recorder is gone", func() bool { return len(w.tasks("rec")) == 0 })
+	w.Await("the recorder is gone", func() bool { return len(w.Tasks("rec")) == 0 })
 }
 
 // removeFrom deletes the files of the volume rec that match a pattern, as the manual says.
@@ -151,15 +152,15 @@ func TestFullForEver(t *testing.T) {
 			w := startFullNode(t)
 			w.Apply(w.inside("rec", "record, /data, "+resource+", ':9000'", "rec") + outranksAll)
 			w.addLeftovers()
-			both := func() []*v1.Task {
-				return []*v1.Task{w.awaitTask("rec", "runs", ready), w.awaitTask("web", "runs", ready)}
+			both := func() []v1.Task {
+				return []v1.Task{w.AwaitTask("rec", "runs", ready), w.AwaitTask("web", "runs", ready)}
 			}
 			both()
 			w.Ctl("exec", "service/rec", "--", "/tools/inside", "write", "/data/junk")
 			w.Ctl("exec", "service/rec", "--", "/tools/inside", "write", "/data/go")
 			w.awaitFull()
 			w.Await("the offender is named", func() bool {
-				all := only[v1.Node](w.testNode, "nodes").Status.Shortages
+				all := harness.First[v1.Node](w.Node, "nodes").Status.Shortages
 				return slices.ContainsFunc(all, func(s v1.Shortage) bool { return s.Offender == "rec" })
 			})
 			w.operate("rec")
@@ -170,16 +171,16 @@ func TestFullForEver(t *testing.T) {
 			w.awaitService("a-power-cut", before...)
 
 			before = both()
-			if r := w.run("", artifacts.Warren, "stop", "--tasks"); r.code != 0 {
+			if r := w.Warren("stop", "--tasks"); r.Code != 0 {
 				t.Fatalf("warren stop --tasks: %+v", r)
 			}
-			w.awaitEnd()
+			harness.Must(w.T, w.AwaitExit())
 			w.startAgain()
 			w.awaitService("a-stop", before...)
 
 			w.removeFrom("*")
-			w.Await("the node is ready", func() bool { return w.readyz().code == 200 })
-			w.Await("the reserve is complete", func() bool { return w.reserveSize() >= 56<<20 })
+			w.Await("the node is ready", func() bool { return w.Get("/readyz").Code == 200 })
+			w.Await("the reserve is complete", func() bool { return reserveSize(w.Node) >= 56<<20 })
 		})
 	}
 }
@@ -190,15 +191,11 @@ func TestFullByAnotherProgram(t *testing.T) {
 	w := startFullNode(t)
 	w.Apply(w.inside("rec", "record, /data, space", "rec"))
 	w.addLeftovers()
-	w.awaitTask("rec", "runs", ready)
+	w.AwaitTask("rec", "runs", ready)
 	w.Ctl("exec", "service/rec", "--", "/tools/inside", "write", "/data/junk")
 	dir := filepath.Join(w.DataDir, "other")
 	write(t, filepath.Join(dir, "go"), "")
-	writer := w.Program(filepath.Join(w.tools, "inside"), "record", dir, "space")
-	if err := writer.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _, _ = writer.Process.Kill(), writer.Wait() })
+	harness.Begin(t, w.Program(filepath.Join(w.tools, "inside"), "record", dir, "space"))
 	w.awaitFull()
 	w.operate("rec")
 	w.restart()
@@ -210,10 +207,10 @@ func TestFullForLong(t *testing.T) {
 	t.Parallel()
 	w := startFullNode(t)
 	w.Apply(w.inside("rec", "record, /data, space, ':9000'", "rec") + outranksAll + service("note", image+"replicas: 0"))
-	w.awaitTask("rec", "runs", ready)
+	w.AwaitTask("rec", "runs", ready)
 	w.Ctl("exec", "service/rec", "--", "/tools/inside", "write", "/data/go")
 	w.awaitFull()
-	api, err := client.Dial("unix://"+w.socketPath(), client.Options{})
+	api, err := client.Dial("unix://"+w.Socket(), client.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -234,7 +231,7 @@ func TestFullForLong(t *testing.T) {
 			return err == nil
 		})
 	}
-	if left := w.reserveSize(); left < 16<<20 { // the store has taken about 35 MiB
+	if left := reserveSize(w.Node); left < 16<<20 { // the store has taken about 35 MiB
 		t.Errorf("%d MiB of the reserve are left, so the recorder has got a large part", left>>20)
 	}
 	w.removeFrom("film")
@@ -245,12 +242,12 @@ func TestFullForLong(t *testing.T) {
 func TestEvictionOptOut(t *testing.T) {
 	t.Parallel()
 	w := startFullNode(t)
-	w.awaitTask("web", "runs", ready)
-	w.terminate()
-	w.start("--allow-host-path", w.tools, "--eviction", "off")
-	w.ready()
+	w.AwaitTask("web", "runs", ready)
+	w.Terminate()
+	w.StartAlone("--allow-host-path", w.tools, "--eviction", "off")
+	w.AwaitReady()
 	w.Apply(w.inside("plain", "daemon", ""))
-	pid := w.awaitTask("plain", "runs", ready).Status.PID
+	pid := w.AwaitTask("plain", "runs", ready).Status.PID
 	score := func() string {
 		text, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/oom_score_adj")
 		return strings.TrimSpace(string(text))
@@ -258,20 +255,20 @@ func TestEvictionOptOut(t *testing.T) {
 	if score() != "0" {
 		t.Errorf("oom_score_adj = %q, want 0 as under Docker", score())
 	}
-	pid = w.awaitTask("web", "runs", ready).Status.PID
+	pid = w.AwaitTask("web", "runs", ready).Status.PID
 	w.Await("the adopted task is left to the kernel", func() bool { return score() == "0" })
-	w.terminate()
+	w.Terminate()
 	w.startAgain()
-	w.ready()
+	w.AwaitReady()
 	w.Apply(w.inside("rec", "record, /data, space", "rec"))
-	pid = w.awaitTask("rec", "runs", ready).Status.PID
+	pid = w.AwaitTask("rec", "runs", ready).Status.PID
 	w.Ctl("patch", "service/rec", "-p", `{"spec": {"eviction": "Never"}}`)
 	w.Ctl("exec", "service/rec", "--", "/tools/inside", "write", "/data/go")
 	w.Await("the offender is named", func() bool {
-		all := only[v1.Node](w.testNode, "nodes").Status.Shortages
+		all := harness.First[v1.Node](w.Node, "nodes").Status.Shortages
 		return slices.ContainsFunc(all, func(s v1.Shortage) bool { return s.Acute && s.Offender == "rec" })
 	})
-	if now := w.awaitTask("rec", "runs", ready).Status.PID; now != pid {
+	if now := w.AwaitTask("rec", "runs", ready).Status.PID; now != pid {
 		t.Errorf("the recorder has process %d, want %d", now, pid)
 	}
 	w.Ctl("cluster", "set", "eviction=off")
@@ -300,9 +297,7 @@ spec:
   restart: {delay: 1s}
   command: [/tools/inside, record, /data, inodes]
   mounts: [{path: /data, volume: rec}, {path: /tools, readOnly: true, hostPath: ` + w.tools + `}]`)
-	w.Await("the job floods its volume", func() bool {
-		return w.try("exec", "rec.1", "--", "/tools/inside", "write", "/data/go").code == 0
-	})
+	w.AwaitCtl("exec", "rec.1", "--", "/tools/inside", "write", "/data/go")
 	w.Await("a retry is stopped as a try", func() bool {
 		return strings.Contains(w.Ctl("get", "events", "-o", "json"), "went on filling when it ran again")
 	})
@@ -314,9 +309,9 @@ func TestFullAtOnce(t *testing.T) {
 	t.Parallel()
 	w := startFullNode(t)
 	w.Apply(w.inside("rec", "record, /data, space", "rec"))
-	w.awaitTask("web", "runs", ready)
-	w.awaitTask("rec", "runs", ready)
-	w.try("exec", "service/rec", "--", "/tools/inside", "write", "/data/go") // which may be stopped with the task
+	w.AwaitTask("web", "runs", ready)
+	w.AwaitTask("rec", "runs", ready)
+	w.Try("exec", "service/rec", "--", "/tools/inside", "write", "/data/go") // which may be stopped with the task
 	w.Await("the recorder is stopped", func() bool {
 		return strings.Contains(w.Ctl("events"), v1.ReasonEvicted)
 	})
@@ -324,12 +319,12 @@ func TestFullAtOnce(t *testing.T) {
 		bytes, _ := w.free()
 		return bytes > 16<<20
 	})
-	w.awaitTask("rec", "is held back", func(t *v1.Task) bool { return !ready(t) })
+	w.AwaitTask("rec", "is held back", func(t v1.Task) bool { return !ready(t) })
 	w.removeFrom("film")
-	if _, err := os.Stat(filepath.Join(only[v1.Volume](w.testNode, "volumes").Status.Path, "go")); err != nil {
+	if _, err := os.Stat(filepath.Join(harness.First[v1.Volume](w.Node, "volumes").Status.Path, "go")); err != nil {
 		t.Errorf("another file is gone, too: %v", err)
 	}
-	w.Await("the node is ready", func() bool { return w.readyz().code == 200 })
+	w.Await("the node is ready", func() bool { return w.Get("/readyz").Code == 200 })
 }
 
 // TestPreallocationIsNoFlood has a queue allocate its journal at once. It is stopped only when it goes on.
@@ -337,10 +332,10 @@ func TestPreallocationIsNoFlood(t *testing.T) {
 	t.Parallel()
 	w := startFullNode(t)
 	w.Apply(w.inside("queue", "queue, /data", "queue"))
-	w.awaitTask("web", "runs", ready)
-	w.awaitTask("queue", "runs", ready)
+	w.AwaitTask("web", "runs", ready)
+	w.AwaitTask("queue", "runs", ready)
 	isEvicted := func() bool { return strings.Contains(w.Ctl("events"), v1.ReasonEvicted) }
-	w.try("exec", "service/queue", "--", "/tools/inside", "write", "/data/journal") // which an eviction would end
+	w.Try("exec", "service/queue", "--", "/tools/inside", "write", "/data/journal") // which an eviction would end
 	w.Await("the journal is allocated", func() bool {
 		bytes, _ := w.free()
 		return bytes <= 132<<20
@@ -348,6 +343,6 @@ func TestPreallocationIsNoFlood(t *testing.T) {
 	if w.AwaitIdle(); isEvicted() {
 		t.Fatalf("the queue is evicted although it does not grow:\n%s", w.Ctl("events"))
 	}
-	w.try("exec", "service/queue", "--", "/tools/inside", "write", "/data/go")
+	w.Try("exec", "service/queue", "--", "/tools/inside", "write", "/data/go")
 	w.Await("the queue is stopped", isEvicted)
 }

@@ -3,13 +3,13 @@
 package node
 
 import (
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/git/gittest"
 )
 
@@ -17,16 +17,13 @@ import (
 func TestGitOps(t *testing.T) {
 	t.Parallel()
 	w := startNode(t)
-	var l net.Listener
-	if err := w.Do(func() (err error) { l, err = net.Listen("tcp4", "127.0.0.1:0"); return err }); err != nil {
-		t.Fatal(err)
-	}
+	l := w.Listen("127.0.0.1:0")
 	repo := gittest.Serve(t, l)
 	web := func(greeting string) string { return service("web", image+"env: {GREETING: "+greeting+"}") }
 	first := repo.Commit(map[string]string{"site/web.yaml": web("one"), "site/more/other.yaml": service("other", image), "other/x.yaml": "no: manifest"})
 	w.Apply("---\napiVersion: warren.io/v1\nkind: Secret\nmetadata: {name: login}\nspec: {stringData: {username: anna, password: secret}}\n" +
 		"---\napiVersion: warren.io/v1\nkind: GitSource\nmetadata: {name: site}\nspec: {url: \"" + repo.URL + "\", path: site, interval: 5s, prune: true, credentials: login}\n")
-	status := func() v1.GitSourceStatus { return only[v1.GitSource](w, "gitsources").Status }
+	status := func() v1.GitSourceStatus { return harness.First[v1.GitSource](w, "gitsources").Status }
 	applied := func(commit string) {
 		t.Helper()
 		w.Await("commit "+commit+" is applied", func() bool { return status().Applied == commit })
@@ -45,8 +42,8 @@ func TestGitOps(t *testing.T) {
 		})
 	}
 	applied(first)
-	w.awaitTask("web", "runs", ready)
-	w.awaitTask("other", "runs", ready)
+	w.AwaitTask("web", "runs", ready)
+	w.AwaitTask("other", "runs", ready)
 	contains(t, "status", w.Ctl("gitops", "status", "site"), "site  Applied", "commit "+first[:12]+" by Anna: change (2 objects)")
 
 	// A pushed change, and one that somebody has made here by hand.
@@ -55,7 +52,7 @@ func TestGitOps(t *testing.T) {
 	applied(second)
 	w.Ctl("scale", "service/other", "--replicas", "2")
 	w.Ctl("gitops", "sync", "site")
-	w.awaitTask("other", "has one task again", ready)
+	w.AwaitTask("other", "has one task again", ready)
 	contains(t, "audit", w.Ctl("audit"), "gitsource site, commit "+second[:12]+" of Anna")
 	contains(t, "why", w.Ctl("why", "service/web"), "gitsource site, commit "+second[:12]+" of Anna")
 
@@ -70,10 +67,10 @@ func TestGitOps(t *testing.T) {
 	repo.Commit(map[string]string{"site/third.yaml": service("third", image)})
 	refused("would remove more than half")
 	w.KillWarren()
-	w.start()
-	w.ready()
-	w.awaitTask("web", "goes on", ready)
-	w.awaitTask("other", "goes on", ready)
+	w.StartAlone()
+	w.AwaitReady()
+	w.AwaitTask("web", "goes on", ready)
+	w.AwaitTask("other", "goes on", ready)
 	if st := status(); st.Applied != second {
 		t.Errorf("something has changed: %+v", st)
 	}
@@ -82,30 +79,30 @@ func TestGitOps(t *testing.T) {
 	fourth := repo.Commit(map[string]string{"site/web.yaml": web("four"), "site/third.yaml": service("third", image)})
 	w.Ctl("gitops", "sync", "site")
 	applied(fourth)
-	w.Await("what it has not any more is gone", func() bool { return len(w.tasks("other")) == 0 })
+	w.Await("what it has not any more is gone", func() bool { return len(w.Tasks("other")) == 0 })
 
 	// With autolock, a restart stops a repository that needs a secret.
 	key := w.Ctl("cluster", "update", "--autolock")
 	w.KillWarren()
 	waiting := repo.Commit(map[string]string{"site/web.yaml": web("unlocked")})
-	w.start()
-	w.Await("the status names the lock", func() bool { return strings.Contains(w.try("gitops", "status").out, "locked") })
+	w.StartAlone()
+	w.AwaitOutput("locked", "gitops", "status")
 	if st := status(); st.Applied != fourth {
 		t.Errorf("a locked manager has applied a commit: %+v", st)
 	}
-	if r := w.run(key, w.Binary("warrenctl"), "cluster", "unlock"); r.code != 0 {
+	if r := w.Feed(key, "cluster", "unlock"); r.Code != 0 {
 		t.Fatalf("unlock: %+v", r)
 	}
 	applied(waiting)
 
 	w.Ctl("gitops", "suspend", "site")
 	repo.Commit(map[string]string{"site/web.yaml": web("five")})
-	if r := w.try("gitops", "sync", "site"); r.code != 1 {
+	if r := w.Try("gitops", "sync", "site"); r.Code != 1 {
 		t.Errorf("a suspended source syncs: %+v", r)
 	}
 	contains(t, "status", w.Ctl("gitops", "status"), "site  Suspended")
 	w.Ctl("delete", "gitsource/site")
-	w.awaitTask("web", "stays", ready)
+	w.AwaitTask("web", "stays", ready)
 	if status := w.Ctl("gitops", "status"); !strings.Contains(status, "follows no repository") {
 		t.Errorf("status: %s", status)
 	}

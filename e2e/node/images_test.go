@@ -56,8 +56,8 @@ func writeArchive(t *testing.T, path, tag string, img ggcr.Image) string {
 	return path
 }
 
-// images returns the lines of the image list by name.
-func (w *testNode) images() map[string]string {
+// listImages returns the lines of the image list by name.
+func listImages(w *harness.Node) map[string]string {
 	out := map[string]string{}
 	for line := range strings.Lines(w.Ctl("image", "list")) {
 		n, rest, _ := strings.Cut(line, " ")
@@ -69,9 +69,9 @@ func (w *testNode) images() map[string]string {
 // TestOldImportsGo checks that --image-gc-keep removes unused images with their records, although the disk has room.
 func TestOldImportsGo(t *testing.T) {
 	t.Parallel()
-	w := newTestNode(t)
-	w.start("--image-gc-keep", "1", "--image-gc-min-age", "0s")
-	w.ready()
+	w := harness.New(t).Add("a")
+	w.StartAlone("--image-gc-keep", "1", "--image-gc-min-age", "0s")
+	w.AwaitReady()
 	bring := func(tag string) {
 		w.Ctl("image", "import", writeArchive(t, filepath.Join(t.TempDir(), "image.tar"), tag, largeImage(t, tag, 1<<10)))
 	}
@@ -90,10 +90,10 @@ func TestOldImportsGo(t *testing.T) {
 // TestImageCollection checks that a full disk costs no import, and no image that a service can return to.
 func TestImageCollection(t *testing.T) {
 	t.Parallel()
-	w := newTestNode(t)
-	w.smallDisk("500M")
-	w.start("--image-gc-high", "55", "--image-gc-low", "50", "--image-gc-min-age", "0s")
-	w.ready()
+	w := harness.New(t).Add("a")
+	smallDisk(w, "500M")
+	w.StartAlone("--image-gc-high", "55", "--image-gc-low", "50", "--image-gc-min-age", "0s")
+	w.AwaitReady()
 	bring := func(tag string, flags ...string) {
 		t.Helper()
 		path := writeArchive(t, filepath.Join(t.TempDir(), "image.tar"), tag, largeImage(t, tag, 10<<20))
@@ -104,7 +104,7 @@ func TestImageCollection(t *testing.T) {
 		bring("warren.io/web:1")
 		w.Apply(service("web", fmt.Sprintf("image: warren.io/web:1\nenv: {N: '%d'}", i)), "--wait")
 	}
-	web := w.service("web")
+	web := w.Service("web")
 	if len(web.Status.PreviousImages) != v1.KeptImages {
 		t.Fatalf("%+v", web.Status)
 	}
@@ -114,11 +114,11 @@ func TestImageCollection(t *testing.T) {
 	registry.push("pulled:1", largeImage(t, "pulled", 10<<20))
 	pulled := registry.address + "/pulled:1"
 	w.Ctl("image", "pull", pulled)
-	if _, ok := w.images()[pulled]; !ok {
+	if _, ok := listImages(w)[pulled]; !ok {
 		t.Fatal("it was collected though there is room")
 	}
-	task := w.awaitTask("web", "runs", ready)
-	ballast := w.fill(140 << 20)
+	task := w.AwaitTask("web", "runs", ready)
+	ballast := fill(w, 140<<20)
 	bring("warren.io/last:1") // the next collection has run
 	w.Await("the image that a registry has is gone", func() bool { return !strings.Contains(w.Ctl("image", "list"), pulled) })
 	list := w.Ctl("image", "list")
@@ -126,42 +126,42 @@ func TestImageCollection(t *testing.T) {
 		contains(t, "images", list, digest[:19])
 	}
 	contains(t, "images", list, "warren.io/pinned:1", "warren.io/web:1", "warren.io/idle:1", "warren.io/last:1")
-	w.Await("the event", func() bool { return len(w.events("Node/n1", "ImagesRemoved")) > 0 })
+	w.Await("the event", func() bool { return len(w.Events("Node/n1", "ImagesRemoved")) > 0 })
 	w.Await("the warning", func() bool {
-		ok, message := w.check("images")
+		ok, message := w.Check("images")
 		return ok && strings.Contains(message, "is more than 55% full and no image can be removed: ")
 	})
-	w.Await("its event", func() bool { return len(w.events("Node/n1", "DiskFull")) > 0 })
+	w.Await("its event", func() bool { return len(w.Events("Node/n1", "DiskFull")) > 0 })
 	contains(t, "events", w.Ctl("events", "--for", "node/n1"), "ImagesRemoved", "DiskFull")
-	if a := w.readyz(); a.code != 200 {
-		t.Errorf("readyz is %d for a disk that is not full: %s", a.code, a.body)
+	if a := w.Get("/readyz"); a.Code != 200 {
+		t.Errorf("readyz is %d for a disk that is not full: %s", a.Code, a.Body)
 	}
 
 	// Going back two revisions needs nothing from outside, and the warning ends when there is space.
-	w.checkAlive(task)
+	checkAlive(w, task)
 	if err := os.Remove(ballast); err != nil {
 		t.Fatal(err)
 	}
 	w.Apply(service("web", "image: warren.io/web@"+web.Status.PreviousImages[1]), "--wait")
-	if got := w.awaitTask("web", "runs", ready).Status.ImageDigest; got != web.Status.PreviousImages[1] {
+	if got := w.AwaitTask("web", "runs", ready).Status.ImageDigest; got != web.Status.PreviousImages[1] {
 		t.Errorf("runs %s", got)
 	}
 	w.Ctl("image", "rm", "warren.io/idle:1", "warren.io/last:1")
 	bring("warren.io/again:1")
-	w.Await("no warning", func() bool { _, message := w.check("images"); return message == "" })
+	w.Await("no warning", func() bool { _, message := w.Check("images"); return message == "" })
 }
 
 // TestImageScrub checks that damaged content is found after kill -9, and fetched again or reported.
 func TestImageScrub(t *testing.T) {
 	t.Parallel()
-	w := newTestNode(t)
+	w := harness.New(t).Add("a")
 	s := newRegistry(w)
 	s.push("hello:1", helloImage(t, "x", ""))
-	w.start()
-	w.ready()
+	w.StartAlone()
+	w.AwaitReady()
 	w.Ctl("image", "import", artifacts.HelloTar)
 	w.Apply(service("web", imageLine("hello:1"))+service("local", image), "--wait")
-	web, local := w.awaitTask("web", "runs", ready), w.awaitTask("local", "runs", ready)
+	web, local := w.AwaitTask("web", "runs", ready), w.AwaitTask("local", "runs", ready)
 	w.KillWarren()
 	spoilt := 0
 	err := filepath.WalkDir(filepath.Join(w.DataDir, "containerd/io.containerd.content.v1.content/blobs"), func(path string, d os.DirEntry, err error) error {
@@ -174,32 +174,32 @@ func TestImageScrub(t *testing.T) {
 	if err != nil || spoilt == 0 {
 		t.Fatalf("%d layers, %v", spoilt, err)
 	}
-	w.start()
-	w.ready()
-	w.awaitLog("content is damaged and is removed")
+	w.StartAlone()
+	w.AwaitReady()
+	w.AwaitLog("content is damaged and is removed")
 	w.Await("what both share came from the registry", func() bool {
-		list := w.images()
+		list := listImages(w)
 		return strings.Contains(list[registryAddress+"/hello:1"], "Complete") && strings.Contains(list["warren.io/hello:1"], "Complete")
 	})
-	w.Await("the event", func() bool { return len(w.events("Node/n1", "ImageRepaired")) > 0 })
-	w.checkAlive(web)
-	w.checkAlive(local)
+	w.Await("the event", func() bool { return len(w.Events("Node/n1", "ImageRepaired")) > 0 })
+	checkAlive(w, web)
+	checkAlive(w, local)
 }
 
 // TestKioskWithoutNetwork starts a machine that has nothing but two directories.
 func TestKioskWithoutNetwork(t *testing.T) {
 	t.Parallel()
-	w := newTestNode(t)
+	w := harness.New(t).Add("a")
 	if err := w.Cut(); err != nil {
 		t.Fatal(err)
 	}
 	for _, args := range [][]string{{"addr", "flush", "dev", "eth0"}, {"route", "flush", "table", "main"}} {
-		if r := w.run("", "ip", args...); r.code != 0 {
-			t.Fatalf("ip %q: %s", args, r.err)
+		if r := w.Run("", "ip", args...); r.Code != 0 {
+			t.Fatalf("ip %q: %s", args, r.Stderr)
 		}
 	}
-	if r := w.run("", "ip", "route"); strings.TrimSpace(r.out) != "" {
-		t.Fatalf("there is a route: %s", r.out)
+	if r := w.Run("", "ip", "route"); strings.TrimSpace(r.Out) != "" {
+		t.Fatalf("there is a route: %s", r.Out)
 	}
 	top := t.TempDir()
 	images, manifests := filepath.Join(top, "images"), filepath.Join(top, "manifests")
@@ -213,48 +213,48 @@ func TestKioskWithoutNetwork(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	w.start("--images", images, "--manifests", manifests, "--task-network", "10.0.0.0/16", "--service-network", "10.1.0.0/16") // instead of waiting for a minute
-	task := w.awaitTask("alpha", "runs", ready)
-	w.checkAlive(task)
+	w.StartAlone("--images", images, "--manifests", manifests, "--task-network", "10.0.0.0/16", "--service-network", "10.1.0.0/16") // instead of waiting for a minute
+	task := w.AwaitTask("alpha", "runs", ready)
+	checkAlive(w, task)
 
 	// The service never had to fetch its image, which was there first.
-	if e := w.events("Task/"+task.Metadata.Name, "ImagePull"); len(e) > 0 || task.Status.Restarts > 0 {
+	if e := w.Events("Task/"+task.Metadata.Name, "ImagePull"); len(e) > 0 || task.Status.Restarts > 0 {
 		t.Errorf("%+v %+v", e, task.Status)
 	}
 	broken := func(words ...string) bool {
-		ok, message := w.check("images-dir")
+		ok, message := w.Check("images-dir")
 		for _, word := range words {
 			ok = ok || !strings.Contains(message, word)
 		}
 		return !ok
 	}
 	w.Await("the broken archive is named", func() bool { return broken(filepath.Join(images, "broken.tar")) })
-	w.awaitLog("level=ERROR", "not all image archives are imported, the others are used", "broken.tar")
-	w.Await("the event", func() bool { return len(w.events("Node/n1", "ImagesRefused")) == 1 })
+	w.AwaitLog("level=ERROR", "not all image archives are imported, the others are used", "broken.tar")
+	w.Await("the event", func() bool { return len(w.Events("Node/n1", "ImagesRefused")) == 1 })
 
 	// Archives that arrive or are repaired while it runs are imported, too.
 	write(t, filepath.Join(manifests, "b.yaml"), service("beta", "image: warren.io/beta:1"))
 	writeArchive(t, filepath.Join(images, "beta.tar"), "warren.io/beta:1", helloImage(t, "beta", ""))
 	writeArchive(t, filepath.Join(images, "broken.tar"), "warren.io/mended:1", helloImage(t, "mended", ""))
-	w.checkAlive(w.awaitTask("beta", "runs", ready))
-	w.Await("all is well", func() bool { ok, _ := w.check("images-dir"); return ok && w.readyz().code == 200 })
+	checkAlive(w, w.AwaitTask("beta", "runs", ready))
+	w.Await("all is well", func() bool { ok, _ := w.Check("images-dir"); return ok && w.Get("/readyz").Code == 200 })
 	contains(t, "images", w.Ctl("image", "list"), "warren.io/alpha:1", "warren.io/beta:1", "warren.io/mended:1")
 
 	// The next start reads only archives whose image is gone.
 	w.Ctl("image", "rm", "warren.io/mended:1")
-	w.terminate()
-	data, _ := os.ReadFile(w.LogFile)
+	w.Terminate()
+	data := w.Log()
 	before := len(data)
-	w.start("--images", images, "--manifests", manifests)
-	w.Await("what was removed is back", func() bool { return strings.Contains(w.try("image", "list").out, "warren.io/mended:1") })
+	w.StartAlone("--images", images, "--manifests", manifests)
+	w.AwaitOutput(`warren\.io/mended:1`, "image", "list")
 	w.Await("it is ready, and has seen all archives", func() bool {
-		data, _ = os.ReadFile(w.LogFile)
-		return w.readyz().code == 200 && strings.Contains(string(data[before:]), "all image archives are imported")
+		data = w.Log()
+		return w.Get("/readyz").Code == 200 && strings.Contains(string(data[before:]), "all image archives are imported")
 	})
 	if n := strings.Count(string(data[before:]), `msg="images imported"`); n != 1 {
 		t.Errorf("%d archives were imported at the second start, want 1", n)
 	}
-	w.checkAlive(task)
+	checkAlive(w, task)
 }
 
 // tarWith returns an archive of one file.
@@ -276,31 +276,31 @@ func tarWith(t *testing.T, name string, data []byte) []byte {
 // used when it appears. Nothing changes when it disappears.
 func TestImagesThatComeLate(t *testing.T) {
 	t.Parallel()
-	w := newTestNode(t)
+	w := harness.New(t).Add("a")
 	top := t.TempDir()
 	images, manifests := filepath.Join(top, "stick", "images"), filepath.Join(top, "manifests")
 	write(t, filepath.Join(manifests, "a.yaml"), service("alpha", "image: warren.io/alpha:1"))
-	w.start("--images", images, "--manifests", manifests)
-	w.Await("the service is there", func() bool { return len(w.tasks("alpha")) == 1 })
+	w.StartAlone("--images", images, "--manifests", manifests)
+	w.Await("the service is there", func() bool { return len(w.Tasks("alpha")) == 1 })
 	w.Await("it is told what is missing", func() bool {
-		ok, message := w.check("images-dir")
+		ok, message := w.Check("images-dir")
 		return !ok && strings.Contains(message, images+": no such file or directory")
 	})
 	writeArchive(t, filepath.Join(images, "alpha.tar"), "warren.io/alpha:1", helloImage(t, "alpha", ""))
-	task := w.awaitTask("alpha", "runs", ready)
-	w.checkAlive(task)
+	task := w.AwaitTask("alpha", "runs", ready)
+	checkAlive(w, task)
 	if err := os.RemoveAll(filepath.Dir(images)); err != nil {
 		t.Fatal(err)
 	}
-	w.Await("it is told", func() bool { ok, _ := w.check("images-dir"); return !ok })
+	w.Await("it is told", func() bool { ok, _ := w.Check("images-dir"); return !ok })
 	contains(t, "images", w.Ctl("image", "list"), "warren.io/alpha:1")
-	w.checkAlive(task)
+	checkAlive(w, task)
 }
 
 // TestImagesKilled kills warren at several moments of an import. In the end all archives are imported completely.
 func TestImagesKilled(t *testing.T) {
 	t.Parallel()
-	w := newTestNode(t)
+	w := harness.New(t).Add("a")
 	dir, names := t.TempDir(), []string{"warren.io/a:1", "warren.io/b:1", "warren.io/c:1"}
 	long := time.Now().Add(-time.Hour)
 	for i, n := range names {
@@ -317,29 +317,27 @@ func TestImagesKilled(t *testing.T) {
 	}
 	imported := func(count int) func() bool {
 		return func() bool {
-			data, _ := os.ReadFile(w.LogFile)
-			return strings.Count(string(data), `msg="images imported"`) >= count
+			return strings.Count(w.Log(), `msg="images imported"`) >= count
 		}
 	}
 	for _, moment := range []func() bool{
 		some("io.containerd.content.v1.content/ingest/*"), some("io.containerd.content.v1.content/blobs/sha256/*"),
 		some("io.containerd.snapshotter.v1.overlayfs/snapshots/*/fs/ballast-*"), imported(1), imported(2),
 	} {
-		w.start("--images", dir)
-		for end := time.Now().Add(harness.Timeout); !moment() && time.Now().Before(end); time.Sleep(time.Millisecond) {
-		}
+		w.StartAlone("--images", dir)
+		w.AwaitMoment("the import has got further", func() bool { return moment() || imported(len(names))() })
 		w.KillWarren()
 	}
-	w.start("--images", dir)
-	w.Await("all archives are imported", func() bool { ok, _ := w.check("images-dir"); return ok && w.readyz().code == 200 })
+	w.StartAlone("--images", dir)
+	w.Await("all archives are imported", func() bool { ok, _ := w.Check("images-dir"); return ok && w.Get("/readyz").Code == 200 })
 	for _, n := range names {
-		if line := w.images()[n]; !strings.Contains(line, "Complete") || strings.Contains(line, "Incomplete") {
+		if line := listImages(w)[n]; !strings.Contains(line, "Complete") || strings.Contains(line, "Incomplete") {
 			t.Errorf("%s: %s", n, line)
 		}
 	}
-	if _, message := w.check("images"); message != "" {
+	if _, message := w.Check("images"); message != "" {
 		t.Error(message)
 	}
 	w.Apply(service("c", "image: warren.io/c:1"), "--wait")
-	w.checkAlive(w.awaitTask("c", "runs", ready))
+	checkAlive(w, w.AwaitTask("c", "runs", ready))
 }

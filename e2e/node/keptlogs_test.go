@@ -4,10 +4,12 @@ package node
 
 import (
 	"net/http"
+	"os"
 	"strings"
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 )
 
 const frequentCronJob = `
@@ -27,40 +29,40 @@ func TestKeptLogs(t *testing.T) {
 	const crashes = `args: [-lines, "3", -exit, "1"]`
 	dir := t.TempDir()
 	w := startNode(t)
-	w.terminate() // it has the image now
+	w.Terminate() // it has the image now
 	write(t, dir+"/till.yaml", service("till", image)+portSecret("8080", ""))
-	w.start("--manifests", dir)
-	w.ready()
+	w.StartAlone("--manifests", dir)
+	w.AwaitReady()
 	w.Apply(frequentCronJob)
 	var run string
 	w.Await("the CronJob runs", func() bool {
-		for _, j := range objects[v1.Job](w, "jobs") {
+		for _, j := range harness.Items[v1.Job](w, "jobs") {
 			run = j.Metadata.Name
 		}
 		return run != ""
 	})
-	follow := w.stream("logs", "-f", "cronjob/report")
-	follow.until(`report-\d+\.1 \| line 1`)
-	follow.interrupt()
+	follow := w.Begin("logs", "-f", "cronjob/report")
+	follow.AwaitLine(`report-\d+\.1 \| line 1`)
+	follow.Stop(os.Interrupt).Want(130, "")
 	w.Apply(checkedWeb("1", ""), "--wait")
 	w.Await("the directory is healthy", func() bool {
-		return only[v1.Set](w, "sets").Status.Conditions.Find(v1.ConditionHealthy).Reason == "Running"
+		return harness.First[v1.Set](w, "sets").Status.Conditions.Find(v1.ConditionHealthy).Reason == "Running"
 	})
 
 	w.Apply(checkedWeb("2", crashes))
 	write(t, dir+"/sign.yaml", service("sign", image+quickRestarts+crashes))
 	w.Await("web is rolled back", func() bool {
-		r := w.service("web").Status.Rollout
+		r := w.Service("web").Status.Rollout
 		return r != nil && r.Phase == v1.RolledBack
 	})
-	w.awaitVersion("1")
+	awaitVersion(w, "1")
 	w.Await("the directory is rolled back", func() bool {
-		return len(only[v1.Set](w, "sets").Status.Failed) > 0 && len(w.tasks("sign")) == 0
+		return len(harness.First[v1.Set](w, "sets").Status.Failed) > 0 && len(w.Tasks("sign")) == 0
 	})
-	w.Await("the run is pruned", func() bool { return len(w.tasks(v1.JobService(run))) == 0 })
+	w.Await("the run is pruned", func() bool { return len(w.Tasks(v1.JobService(run))) == 0 })
 	w.KillWarren()
-	w.start("--kept-logs-size", "1Mi", "--manifests", dir)
-	w.Await("containers are up", func() bool { ok, _ := w.check("containers"); return ok })
+	w.StartAlone("--kept-logs-size", "1Mi", "--manifests", dir)
+	w.Await("containers are up", func() bool { ok, _ := w.Check("containers"); return ok })
 
 	rejected := w.Ctl("logs", "web", "--revision", "2")
 	task, _, _ := strings.Cut(rejected, " ")
@@ -75,26 +77,26 @@ func TestKeptLogs(t *testing.T) {
 	} {
 		contains(t, command, w.Ctl(strings.Fields(command)...), want)
 	}
-	history := w.try("rollout", "history", "web")
-	contains(t, "stderr of rollout history", history.err, task+" | line 3")
-	if rows := strings.Split(strings.TrimSpace(history.out), "\n"); len(rows) != 3 {
+	history := w.Try("rollout", "history", "web")
+	contains(t, "stderr of rollout history", history.Stderr, task+" | line 3")
+	if rows := strings.Split(strings.TrimSpace(history.Out), "\n"); len(rows) != 3 {
 		t.Errorf("rollout history = %q, want only a header and two revisions", rows)
 	}
-	contains(t, "all logs", w.Ctl("logs", "web", "--all"), task+" | line 3", w.current("web")[0].Metadata.Name)
+	contains(t, "all logs", w.Ctl("logs", "web", "--all"), task+" | line 3", w.CurrentTasks("web")[0].Metadata.Name)
 	contains(t, "the list", w.Ctl("logs", "web", "--list"), task, "yes")
 	for _, path := range []string{"web", "web?revision=2", "service/sign", "cronjobs/report", task} {
-		_, body := w.Get("/v1/logs/" + path)
+		body := w.Get("/v1/logs/" + path).Body
 		contains(t, path, body, "line 1")
 	}
-	if code, body := w.Get("/v1/logs/none"); code != http.StatusNotFound {
-		t.Errorf("logs of an unknown name = %d %s, want 404", code, body)
+	if a := w.Get("/v1/logs/none"); a.Code != http.StatusNotFound {
+		t.Errorf("logs of an unknown name = %d %s, want 404", a.Code, a.Body)
 	}
 	if current := w.Ctl("logs", "web"); strings.Contains(current, "line 3") {
 		t.Errorf("logs of the service = %q, want only those of its current task", current)
 	}
 
-	w.terminate()
-	w.start("--kept-logs-age", "1s")
-	w.ready()
-	w.Await("the log has expired", func() bool { return strings.Contains(w.try("logs", task).err, "not found") })
+	w.Terminate()
+	w.StartAlone("--kept-logs-age", "1s")
+	w.AwaitReady()
+	w.Await("the log has expired", func() bool { return strings.Contains(w.Try("logs", task).Stderr, "not found") })
 }

@@ -7,13 +7,14 @@ import (
 	"strings"
 	"testing"
 
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/host/containerd/registry/registrytest"
 )
 
 // TestKioskDownloadsFirst changes no service while the image of another one is on its way, also across a kill.
 func TestKioskDownloadsFirst(t *testing.T) {
 	t.Parallel()
-	w, dir := newTestNode(t), t.TempDir()
+	w, dir := harness.New(t).Add("a"), t.TempDir()
 	s := newRegistry(w)
 	big := randomLayer(t, 41, 4<<20)
 	digest, size := digestOf(t, big)
@@ -25,22 +26,22 @@ func TestKioskDownloadsFirst(t *testing.T) {
 		write(t, filepath.Join(dir, "shop.yaml"), api+service("till", imageLine("hello:"+name)))
 	}
 	release("old")
-	w.start("--manifests", dir)
-	w.ready()
-	w.awaitTask("till", "runs", ready)
+	w.StartAlone("--manifests", dir)
+	w.AwaitReady()
+	w.AwaitTask("till", "runs", ready)
 	release("new")
 	w.Await("the status shows the download", func() bool {
 		out := w.Ctl("get", "sets", "-o", "wide")
 		return strings.Contains(out, ": downloading ") && !strings.Contains(out, "downloading 0 %")
 	})
-	if w.service("api").Metadata.Generation != 1 {
+	if w.Service("api").Metadata.Generation != 1 {
 		t.Error("the API has changed before the till has its image")
 	}
 	w.KillWarren()
 	s.count.Set(registrytest.Rules{})
-	w.start("--manifests", dir)
-	w.ready()
+	w.StartAlone("--manifests", dir)
+	w.AwaitReady()
 	w.Await("both change", func() bool {
-		return w.service("api").Metadata.Generation == 2 && strings.HasSuffix(w.service("till").Spec.Image, ":new")
+		return w.Service("api").Metadata.Generation == 2 && strings.HasSuffix(w.Service("till").Spec.Image, ":new")
 	})
 }

@@ -3,6 +3,7 @@
 package node
 
 import (
+	"encoding/json"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,53 +12,54 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
 )
 
 // newKiosk starts a node that follows a directory with two services, and has a third that was applied by hand.
-func newKiosk(t *testing.T) (w *testNode, dir string) {
+func newKiosk(t *testing.T) (w *harness.Node, dir string) {
 	t.Helper()
-	w = newTestNode(t)
+	w = harness.New(t).Add("a")
 	dir = filepath.Join(t.TempDir(), "boot")
 	write(t, filepath.Join(dir, "a.yaml"), service("alpha", image))
 	write(t, filepath.Join(dir, "b.yaml"), service("beta", image))
-	w.start("--manifests", dir)
-	w.ready()
+	w.StartAlone("--manifests", dir)
+	w.AwaitReady()
 	w.Ctl("image", "import", artifacts.HelloTar)
 	w.Apply(service("byhand", image), "--wait")
-	w.Await("what the directory says runs", func() bool { return w.runsExactly("alpha", "beta", "byhand") })
+	w.Await("what the directory says runs", func() bool { return runsExactly(w, "alpha", "beta", "byhand") })
 	return w, dir
 }
 
 // runsExactly reports whether exactly these services exist and all have a ready task.
-func (w *testNode) runsExactly(names ...string) bool {
-	if len(w.list("services")) != len(names) {
+func runsExactly(w *harness.Node, names ...string) bool {
+	if len(harness.Items[json.RawMessage](w, "services")) != len(names) {
 		return false
 	}
 	for _, name := range names {
-		if all := w.tasks(name); len(all) != 1 || !ready(all[0]) {
+		if all := w.Tasks(name); len(all) != 1 || !ready(all[0]) {
 			return false
 		}
 	}
 	return true
 }
 
-func (w *testNode) awaitManifestsOK() {
+func awaitManifestsOK(w *harness.Node) {
 	w.T.Helper()
-	w.Await("the manifests are good, and all else", func() bool { ok, _ := w.check("manifests"); return ok && w.readyz().code == 200 })
+	w.Await("the manifests are good, and all else", func() bool { ok, _ := w.Check("manifests"); return ok && w.Get("/readyz").Code == 200 })
 }
 
 // awaitManifestsCheck waits until the message of the manifests' check contains all words.
-func (w *testNode) awaitManifestsCheck(words ...string) {
+func awaitManifestsCheck(w *harness.Node, words ...string) {
 	w.T.Helper()
 	w.Await("refused for "+strings.Join(words, ", "), func() bool {
-		ok, message := w.check("manifests")
+		ok, message := w.Check("manifests")
 		for _, word := range words {
 			ok = ok || !strings.Contains(message, word)
 		}
-		return !ok && w.readyz().code == 503
+		return !ok && w.Get("/readyz").Code == 503
 	})
 	w.Await("the event", func() bool {
-		e := w.events("Cluster/warren", "ManifestsRefused")
+		e := w.Events("Cluster/warren", "ManifestsRefused")
 		return len(e) == 1 && strings.Contains(e[0].Status.Message, words[0])
 	})
 }
@@ -65,27 +67,27 @@ func (w *testNode) awaitManifestsCheck(words ...string) {
 func TestKioskFollows(t *testing.T) {
 	t.Parallel()
 	w, dir := newKiosk(t)
-	w.awaitManifestsOK()
-	kept := w.awaitTask("alpha", "runs", ready)
+	awaitManifestsOK(w)
+	kept := w.AwaitTask("alpha", "runs", ready)
 	write(t, filepath.Join(dir, "b.yaml"), service("beta", image+"env: {A: b}"))
 	write(t, filepath.Join(dir, "c.json"), `{"apiVersion": "warren.io/v1", "kind": "Service", "metadata": {"name": "gamma"}, "spec": {"image": "warren.io/hello:1"}}`+"\n")
 	w.Await("the change runs", func() bool {
-		return w.runsExactly("alpha", "beta", "gamma", "byhand") && len(w.tasks("beta")[0].Spec.Env) == 1
+		return runsExactly(w, "alpha", "beta", "gamma", "byhand") && len(w.Tasks("beta")[0].Spec.Env) == 1
 	})
 	if err := os.Remove(filepath.Join(dir, "c.json")); err != nil {
 		t.Fatal(err)
 	}
-	w.Await("what was removed is pruned", func() bool { return w.runsExactly("alpha", "beta", "byhand") })
-	w.checkAlive(kept)
+	w.Await("what was removed is pruned", func() bool { return runsExactly(w, "alpha", "beta", "byhand") })
+	checkAlive(w, kept)
 
 	// The next start finds what changed meanwhile, and does nothing else.
-	w.terminate()
+	w.Terminate()
 	if err := os.Remove(filepath.Join(dir, "b.yaml")); err != nil {
 		t.Fatal(err)
 	}
-	w.start("--manifests", dir)
-	w.Await("beta is pruned after the start", func() bool { return w.readyz().code == 200 && w.runsExactly("alpha", "byhand") })
-	w.checkAlive(kept)
+	w.StartAlone("--manifests", dir)
+	w.Await("beta is pruned after the start", func() bool { return w.Get("/readyz").Code == 200 && runsExactly(w, "alpha", "byhand") })
+	checkAlive(w, kept)
 }
 
 // TestKioskPruneKeepsData checks that a missing file does not destroy the data of a volume, even with retain: Delete.
@@ -94,16 +96,16 @@ func TestKioskPruneKeepsData(t *testing.T) {
 	w, dir := newKiosk(t)
 	file := filepath.Join(dir, "db.yaml")
 	write(t, file, "apiVersion: warren.io/v1\nkind: Volume\nmetadata: {name: db}\nspec: {retain: Delete}\n---\n"+service("db", keepsRows))
-	w.Await("the database runs", func() bool { return w.runsExactly("alpha", "beta", "byhand", "db") })
-	w.Await("its volume has data", func() bool { return only[v1.Volume](w, "volumes").Status.Made })
-	v := only[v1.Volume](w, "volumes")
+	w.Await("the database runs", func() bool { return runsExactly(w, "alpha", "beta", "byhand", "db") })
+	w.Await("its volume has data", func() bool { return harness.First[v1.Volume](w, "volumes").Status.Made })
+	v := harness.First[v1.Volume](w, "volumes")
 	write(t, filepath.Join(v.Status.Path, "note"), "acknowledged")
 	if err := os.Remove(file); err != nil {
 		t.Fatal(err)
 	}
-	w.Await("the volume is pruned", func() bool { return len(w.list("volumes")) == 0 })
+	w.Await("the volume is pruned", func() bool { return len(harness.Items[json.RawMessage](w, "volumes")) == 0 })
 	v.Spec.Retain = v1.RetainKeep
-	if text, err := os.ReadFile(filepath.Join(v1.RetainedPath(v), "data", "note")); err != nil || string(text) != "acknowledged" {
+	if text, err := os.ReadFile(filepath.Join(v1.RetainedPath(&v), "data", "note")); err != nil || string(text) != "acknowledged" {
 		t.Errorf("the kept data has %q, %v", text, err)
 	}
 }
@@ -114,7 +116,7 @@ func TestKioskKeeps(t *testing.T) {
 	w, dir := newKiosk(t)
 	before := []string{}
 	for _, name := range []string{"alpha", "beta", "byhand"} {
-		before = append(before, w.awaitTask(name, "runs", ready).Metadata.Name)
+		before = append(before, w.AwaitTask(name, "runs", ready).Metadata.Name)
 	}
 	good := service("alpha", image) // the content of a.yaml
 	a := filepath.Join(dir, "a.yaml")
@@ -132,8 +134,8 @@ func TestKioskKeeps(t *testing.T) {
 	} {
 		t.Log(c.what)
 		c.do()
-		w.awaitManifestsCheck(c.words...)
-		if !w.runsExactly("alpha", "beta", "byhand") {
+		awaitManifestsCheck(w, c.words...)
+		if !runsExactly(w, "alpha", "beta", "byhand") {
 			t.Fatalf("%s: services or tasks are gone:\n%s", c.what, w.Ctl("get", "all"))
 		}
 	}
@@ -144,10 +146,10 @@ func TestKioskKeeps(t *testing.T) {
 		t.Fatal(err)
 	}
 	write(t, a, good)
-	w.awaitManifestsOK()
-	w.awaitLog("level=ERROR", "manifests were not applied; keeping the last good state", "a.yaml:9: Service/alpha: spec.replcias")
+	awaitManifestsOK(w)
+	w.AwaitLog("level=ERROR", "manifests were not applied; keeping the last good state", "a.yaml:9: Service/alpha: spec.replcias")
 	for i, name := range []string{"alpha", "beta", "byhand"} {
-		if task := w.awaitTask(name, "runs", ready); task.Metadata.Name != before[i] {
+		if task := w.AwaitTask(name, "runs", ready); task.Metadata.Name != before[i] {
 			t.Errorf("%s was replaced by %s", before[i], task.Metadata.Name)
 		}
 	}
@@ -162,7 +164,7 @@ func TestKioskSlowWriter(t *testing.T) {
 		t.Fatal(err)
 	}
 	write(t, all, service("alpha", image)+service("beta", image)) // at once, by a rename
-	kept := w.awaitTask("beta", "runs", ready)
+	kept := w.AwaitTask("beta", "runs", ready)
 	for range 3 {
 		began := time.Now()
 		write(t, all, service("alpha", image))
@@ -173,31 +175,31 @@ func TestKioskSlowWriter(t *testing.T) {
 		}
 	}
 	write(t, filepath.Join(dir, "c.yaml"), service("gamma", image))
-	w.Await("what was added runs", func() bool { return w.runsExactly("alpha", "beta", "gamma", "byhand") })
-	if now := w.awaitTask("beta", "runs", ready); now.Metadata.Name != kept.Metadata.Name || now.Metadata.UID != kept.Metadata.UID {
+	w.Await("what was added runs", func() bool { return runsExactly(w, "alpha", "beta", "gamma", "byhand") })
+	if now := w.AwaitTask("beta", "runs", ready); now.Metadata.Name != kept.Metadata.Name || now.Metadata.UID != kept.Metadata.UID {
 		t.Errorf("%s was replaced by %s", kept.Metadata.Name, now.Metadata.Name)
 	}
-	w.checkAlive(kept)
+	checkAlive(w, kept)
 }
 
 // TestKioskBootsWithoutDirectory checks that the last good state runs even if the directory is gone at the start.
 func TestKioskBootsWithoutDirectory(t *testing.T) {
 	t.Parallel()
 	w, dir := newKiosk(t)
-	kept := w.awaitTask("alpha", "runs", ready)
-	w.terminate()
+	kept := w.AwaitTask("alpha", "runs", ready)
+	w.Terminate()
 	if err := os.Rename(dir, dir+".away"); err != nil {
 		t.Fatal(err)
 	}
-	w.start("--manifests", dir)
-	w.awaitManifestsCheck(dir + ": no such file or directory")
-	if !w.runsExactly("alpha", "beta", "byhand") {
+	w.StartAlone("--manifests", dir)
+	awaitManifestsCheck(w, dir+": no such file or directory")
+	if !runsExactly(w, "alpha", "beta", "byhand") {
 		t.Errorf("services or tasks are gone:\n%s", w.Ctl("get", "all"))
 	}
-	w.checkAlive(kept)
+	checkAlive(w, kept)
 	if err := os.Rename(dir+".away", dir); err != nil {
 		t.Fatal(err)
 	}
-	w.awaitManifestsOK()
-	w.checkAlive(kept)
+	awaitManifestsOK(w)
+	checkAlive(w, kept)
 }

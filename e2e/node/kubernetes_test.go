@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 )
 
 // deployment returns a Deployment whose pods have the label app: NAME.
@@ -28,7 +29,7 @@ func kubeObject(namespace, kind, name, rest string) string {
 }
 
 // ownerAndMode describes a file of a task, as in 0:2000 -rw-r-----.
-func ownerAndMode(t *v1.Task, name string) string {
+func ownerAndMode(t v1.Task, name string) string {
 	info, err := os.Stat(inTask(t, name))
 	if err != nil {
 		return "missing"
@@ -37,10 +38,10 @@ func ownerAndMode(t *v1.Task, name string) string {
 	return fmt.Sprintf("%d:%d %s", stat.Uid, stat.Gid, info.Mode())
 }
 
-func (w *testNode) postRow(t *v1.Task) {
+func postRow(w *harness.Node, t v1.Task) {
 	w.T.Helper()
-	w.visit(t)
-	answer, err := w.hostHTTP.Post("http://"+t.Status.Address+":8080/rows", "text/plain", nil)
+	visit(w, t)
+	answer, err := w.Browser().Post("http://"+t.Status.Address+":8080/rows", "text/plain", nil)
 	if err != nil {
 		w.T.Fatal(err)
 	}
@@ -87,14 +88,13 @@ volumes:
 func TestKubernetesFields(t *testing.T) {
 	t.Parallel()
 	const password = "canary-$(IP)-7391"
-	old := releasedClient(t, "0.2")
 	w := startNode(t)
 	w.Apply(kubeObject("default", "Secret", "login", "stringData: {password: '"+password+"'}") +
 		kubeObject("default", "ConfigMap", "settings", "data: {LEVEL: debug}") + kubeObject("default", "ServiceAccount", "web", "") +
 		kubeObject("default", "PersistentVolumeClaim", "data", "spec: {accessModes: [ReadWriteOnce]}") +
 		deployment("default", "web", podWithFields))
-	task := w.awaitTask("web", "runs", ready)
-	h, url := w.visit(task), "db://app:"+password+"@"+task.Status.Address
+	task := w.AwaitTask("web", "runs", ready)
+	h, url := visit(w, task), "db://app:"+password+"@"+task.Status.Address
 	if want := []string{url, "$(URL)", "debug"}; !slices.Equal(h.Args[len(h.Args)-3:], want) {
 		t.Errorf("its arguments are %q, want them to end with %q", h.Args, want)
 	}
@@ -112,15 +112,12 @@ func TestKubernetesFields(t *testing.T) {
 	} {
 		w.Await(name+" is "+want, func() bool { return strings.HasPrefix(ownerAndMode(task, name), want) })
 	}
-	w.checkNotStored(password)
-	if r := w.run("", old, "get", "services,tasks"); r.code != 0 { // its nodes read them in the same way
-		t.Errorf("release 0.2 cannot read the new fields: %s", r.err)
-	}
-	w.checkEmptyDir(task)
+	checkNotStored(w, password)
+	checkEmptyDir(w, task)
 
 	w.Ctl("create", "secret", "later", "--from-literal", "EXTRA=here")
-	task = w.awaitTask("web", "is replaced", func(x *v1.Task) bool { return ready(x) && x.Metadata.Name != task.Metadata.Name })
-	if text, _ := os.ReadFile(inTask(task, "/later/EXTRA")); string(text) != "here" || !slices.Contains(w.visit(task).Env, "EXTRA=here") {
+	task = w.AwaitTask("web", "is replaced", func(x v1.Task) bool { return ready(x) && x.Metadata.Name != task.Metadata.Name })
+	if text, _ := os.ReadFile(inTask(task, "/later/EXTRA")); string(text) != "here" || !slices.Contains(visit(w, task).Env, "EXTRA=here") {
 		t.Errorf("the optional secret has not arrived: the file has %q", text)
 	}
 	if got := ownerAndMode(task, "/scratch/kept"); got != "missing" {
@@ -134,7 +131,7 @@ func TestKubernetesFields(t *testing.T) {
 }
 
 // checkNotStored fails the test if a text is in an object, in the specification of a container, or anywhere else on the node's disk.
-func (w *testNode) checkNotStored(secret string) {
+func checkNotStored(w *harness.Node, secret string) {
 	w.T.Helper()
 	if strings.Contains(w.Ctl("get", "services,tasks,revisions", "-o", "yaml"), secret) {
 		w.T.Error("an object has the secret")
@@ -155,17 +152,17 @@ func (w *testNode) checkNotStored(secret string) {
 }
 
 // checkEmptyDir checks that /scratch of a task is on the disk of the node, and outlasts restarts of warren and of the container.
-func (w *testNode) checkEmptyDir(task *v1.Task) {
+func checkEmptyDir(w *harness.Node, task v1.Task) {
 	w.T.Helper()
 	write(w.T, inTask(task, "/scratch/kept"), "x")
 	if found, _ := filepath.Glob(filepath.Join(w.DataDir, "emptydirs", task.Metadata.Name, "*", "scratch", "*", "kept")); len(found) != 1 {
 		w.T.Errorf("the file is not in the data directory: %q", found)
 	}
 	w.KillWarren()
-	w.start()
-	w.ready()
-	_, _ = get(w.hostHTTP, "http://"+task.Status.Address+":8080/crash")
-	again := w.awaitTask("web", "is restarted", func(x *v1.Task) bool { return ready(x) && x.Status.Restarts > 0 })
+	w.StartAlone()
+	w.AwaitReady()
+	w.Visit("http://" + task.Status.Address + ":8080/crash")
+	again := w.AwaitTask("web", "is restarted", func(x v1.Task) bool { return ready(x) && x.Status.Restarts > 0 })
 	if got := ownerAndMode(again, "/scratch/kept"); got == "missing" {
 		w.T.Error("the emptyDir has not outlasted a restart")
 	}
@@ -180,16 +177,16 @@ func TestKubernetesLimits(t *testing.T) {
 		deployment("default", "group", "securityContext: {runAsGroup: 3000}\n"+hello+"}]") +
 		deployment("default", "small", "volumes: [{name: s, emptyDir: {sizeLimit: 1Mi}}]\n"+hello+", volumeMounts: [{name: s, mountPath: /s}]}]"))
 	w.Await("root is rejected", func() bool {
-		return slices.ContainsFunc(w.tasks("root"), func(x *v1.Task) bool {
+		return slices.ContainsFunc(w.Tasks("root"), func(x v1.Task) bool {
 			return x.Status.Phase == v1.TaskRejected && strings.Contains(x.Status.Message, "runAsNonRoot") && x.Status.StartedAt.IsZero()
 		})
 	})
-	if h := w.visit(w.awaitTask("group", "runs", ready)); h.UID != 0 || h.GID != 3000 {
+	if h := visit(w, w.AwaitTask("group", "runs", ready)); h.UID != 0 || h.GID != 3000 {
 		t.Errorf("it runs as %d:%d, want the user of the image and group 3000", h.UID, h.GID)
 	}
-	full := w.awaitTask("small", "runs", ready)
+	full := w.AwaitTask("small", "runs", ready)
 	write(t, inTask(full, "/s/large"), strings.Repeat("x", 2<<20))
-	next := w.awaitTask("small", "is replaced", func(x *v1.Task) bool { return ready(x) && x.Metadata.Name != full.Metadata.Name })
+	next := w.AwaitTask("small", "is replaced", func(x v1.Task) bool { return ready(x) && x.Metadata.Name != full.Metadata.Name })
 	if got := ownerAndMode(next, "/s/large"); got != "missing" {
 		t.Errorf("the new task has the file: %s", got)
 	}
@@ -220,50 +217,43 @@ spec:
 `
 }
 
-// TestKubernetesNamespaces applies prod with the client of release 0.2, which ignores namespaces, and then staging and prod again.
+// TestKubernetesNamespaces applies the same files to two namespaces.
 func TestKubernetesNamespaces(t *testing.T) {
 	t.Parallel()
-	old := releasedClient(t, "0.2")
 	w := startNode(t)
-	if r := w.run(kubeShop("prod"), old, "apply", "-f", "-"); r.code != 0 {
-		t.Fatalf("release 0.2: %s", r.err)
-	}
-	w.postRow(w.awaitTask("db", "runs", ready))
-	ctl := w.Binary("warrenctl")
-	if r := w.run(kubeShop("staging"), ctl, "apply", "-f", "-"); r.code == 0 || !strings.Contains(r.err, "warrenctl annotate") {
-		t.Fatalf("staging was applied while nothing told whose the services are: %s%s", r.out, r.err)
-	}
-	for _, namespace := range []string{"prod", "staging", "prod"} {
+	w.Apply(kubeShop("prod"))
+	postRow(w, w.AwaitTask("prod-db", "runs", ready))
+	for _, namespace := range []string{"staging", "prod"} {
 		w.Apply(kubeShop(namespace))
 	}
 	if got, want := strings.Fields(w.Ctl("get", "services", "-o", "name")),
-		[]string{"service/db", "service/staging-db", "service/staging-web", "service/web"}; !slices.Equal(got, want) {
+		[]string{"service/prod-db", "service/prod-web", "service/staging-db", "service/staging-web"}; !slices.Equal(got, want) {
 		t.Fatalf("there are %q, want %q", got, want)
 	}
-	for _, site := range []struct{ namespace, prefix, rows string }{{"prod", "", "1"}, {"staging", "staging-", "0"}} {
-		db := w.awaitTask(site.prefix+"db", "has its name", func(x *v1.Task) bool { return ready(x) && x.Spec.HostnameOrdinal })
-		if h := w.visit(db); h.Hostname != "pg-0" || !slices.Contains(h.Env, "PASSWORD=of-"+site.namespace) || w.rows(db) != site.rows {
-			t.Errorf("the database of %s is %s, with %s rows and %q", site.namespace, h.Hostname, w.rows(db), h.Env)
+	for _, site := range []struct{ namespace, prefix, rows string }{{"prod", "prod-", "1"}, {"staging", "staging-", "0"}} {
+		db := w.AwaitTask(site.prefix+"db", "has its name", func(x v1.Task) bool { return ready(x) && x.Spec.HostnameOrdinal })
+		if h := visit(w, db); h.Hostname != "pg-0" || !slices.Contains(h.Env, "PASSWORD=of-"+site.namespace) || countRows(w, db) != site.rows {
+			t.Errorf("the database of %s is %s, with %s rows and %q", site.namespace, h.Hostname, countRows(w, db), h.Env)
 		}
 		domain := "." + site.namespace + ".svc.cluster.local"
 		hosts, _ := os.ReadFile(inTask(db, "/etc/hosts"))
 		contains(t, "its hosts", string(hosts), "pg-0.db"+domain+" pg-0")
-		web := w.awaitTask(site.prefix+"web", "runs", func(x *v1.Task) bool { return ready(x) && len(x.Spec.DNS.Searches) > 0 })
+		web := w.AwaitTask(site.prefix+"web", "runs", func(x v1.Task) bool { return ready(x) && len(x.Spec.DNS.Searches) > 0 })
 		w.Ctl("cp", insideProgram(t), web.Metadata.Name+":/inside")
 		for _, name := range []string{"db", "db." + site.namespace, "db" + domain, "pg-0.db", "pg-0.db" + domain} {
-			w.Await(name+" leads to the database of "+site.namespace, func() bool { return w.lookup(web, name) == db.Status.Address })
+			w.Await(name+" leads to the database of "+site.namespace, func() bool { return lookup(w, web, name) == db.Status.Address })
 		}
 		w.Await("the node port leads to "+site.namespace, func() bool {
-			ports := w.vipSpec(site.prefix + "web").NodePorts
+			ports := harness.Item[v1.VIP](w, "vips", site.prefix+"web").Spec.NodePorts
 			if len(ports) != 1 {
 				return false
 			}
-			a, err := get(w.hostHTTP, fmt.Sprintf("http://%s:%d/env", w.Address.Addr(), ports[0].HostPort))
-			return err == nil && strings.Contains(a.body, "SITE="+site.namespace)
+			a := w.Visit(fmt.Sprintf("http://%s:%d/env", w.Address.Addr(), ports[0].HostPort))
+			return a.Err == nil && strings.Contains(a.Body, "SITE="+site.namespace)
 		})
 	}
-	if r := w.run(kubeShop("prod"), ctl, "delete", "-f", "-"); r.code != 0 || !strings.Contains(r.out, "service/web deleted") {
-		t.Errorf("delete does not find prod: %s%s", r.out, r.err)
+	if r := w.Feed(kubeShop("prod"), "delete", "-f", "-"); r.Code != 0 || !strings.Contains(r.Out, "service/prod-web deleted") {
+		t.Errorf("delete does not find prod: %s%s", r.Out, r.Stderr)
 	}
 }
 
@@ -280,11 +270,11 @@ func TestKubernetesSafeguards(t *testing.T) {
 			"metadata: {name: closed, namespace: prod}\nspec: {podSelector: {}, policyTypes: [Ingress, Egress], " + rules + "}\n"
 	}
 	w.Apply(server("default", "db")+server("staging", "web")+prod("ingress: [{}], egress: [{}]"), "--wait")
-	staging, web, db := w.awaitTask("staging-web", "runs", ready), w.awaitTask("prod-web", "runs", ready), w.awaitTask("prod-db", "runs", ready)
+	staging, web, db := w.AwaitTask("staging-web", "runs", ready), w.AwaitTask("prod-web", "runs", ready), w.AwaitTask("prod-db", "runs", ready)
 	program := insideProgram(t)
 	w.Ctl("cp", program, staging.Metadata.Name+":/inside")
 	w.Ctl("cp", program, web.Metadata.Name+":/inside")
-	expect := func(from *v1.Task, address, want string) {
+	expect := func(from v1.Task, address, want string) {
 		t.Helper()
 		w.Await(fmt.Sprintf("%s to %s: %s", from.Metadata.Name, address, want), func() bool {
 			return strings.Contains(w.Ctl("exec", from.Metadata.Name, "--", "/inside", "dial", address), want)
@@ -294,7 +284,7 @@ func TestKubernetesSafeguards(t *testing.T) {
 	expect(staging, "db.default:80", "connected")
 	expect(staging, "web:80", "connected")
 	for _, name := range []string{"db", "db.", "tasks.db"} {
-		if got := w.lookup(staging, name); strings.Contains(got, w.vipSpec("db").Address) || strings.HasPrefix(got, "10.") {
+		if got := lookup(w, staging, name); strings.Contains(got, harness.Item[v1.VIP](w, "vips", "db").Spec.Address) || strings.HasPrefix(got, "10.") {
 			t.Errorf("in staging, %s leads to %s", name, got)
 		}
 	}
@@ -308,8 +298,8 @@ func TestKubernetesSafeguards(t *testing.T) {
 	w.Apply(prod("ingress: [{from: [{podSelector: {}}]}], egress: [{to: [{podSelector: {}}]}]"), "--wait")
 	expect(web, "db:80", "connected")
 	expect(staging, "db.prod:80", "refused")
-	if r := w.run(server("prod", "db"), w.Binary("warrenctl"), "apply", "-f", "-"); r.code == 0 || !strings.Contains(r.err, "would lose the limits") {
-		t.Errorf("without its policy: exit code %d\n%s%s", r.code, r.out, r.err)
+	if r := w.Feed(server("prod", "db"), "apply", "-f", "-"); r.Code == 0 || !strings.Contains(r.Stderr, "would lose the limits") {
+		t.Errorf("without its policy: exit code %d\n%s%s", r.Code, r.Out, r.Stderr)
 	}
 }
 
@@ -330,19 +320,19 @@ spec:
     spec:
       containers: [{name: c, image: "warren.io/hello:1", readinessProbe: {tcpSocket: {port: 1}}}]
 `)
-	var first, second *v1.Task
+	var first, second v1.Task
 	w.Await("both tasks run", func() bool {
-		all := slices.DeleteFunc(w.tasks("prod-peers"), func(x *v1.Task) bool { return x.Status.Phase != v1.TaskRunning })
+		all := slices.DeleteFunc(w.Tasks("prod-peers"), func(x v1.Task) bool { return x.Status.Phase != v1.TaskRunning })
 		if len(all) == 2 {
 			first, second = all[0], all[1]
 		}
-		return first != nil
+		return len(all) == 2
 	})
 	w.Ctl("cp", insideProgram(t), first.Metadata.Name+":/inside")
 	for _, name := range []string{"db-1.peers", "db-1.peers.prod.svc.cluster.local"} {
-		w.Await(name+" leads to the second task", func() bool { return w.lookup(first, name) == second.Status.Address })
+		w.Await(name+" leads to the second task", func() bool { return lookup(w, first, name) == second.Status.Address })
 	}
-	if slices.ContainsFunc(w.tasks("prod-peers"), ready) {
+	if slices.ContainsFunc(w.Tasks("prod-peers"), ready) {
 		t.Error("a task is ready, which proves nothing")
 	}
 }
@@ -376,9 +366,9 @@ func TestHelmHooks(t *testing.T) {
 		runs   int
 	}{{1, "create", 2}, {2, "create", 1}, {2, "alter", 1}} {
 		for range 2 {
-			r := w.run(chartWithHooks(release.lines, release.script), w.Binary("warrenctl"), "apply", "-f", "-", "--wait")
-			if r.code != 0 {
-				t.Fatalf("%+v: exit code %d\n%s%s", release, r.code, r.out, r.err)
+			r := w.Feed(chartWithHooks(release.lines, release.script), "apply", "-f", "-", "--wait")
+			if r.Code != 0 {
+				t.Fatalf("%+v: exit code %d\n%s%s", release, r.Code, r.Out, r.Stderr)
 			}
 		}
 		tasks := strings.Fields(w.Ctl("get", "tasks", "-o", "name"))

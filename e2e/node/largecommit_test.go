@@ -3,10 +3,12 @@
 package node
 
 import (
+	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
 
+	"warren.io/warren/e2e/harness"
 	limits "warren.io/warren/runtime/store"
 )
 
@@ -19,11 +21,11 @@ func TestAsManyAsPromised(t *testing.T) {
 		all.WriteString(service(fmt.Sprintf("s%d", i), image+"replicas: 0"))
 	}
 	w.Apply(all.String())
-	if n := len(w.list("services")); n != limits.MaxUserOps {
+	if n := len(harness.Items[json.RawMessage](w, "services")); n != limits.MaxUserOps {
 		t.Errorf("%d services are there", n)
 	}
 	w.Ctl("delete", "service", "--all")
-	if n := len(w.list("services")); n != 0 {
+	if n := len(harness.Items[json.RawMessage](w, "services")); n != 0 {
 		t.Errorf("%d services are left", n)
 	}
 }

@@ -25,7 +25,7 @@ func TestLogLoop(t *testing.T) {
 	contains(t, "why", w.Ctl("why", "service/loop"), "is healthy", "logging.maxRate")
 	contains(t, "log", w.Ctl("logs", "loop-1-1", "--tail", "2000"), "lines of output were dropped")
 	w.Await("top shows the writes", func() bool { return mebibytes(row(t, w.Ctl("top", "tasks"), "loop-1-1")["WRITTEN"]) > 0.1 })
-	written := w.scrape()[`warren_task_disk_io_bytes_total{direction="written",service="loop",task="loop-1-1"}`] / (1 << 20)
+	written := readMetrics(w)[`warren_task_disk_io_bytes_total{direction="written",service="loop",task="loop-1-1"}`] / (1 << 20)
 	if most := 31 + time.Since(began).Seconds()/4; written < 30 || written > most {
 		t.Errorf("the task has written %.1f MiB, want 30 to %.1f", written, most)
 	}
@@ -41,7 +41,7 @@ func TestLogLimits(t *testing.T) {
 		"---\napiVersion: warren.io/v1\nkind: Job\nmetadata: {name: dump}\n" +
 		`spec: {image: "warren.io/hello:1", args: [-lines, "4000", -width, "10000", -exit, "0"]}`)
 	for _, name := range []string{"crash", "small", "mute"} {
-		w.awaitTask(name, "has failed", func(x *v1.Task) bool { return x.Status.Phase == v1.TaskFailed })
+		w.AwaitTask(name, "has failed", func(x v1.Task) bool { return x.Status.Phase == v1.TaskFailed })
 	}
 	if ends := strings.Count(w.Ctl("logs", "crash-1-1", "--tail", "100"), "line 4000 "); ends != 2 {
 		t.Errorf("the last 100 lines have the ends of %d attempts, want 2: a restart gets no new burst", ends)

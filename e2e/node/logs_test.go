@@ -15,7 +15,6 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/harness"
 )
 
@@ -46,7 +45,7 @@ func TestFloodOfLogs(t *testing.T) {
 	const tasks, lines, width = 20, 30_000, 370 // 12 MB a task with timestamps: one rotation at 10 MB
 	w := startNode(t)
 	w.Apply(service("flood", image+fmt.Sprintf("replicas: %d\nargs: [-lines, \"%d\", -rate, \"10000\", -width, \"%d\"]", tasks, lines, width)))
-	cmd := w.Command(context.Background(), artifacts.Warrenctl, "logs", "-f", "service/flood")
+	cmd := w.Program(w.Binary("warrenctl"), "logs", "-f", "service/flood")
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -74,7 +73,7 @@ func TestFloodOfLogs(t *testing.T) {
 	_ = cmd.Process.Signal(syscall.SIGINT)
 	_ = cmd.Wait()
 	t.Logf("followed %d lines of %d bytes in %v: %.0f lines/s; warrenctl had at most %d KiB of its own memory, the node %d KiB",
-		tasks*lines, width, took.Round(time.Millisecond), tasks*lines/took.Seconds(), most, w.residentKiB())
+		tasks*lines, width, took.Round(time.Millisecond), tasks*lines/took.Seconds(), most, residentKiB(w.Cmd.Process.Pid))
 	if ended != tasks || len(f.next) != tasks {
 		t.Errorf("%d of %d tasks came to their end", ended, tasks)
 	}
@@ -115,7 +114,7 @@ func residentKiB(pid int) (kib int) {
 func TestSlowFollower(t *testing.T) {
 	w := startNode(t)
 	w.Apply(service("quick", image+unlimitedLog+"args: [-lines, \"200000\", -rate, \"20000\", -width, \"400\"]")) // 88 MB in 10 s, of which 30 MB are kept
-	cmd := w.Command(context.Background(), artifacts.Warrenctl, "logs", "-f", "service/quick")
+	cmd := w.Program(w.Binary("warrenctl"), "logs", "-f", "service/quick")
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -124,17 +123,17 @@ func TestSlowFollower(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	before := w.residentKiB()
+	before := residentKiB(w.Cmd.Process.Pid)
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := io.ReadFull(out, make([]byte, 100)); err != nil {
 		t.Fatal(err)
 	}
-	w.awaitTask("quick", "has written all", func(task *v1.Task) bool {
+	w.AwaitTask("quick", "has written all", func(task v1.Task) bool {
 		return strings.Contains(w.Ctl("logs", task.Metadata.Name, "--tail", "1"), "listening")
 	})
-	grown, own := w.residentKiB()-before, residentKiB(cmd.Process.Pid)
+	grown, own := residentKiB(w.Cmd.Process.Pid)-before, residentKiB(cmd.Process.Pid)
 	t.Logf("while it read nothing the node grew by %d KiB, warrenctl has %d KiB", grown, own)
 	if grown > 60<<10 || own > 60<<10 {
 		t.Errorf("the node grew by %d KiB, warrenctl has %d KiB", grown, own)
@@ -145,12 +144,8 @@ func TestSlowFollower(t *testing.T) {
 		line, _ := bufio.NewReader(errs).ReadString('\n')
 		said <- line
 	}()
-	select {
-	case line := <-said:
-		contains(t, "notice", line, "quick-1-1", "fell behind", "lines may be missing")
-	case <-time.After(harness.Timeout):
-		t.Error("no word of missing lines")
-	}
+	w.Await("a word of missing lines", func() bool { return len(said) > 0 })
+	contains(t, "notice", <-said, "quick-1-1", "fell behind", "lines may be missing")
 	_ = cmd.Process.Signal(syscall.SIGINT)
 	_ = cmd.Wait()
 }
@@ -160,8 +155,8 @@ func TestLogsOfAttempts(t *testing.T) {
 	w := startNode(t)
 	w.Apply(service("crash", image+"args: [-lines, \"3\", -exit, \"5\"]\nlabels: {tier: back}\nrestart: {delay: 100ms, maxAttempts: 3, maxDelay: 1h}"))
 	three := "line 1\nline 2\nline 3\n"
-	task := w.awaitTask("crash", "has crashed four times", func(t *v1.Task) bool { // and is not started again
-		return strings.Count(w.try("logs", t.Metadata.Name).out, three) == 4
+	task := w.AwaitTask("crash", "has crashed four times", func(t v1.Task) bool { // and is not started again
+		return strings.Count(w.Try("logs", t.Metadata.Name).Out, three) == 4
 	}).Metadata.Name
 	all := w.Ctl("logs", task)
 	if got := w.Ctl("logs", task, "--previous"); got != three {
@@ -197,7 +192,7 @@ func TestFollowOverKill(t *testing.T) {
 	const lines = 60_000
 	w := startNode(t)
 	w.Apply(service("steady", image+fmt.Sprintf("replicas: 3\nargs: [-lines, \"%d\", -rate, \"6000\"]", lines)))
-	cmd := w.Command(context.Background(), artifacts.Warrenctl, "logs", "-f", "service/steady")
+	cmd := w.Program(w.Binary("warrenctl"), "logs", "-f", "service/steady")
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -215,12 +210,12 @@ func TestFollowOverKill(t *testing.T) {
 		if n := f.next["steady-1-1"]; n/15_000 > killed && n < lines {
 			killed++
 			w.KillWarren()
-			w.start()
+			w.StartAlone()
 		}
 	}
 	_ = cmd.Process.Signal(syscall.SIGINT)
 	_ = cmd.Wait()
-	w.ready()
+	w.AwaitReady()
 	if ended != 3 || len(f.wrong) > 0 || killed == 0 {
 		t.Errorf("%d of 3 came to their end, killed %d times: %q", ended, killed, f.wrong)
 	}
@@ -233,7 +228,7 @@ func TestFollowedServiceIsDeleted(t *testing.T) {
 	w.Apply(service("web", image+"replicas: 2"), "--wait")
 	ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
 	defer cancel()
-	cmd := w.Command(ctx, artifacts.Warrenctl, "logs", "-f", "service/web")
+	cmd := w.Command(ctx, w.Binary("warrenctl"), "logs", "-f", "service/web")
 	file, err := os.Create(filepath.Join(t.TempDir(), "out"))
 	if err != nil {
 		t.Fatal(err)

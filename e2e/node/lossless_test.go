@@ -10,6 +10,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/load"
 )
 
@@ -23,8 +24,8 @@ readiness: {http: {path: /healthz, port: 8080}}
 func TestNoRequestIsLost(t *testing.T) {
 	w := startNode(t)
 	w.Apply(service("web", steady+"replicas: 3"), "--wait")
-	w.Await("three back-ends", func() bool { return len(w.vip("web").Backends) == 3 })
-	address := w.vip("web").Address
+	w.Await("three back-ends", func() bool { return len(harness.Item[v1.VIP](w, "vips", "web").Spec.Backends) == 3 })
+	address := harness.Item[v1.VIP](w, "vips", "web").Spec.Address
 	l := load.Start(load.Config{URL: "http://" + address + "/", Dial: w.Dial, Every: 5 * time.Millisecond})
 	defer l.Stop()
 	during := func(what string, do func()) {
@@ -41,8 +42,8 @@ func TestNoRequestIsLost(t *testing.T) {
 	}
 	settled := func(n int) func() bool {
 		return func() bool {
-			all := w.tasks("web")
-			return len(all) == n && !slices.ContainsFunc(all, func(t *v1.Task) bool { return !t.Status.Ready }) && len(w.vip("web").Backends) == n
+			all := w.Tasks("web")
+			return len(all) == n && !slices.ContainsFunc(all, func(t v1.Task) bool { return !t.Status.Ready }) && len(harness.Item[v1.VIP](w, "vips", "web").Spec.Backends) == n
 		}
 	}
 	scale := func(n int) {
@@ -57,8 +58,8 @@ func TestNoRequestIsLost(t *testing.T) {
 	})
 	during("the death of warren", func() {
 		w.KillWarren()
-		w.start()
-		w.ready()
+		w.StartAlone()
+		w.AwaitReady()
 	})
 	during("scaling to one", func() { scale(1) })
 	during("an update of the only task", func() {
@@ -66,21 +67,21 @@ func TestNoRequestIsLost(t *testing.T) {
 		w.Await("the old task is gone", settled(1))
 	})
 	scale(3)
-	w.testTaskCrashes(l)
+	testTaskCrashes(w, l)
 }
 
 // testTaskCrashes kills tasks and measures for how long later requests fail: the time until the node redirects connections.
-func (w *testNode) testTaskCrashes(l *load.Generator) {
+func testTaskCrashes(w *harness.Node, l *load.Generator) {
 	w.T.Helper()
 	longest, failed := time.Duration(0), 0
 	for i := range 3 {
-		victim := w.current("web")[i]
+		victim := w.CurrentTasks("web")[i]
 		killed := time.Now()
 		if err := syscall.Kill(victim.Status.PID, syscall.SIGKILL); err != nil {
 			w.T.Fatal(err)
 		}
 		w.Await("the task runs again", func() bool {
-			return slices.ContainsFunc(w.current("web"), func(t *v1.Task) bool {
+			return slices.ContainsFunc(w.CurrentTasks("web"), func(t v1.Task) bool {
 				return t.Metadata.Name == victim.Metadata.Name && t.Status.Ready && t.Status.PID != victim.Status.PID
 			})
 		})

@@ -3,6 +3,7 @@
 package node
 
 import (
+	"encoding/json"
 	"fmt"
 	"regexp"
 	"strconv"
@@ -10,19 +11,20 @@ import (
 	"testing"
 
 	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
 )
 
 // scrape is the node's metrics, one value for each series.
 type scrape map[string]float64
 
-func (w *testNode) scrape() scrape {
+func readMetrics(w *harness.Node) scrape {
 	w.T.Helper()
-	a := w.api("/metrics")
-	if a.code != 200 {
-		w.T.Fatalf("/metrics: %d %s", a.code, a.body)
+	a := w.Get("/metrics")
+	if a.Code != 200 {
+		w.T.Fatalf("/metrics: %d %s", a.Code, a.Body)
 	}
 	s := scrape{}
-	for line := range strings.Lines(a.body) {
+	for line := range strings.Lines(a.Body) {
 		line = strings.TrimSpace(line)
 		at := strings.LastIndexByte(line, ' ')
 		if v, err := strconv.ParseFloat(line[at+1:], 64); err == nil && !strings.HasPrefix(line, "#") {
@@ -88,12 +90,12 @@ spec: {url: "syslog+udp://127.0.0.1", site: shop, include: [job/none]}
 // TestMetrics lets everything happen once on a node: all metrics in the help exist and have counted it.
 func TestMetrics(t *testing.T) {
 	t.Parallel()
-	w := newTestNode(t)
+	w := harness.New(t).Add("a")
 	shelf := newRegistry(w)
 	shelf.push("hello:1", helloImage(t, "pulled", ""))
 	dir, pass := backupDir(t)
-	w.start("--backup-dir", dir, "--backup-passphrase-file", pass, "--allow-host-path", dir)
-	w.ready()
+	w.StartAlone("--backup-dir", dir, "--backup-passphrase-file", pass, "--allow-host-path", dir)
+	w.AwaitReady()
 	w.Apply(service("web", imageLine("hello:1")), "--wait") // before the same layer arrives by an import
 	w.Ctl("image", "import", artifacts.HelloTar)
 	w.Apply(fmt.Sprintf(protectedData, dir+"/site"))
@@ -103,27 +105,27 @@ func TestMetrics(t *testing.T) {
 	w.Apply(service("busy", image+"args: [-lines, \"-1\"]\nresources: {limits: {cpu: 300m, memory: 64Mi}}\nmounts: [{path: /data, volume: data}, {path: /plain, volume: plain}]") +
 		service("bad", image+"args: [-exit, \"3\"]\nrestart: {delay: 100ms, maxDelay: 100ms}") +
 		service("fat", image+"args: [-eat, 64Mi]\nresources: {limits: {memory: 16Mi}}"))
-	web := w.awaitTask("web", "runs", ready)
+	web := w.AwaitTask("web", "runs", ready)
 	w.Apply(frontDoor)
 	w.Await("a request passes the ingress", func() bool {
-		_, _ = get(w.hostHTTP, "http://198.51.100.250/")
-		s := w.scrape()
+		w.Visit("http://198.51.100.250/")
+		s := readMetrics(w)
 		return s.has("warren_ingress_requests_total") && s.has("warren_ingress_certificate_expiry_timestamp_seconds") &&
 			s[`warren_floating_address_ready{address="198.51.100.250",name="door"}`] == 1
 	})
-	w.awaitTask("busy", "runs", ready)
-	w.visit(web)
+	w.AwaitTask("busy", "runs", ready)
+	visit(w, web)
 	busy, traffic := `{service="busy",task="busy-1-1"}`, `{direction="sent",service="web",task="web-1-1"}`
-	first := w.scrape()
+	first := readMetrics(w)
 	w.Await("the metrics move", func() bool {
-		s := w.scrape()
+		s := readMetrics(w)
 		return s[`warren_volume_used_bytes{volume="plain"}`] > 0 && s[`warren_volume_free_bytes{volume="data"}`] > 0 &&
 			s["warren_task_cpu_seconds_total"+busy] > first["warren_task_cpu_seconds_total"+busy]+0.2 && s["warren_task_network_bytes_total"+traffic] > 100 &&
 			s["warren_task_restarts_total"] >= 2 && s[`warren_task_exits_total{outcome="failed"}`] >= 2 && s[`warren_task_exits_total{outcome="oom_killed"}`] >= 1
 	})
-	w.Await("the first backup is written", func() bool { return w.scrape().has("warren_backup_age_seconds") })
-	w.Await("the target has a backup", func() bool { return w.scrape()[`warren_backup_sent_bytes_total{target="stick"}`] > 0 })
-	s := w.scrape()
+	w.Await("the first backup is written", func() bool { return readMetrics(w).has("warren_backup_age_seconds") })
+	w.Await("the target has a backup", func() bool { return readMetrics(w)[`warren_backup_sent_bytes_total{target="stick"}`] > 0 })
+	s := readMetrics(w)
 	for series, least := range map[string]float64{
 		"warren_task_memory_bytes" + busy: 1 << 20, "warren_task_processes" + busy: 1, `warren_task_starts_total{outcome="started"}`: 5,
 		`warren_image_pulls_total{outcome="pulled"}`: 1, "warren_image_pull_bytes_total": 1 << 20, "warren_image_pull_duration_seconds_count": 1,
@@ -151,23 +153,23 @@ func TestMetrics(t *testing.T) {
 		}
 	}
 	w.Ctl("delete", "service/bad", "service/busy", "service/fat")
-	w.Await("they are gone", func() bool { return len(w.list("tasks")) == 1 })
-	w.scrapeForNothing()
+	w.Await("they are gone", func() bool { return len(harness.Items[json.RawMessage](w, "tasks")) == 1 })
+	scrapeForNothing(w)
 }
 
 // scrapeForNothing waits until many scrapes in a row made the node write nothing: earlier work may still be in progress.
-func (w *testNode) scrapeForNothing() {
+func scrapeForNothing(w *harness.Node) {
 	w.T.Helper()
 	const written = "warren_process_written_bytes_total"
 	w.Await("scrapes that write nothing", func() bool {
-		before := w.scrape()
+		before := readMetrics(w)
 		for range 20 {
-			w.scrape()
+			readMetrics(w)
 		}
-		after := w.scrape()
+		after := readMetrics(w)
 		return after[written] == before[written] && after["etcd_debugging_mvcc_current_revision"] == before["etcd_debugging_mvcc_current_revision"]
 	})
-	if series := len(w.scrape()); series < 100 {
+	if series := len(readMetrics(w)); series < 100 {
 		w.T.Errorf("only %d series", series)
 	}
 }

@@ -5,7 +5,6 @@ package node
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -14,6 +13,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 )
 
 // migratingProject has a migration that takes some seconds, and exits with 0 at the stop signal.
@@ -41,21 +41,21 @@ func TestMigrationOutlastsItsTrial(t *testing.T) {
 	}
 	apply(0, "--wait")
 	apply(endless, "--confirm", "1h")
-	tried := w.awaitTask(name, "runs", ready)
+	tried := w.AwaitTask(name, "runs", ready)
 	w.Ctl("confirm", "--undo")
-	w.awaitWhy("service/"+name, "waits until the running migration "+tried.Metadata.Name, "replicas: 0")
+	awaitWhy(w, "service/"+name, "waits until the running migration "+tried.Metadata.Name, "replicas: 0")
 
-	w.warrenExits(0, "stop", "--tasks")
-	w.start()
-	w.ready()
-	w.awaitWhy("service/"+name, "migration "+tried.Metadata.Name+" was interrupted")
-	w.awaitTask("shop-app", "runs", ready)
+	w.Warren("stop", "--tasks").Want(0, "")
+	w.StartAlone()
+	w.AwaitReady()
+	awaitWhy(w, "service/"+name, "migration "+tried.Metadata.Name+" was interrupted")
+	w.AwaitTask("shop-app", "runs", ready)
 	if history := w.Ctl("get", "revision/"+v1.RevisionName(name, tried.Spec.TemplateHash)); strings.Contains(history, "Good") {
 		t.Errorf("the history calls it good:\n%s", history)
 	}
 
 	apply(endless)
-	w.awaitTask(name, "runs again", ready)
+	w.AwaitTask(name, "runs again", ready)
 	w.Ctl("delete", "-f", file, "--wait")
 }
 
@@ -65,9 +65,7 @@ func TestNewContentWithAMigration(t *testing.T) {
 	t.Parallel()
 	desk := t.TempDir()
 	at := func(name string) string { return filepath.Join(desk, name) }
-	if out, err := exec.Command("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", at("key")).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	harness.Local(t, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", at("key")).Must()
 	public, err := os.ReadFile(at("key.pub"))
 	if err != nil {
 		t.Fatal(err)
@@ -79,9 +77,9 @@ func TestNewContentWithAMigration(t *testing.T) {
 	writeArchive(t, at("images/sign.tar"), "warren.io/sign:1", helloImage(t, "sign 1", ""))
 	write(t, at("boot/site.yaml"), object("Service", "sign", "image: 'warren.io/sign:1', "+quickly)+
 		object("Bundle", "site", "verify: ['"+strings.TrimSpace(string(public))+"']"))
-	w := newTestNode(t)
-	w.start("--images", at("images"), "--manifests", at("boot"))
-	sign := w.awaitTask("sign", "runs", ready)
+	w := harness.New(t).Add("a")
+	w.StartAlone("--images", at("images"), "--manifests", at("boot"))
+	sign := w.AwaitTask("sign", "runs", ready)
 
 	deliver := func(number string, content ggcr.Image) {
 		writeArchive(t, at("shop.tar"), "warren.io/shop:1", content)
@@ -96,21 +94,21 @@ func TestNewContentWithAMigration(t *testing.T) {
 			object("Service", "shop", writer+"dependsOn: [{job: migrate-"+number+"}], "+quickly))
 		deliver(number, helloImage(t, "shop "+number, ""))
 	}
-	runsOtherThan := func(old *v1.Task) func(*v1.Task) bool {
-		return func(x *v1.Task) bool { return ready(x) && x.Status.ImageDigest != old.Status.ImageDigest }
+	runsOtherThan := func(old v1.Task) func(v1.Task) bool {
+		return func(x v1.Task) bool { return ready(x) && x.Status.ImageDigest != old.Status.ImageDigest }
 	}
 	release("1")
-	first := w.awaitTask("shop", "runs", ready)
+	first := w.AwaitTask("shop", "runs", ready)
 	release("2")
 	writeArchive(t, at("images/sign.tar"), "warren.io/sign:1", helloImage(t, "sign 2", ""))
-	second := w.awaitTask("shop", "runs the new content", runsOtherThan(first))
-	migration := w.tasks(v1.JobService("migrate-2"))[0].Status
+	second := w.AwaitTask("shop", "runs the new content", runsOtherThan(first))
+	migration := w.Tasks(v1.JobService("migrate-2"))[0].Status
 	if migration.Phase != v1.TaskComplete || second.Status.StartedAt.Before(migration.FinishedAt) {
 		t.Fatalf("the shop started at %s, want after its migration: %+v", second.Status.StartedAt, migration)
 	}
-	w.awaitTask("sign", "runs the new content", runsOtherThan(sign))
+	w.AwaitTask("sign", "runs the new content", runsOtherThan(sign))
 
-	set := func() v1.SetStatus { return only[v1.Set](w, "sets").Status } // that of the bundle sorts first
+	set := func() v1.SetStatus { return harness.First[v1.Set](w, "sets").Status } // that of the bundle sorts first
 	w.Await("the second bundle has run well", func() bool { return set().Good.Name == "2" })
 	broken, err := mutate.Config(helloImage(t, "shop 3", ""), ggcr.Config{Entrypoint: []string{"/missing"}})
 	if err != nil {
@@ -118,7 +116,7 @@ func TestNewContentWithAMigration(t *testing.T) {
 	}
 	deliver("3", broken)
 	w.Await("the third bundle has failed", func() bool { return len(set().Failed) == 1 })
-	w.awaitTask("shop", "runs the earlier content", func(x *v1.Task) bool {
+	w.AwaitTask("shop", "runs the earlier content", func(x v1.Task) bool {
 		return ready(x) && x.Status.ImageDigest == second.Status.ImageDigest
 	})
 }

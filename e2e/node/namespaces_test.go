@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/procfs"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 )
 
 const allowEverything = "---\napiVersion: warren.io/v1\nkind: Cluster\nmetadata: {name: warren}\n" +
@@ -36,7 +37,7 @@ func sharedParts(a, b int) string {
 }
 
 // awaitIdleChild returns the process that "lifecycle parent" has started in a task.
-func (w *testNode) awaitIdleChild(t *v1.Task) (child procfs.Proc) {
+func awaitIdleChild(w *harness.Node, t v1.Task) (child procfs.Proc) {
 	w.T.Helper()
 	mounts := func(pid int) string {
 		link, _ := os.Readlink(fmt.Sprintf("/proc/%d/ns/mnt", pid))
@@ -66,8 +67,8 @@ func TestNamespacesOfAnotherService(t *testing.T) {
 	parent := lifecycleTask(dir, "/t/lifecycle, parent")
 	w.Apply(allowEverything)
 	w.Apply(service("display", parent+"hostNetwork: true"))
-	owner := w.awaitTask("display", "runs", ready)
-	inside := func(t *v1.Task, path string) string { return fmt.Sprintf("/proc/%d/root%s", t.Status.PID, path) }
+	owner := w.AwaitTask("display", "runs", ready)
+	inside := func(t v1.Task, path string) string { return fmt.Sprintf("/proc/%d/root%s", t.Status.PID, path) }
 	write(t, inside(owner, "/dev/shm/frame"), "pixels")
 	queue, err := os.Create(inside(owner, "/dev/mqueue/keys"))
 	if err != nil {
@@ -80,12 +81,12 @@ func TestNamespacesOfAnotherService(t *testing.T) {
 init: true
 readiness: {exec: {command: [/t/lifecycle, "true"]}}
 sidecars: [{name: web, command: [/hello]}]`))
-	awaitGuests := func() (kiosk, monitor *v1.Task) {
+	awaitGuests := func() (kiosk, monitor v1.Task) {
 		t.Helper()
-		shares := func(want string) func(*v1.Task) bool {
-			return func(t *v1.Task) bool { return ready(t) && sharedParts(t.Status.PID, owner.Status.PID) == want }
+		shares := func(want string) func(v1.Task) bool {
+			return func(t v1.Task) bool { return ready(t) && sharedParts(t.Status.PID, owner.Status.PID) == want }
 		}
-		return w.awaitTask("kiosk", "shares memory", shares("ipc shm")), w.awaitTask("monitor", "shares PIDs", shares("pid"))
+		return w.AwaitTask("kiosk", "shares memory", shares("ipc shm")), w.AwaitTask("monitor", "shares PIDs", shares("pid"))
 	}
 	kiosk, monitor := awaitGuests()
 	for _, path := range []string{"/dev/shm/frame", "/dev/mqueue/keys"} {
@@ -95,19 +96,19 @@ sidecars: [{name: web, command: [/hello]}]`))
 	}
 
 	w.KillWarren()
-	w.start("--allow-host-path", dir)
-	w.ready()
+	w.StartAlone("--allow-host-path", dir)
+	w.AwaitReady()
 	w.Ctl("exec", monitor.Metadata.Name, "--", "/t/lifecycle", "true")
 	awaitNextOwner := func() {
 		t.Helper()
-		owner = w.awaitTask("display", "runs again", func(t *v1.Task) bool {
+		owner = w.AwaitTask("display", "runs again", func(t v1.Task) bool {
 			return ready(t) && t.Status.PID != owner.Status.PID
 		})
 	}
 	syscall.Kill(owner.Status.PID, syscall.SIGKILL)
 	awaitNextOwner()
 	kiosk, monitor = awaitGuests()
-	for _, guest := range []*v1.Task{kiosk, monitor} {
+	for _, guest := range []v1.Task{kiosk, monitor} {
 		if s := guest.Status; s.Restarts != 1 || s.Failures != 0 || s.ExitReason != "NamespaceLost" {
 			t.Errorf("%s after the crash of its owner: %+v", guest.Metadata.Name, s)
 		}
@@ -119,9 +120,9 @@ sidecars: [{name: web, command: [/hello]}]`))
 
 	// The first process of warrenctl run would otherwise pass its stop signal to all that it can see.
 	w.Apply(service("run", lifecycleTask(dir, "/dev/warren/attach, /t/lifecycle, idle")+"pidOf: display"))
-	w.awaitTask("run", "waits for a client", ready)
+	w.AwaitTask("run", "waits for a client", ready)
 	write(t, inside(owner, "/dev/shm/frame"), "pixels")
-	ofOwner, ofGuest := w.awaitIdleChild(owner), w.awaitIdleChild(monitor)
+	ofOwner, ofGuest := awaitIdleChild(w, owner), awaitIdleChild(w, monitor)
 	w.Ctl("delete", "service", "kiosk", "monitor", "run", "--wait")
 	if !isIdleChild(ofOwner) || isIdleChild(ofGuest) {
 		t.Errorf("the owner's child runs: %v; the guest's: %v", isIdleChild(ofOwner), isIdleChild(ofGuest))
@@ -139,22 +140,22 @@ func TestNamespacesOfTheNode(t *testing.T) {
 	w.Apply(allowEverything)
 	w.Apply(service("top", parent+"hostPID: true") + service("x11", parent+"hostIPC: true") +
 		service("guest", parent+"pidOf: top"))
-	top, x11 := w.awaitTask("top", "runs", ready), w.awaitTask("x11", "runs", ready)
-	for task, want := range map[*v1.Task]string{top: "pid", x11: "ipc shm"} {
+	top, x11 := w.AwaitTask("top", "runs", ready), w.AwaitTask("x11", "runs", ready)
+	for task, want := range map[*v1.Task]string{&top: "pid", &x11: "ipc shm"} {
 		if got := sharedParts(task.Status.PID, w.Cmd.Process.Pid); got != want {
 			t.Errorf("%s shares %q with its node, want %q", task.Metadata.Name, got, want)
 		}
 	}
-	contains(t, "why", w.try("why", "service/guest").out, "has no PID namespace of its own: it has pidOf or hostPID")
+	contains(t, "why", w.Try("why", "service/guest").Out, "has no PID namespace of its own: it has pidOf or hostPID")
 	w.Ctl("exec", top.Metadata.Name, "--", "/t/lifecycle", "true")
 
-	child, stranger := w.awaitIdleChild(top), w.awaitIdleChild(x11)
+	child, stranger := awaitIdleChild(w, top), awaitIdleChild(w, x11)
 	syscall.Kill(top.Status.PID, syscall.SIGKILL)
-	top = w.awaitTask("top", "runs again", func(t *v1.Task) bool { return ready(t) && t.Status.Restarts == 1 })
+	top = w.AwaitTask("top", "runs again", func(t v1.Task) bool { return ready(t) && t.Status.Restarts == 1 })
 	if isIdleChild(child) {
 		t.Error("a crash has left a process")
 	}
-	child = w.awaitIdleChild(top)
+	child = awaitIdleChild(w, top)
 	w.Ctl("delete", "service", "top", "--wait")
 	if isIdleChild(child) || !isIdleChild(stranger) {
 		t.Errorf("its child runs: %v; that of another task: %v", isIdleChild(child), isIdleChild(stranger))

@@ -10,7 +10,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -23,12 +22,13 @@ import (
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/git/gittest"
 )
 
 // headOffice is a webhook that takes only signed messages of one site.
 type headOffice struct {
-	w      *testNode
+	w      *harness.Node
 	closed atomic.Bool
 
 	mu     sync.Mutex
@@ -37,17 +37,9 @@ type headOffice struct {
 
 const officePath, officeKey = "/T0p53cr3t", "s1gn1ng-k3y"
 
-func (w *testNode) loopback() (l net.Listener) {
-	w.T.Helper()
-	if err := w.Do(func() (err error) { l, err = net.Listen("tcp4", "127.0.0.1:0"); return err }); err != nil {
-		w.T.Fatal(err)
-	}
-	return l
-}
-
-func newHeadOffice(w *testNode, topics string) *headOffice {
+func newHeadOffice(w *harness.Node, topics string) *headOffice {
 	o := &headOffice{w: w}
-	s := &httptest.Server{Listener: w.loopback(), Config: &http.Server{Handler: o}}
+	s := &httptest.Server{Listener: w.Listen("127.0.0.1:0"), Config: &http.Server{Handler: o}}
 	s.Start()
 	w.T.Cleanup(s.Close)
 	w.Apply(fmt.Sprintf("apiVersion: warren.io/v1\nkind: Secret\nmetadata: {name: office}\nspec: {stringData: {url: %q, key: %q}}\n---\n"+
@@ -102,9 +94,9 @@ func (o *headOffice) hears(start string) (alert string) {
 }
 
 // exits runs warrenctl, and checks its exit code and a part of its errors.
-func (w *testNode) exits(code int, part string, args ...string) {
+func exits(w *harness.Node, code int, part string, args ...string) {
 	w.T.Helper()
-	if r := w.try(args...); r.code != code || !strings.Contains(r.err, part) {
+	if r := w.Try(args...); r.Code != code || !strings.Contains(r.Stderr, part) {
 		w.T.Fatalf("%q: want exit code %d and %q, got %+v", args, code, part, r)
 	}
 }
@@ -119,9 +111,9 @@ func TestManagerReportsItsFailures(t *testing.T) {
 	top, pass := backupDir(t)
 	backups, boot := filepath.Join(top, "backups"), filepath.Join(t.TempDir(), "boot")
 	write(t, boot+"/site.yaml", settings("1")+"colour: red\n")
-	w := newTestNode(t)
-	w.start("--manifests", boot, "--backup-dir", backups, "--backup-every", "1s", "--backup-passphrase-file", pass)
-	w.Await("the node answers", func() bool { return w.try("get", "cluster/warren").code == 0 })
+	w := harness.New(t).Add("a")
+	w.StartAlone("--manifests", boot, "--backup-dir", backups, "--backup-every", "1s", "--backup-passphrase-file", pass)
+	w.AwaitCtl("get", "cluster/warren")
 	office := newHeadOffice(w, "")
 	contains(t, "backup", office.hears("Failure Backup Node BackupFailed"), "--backup-dir")
 	contains(t, "kiosk", office.hears("Failure Source Set Refused"), "site.yaml:6", "colour")
@@ -138,14 +130,14 @@ func TestManagerReportsItsFailures(t *testing.T) {
 	contains(t, "test", w.Ctl("notification", "test", "office"), "accepted")
 	office.hears("Test")
 	office.closed.Store(true)
-	w.exits(1, "503", "notification", "test", "office")
+	exits(w, 1, "503", "notification", "test", "office")
 }
 
 // TestCommitsAreAwaitedAndReported pushes good and bad commits, and kills the node while the webhook is down.
 func TestCommitsAreAwaitedAndReported(t *testing.T) {
 	t.Parallel()
 	w := startNode(t)
-	office, repo := newHeadOffice(w, "Source"), gittest.Serve(t, w.loopback())
+	office, repo := newHeadOffice(w, "Source"), gittest.Serve(t, w.Listen("127.0.0.1:0"))
 	push := func(text string) string { return repo.Commit(map[string]string{"site.yaml": text}) }
 	good := push(settings("1"))
 	w.Apply("apiVersion: warren.io/v1\nkind: Secret\nmetadata: {name: login}\nspec: {stringData: {username: anna, password: secret}}\n---\n" +
@@ -155,18 +147,18 @@ func TestCommitsAreAwaitedAndReported(t *testing.T) {
 	contains(t, "sync", w.Ctl(await...), "commit "+good[:12]+" is healthy")
 
 	refused := push(settings("2") + "colour: red\n")
-	w.exits(3, "commit "+refused[:12], await...)
-	w.exits(3, "colour", await...) // nothing has changed, and it does not wait in vain
+	exits(w, 3, "commit "+refused[:12], await...)
+	exits(w, 3, "colour", await...) // nothing has changed, and it does not wait in vain
 	office.hears("Failure Source GitSource Refused " + refused)
 
 	office.closed.Store(true)
 	crashes := push(settings("3") + service("till", image+quickRestarts+"args: [-exit, '3']"))
-	w.exits(3, "commit "+crashes[:12]+" of Anna: service till", await...)
+	exits(w, 3, "commit "+crashes[:12]+" of Anna: service till", await...)
 	w.Await("the good commit runs again", func() bool {
-		st := only[v1.GitSource](w, "gitsources").Status
+		st := harness.First[v1.GitSource](w, "gitsources").Status
 		return st.Applied == good && st.Healthy == good
 	})
-	w.exits(3, crashes[:12], "wait", "gitsource/site", "--for", "condition=Healthy", "--timeout", "0")
+	exits(w, 3, crashes[:12], "wait", "gitsource/site", "--for", "condition=Healthy", "--timeout", "0")
 	contains(t, "why", w.Ctl("why", "gitsource/site"), "has failed: commit "+crashes[:12], "the cluster has commit "+good[:12])
 	w.Ctl("wait", "notification/office", "--for", "condition=Ready=False")
 	contains(t, "why", w.Ctl("why", "notification/office"), "503", "the queue has 1 alert")
@@ -174,14 +166,14 @@ func TestCommitsAreAwaitedAndReported(t *testing.T) {
 		fmt.Sprintf(`warren_source_info{applied=%q,kind="GitSource",reason="Unhealthy",source="site",wanted=%q}`, good, crashes),
 		`warren_source_failed{kind="GitSource",source="site"}`, `warren_notification_queued_alerts{notification="office"}`,
 	} {
-		if w.scrape()[series] != 1 {
+		if readMetrics(w)[series] != 1 {
 			t.Errorf("%s is not 1", series)
 		}
 	}
 	w.KillWarren()
 	office.closed.Store(false)
-	w.start()
-	w.ready()
+	w.StartAlone()
+	w.AwaitReady()
 	office.hears("Failure Source GitSource Unhealthy " + crashes)
 
 	repaired := push(settings("4"))
@@ -220,7 +212,7 @@ func TestOutageReachesTheOffice(t *testing.T) {
 		r.Body = io.NopCloser(bytes.NewReader(body))
 		office.ServeHTTP(answer, r)
 	})
-	s := &httptest.Server{Listener: w.loopback(), Config: &http.Server{Handler: mux}}
+	s := &httptest.Server{Listener: w.Listen("127.0.0.1:0"), Config: &http.Server{Handler: mux}}
 	s.Start()
 	t.Cleanup(s.Close)
 	w.Ctl("create", "secret", "office", "--from-literal", "key="+officeKey, "--from-literal", "heartbeat="+s.URL+"/ping")
@@ -238,7 +230,7 @@ func TestOutageReachesTheOffice(t *testing.T) {
 
 	w.Apply(service("till", crashes+quickRestarts+"update: {failureAction: Rollback}"))
 	contains(t, "rollback", office.hears("Failure Rollout Service RolledBack"), "line 6")
-	if n := only[v1.Notification](w, "notifications"); n.Status.Dropped != 1 {
+	if n := harness.First[v1.Notification](w, "notifications"); n.Status.Dropped != 1 {
 		t.Errorf("status = %+v, want 1 dropped alert", n.Status)
 	}
 	w.Await("heartbeats arrive", func() bool { return pings.Load() > 2 })
@@ -265,10 +257,10 @@ func TestBundleIsAwaited(t *testing.T) {
 	pack("1", settings("1"))
 	contains(t, "apply", w.Ctl("bundle", "apply", file, "--wait"), "bundle 1 is healthy")
 	pack("2", settings("2")+service("till", image+quickRestarts+"args: [-exit, '3']"))
-	w.exits(3, "service till", "bundle", "apply", file, "--wait")
+	exits(w, 3, "service till", "bundle", "apply", file, "--wait")
 	w.Await("bundle 1 runs again", func() bool {
-		return only[v1.Bundle](w, "bundles").Status.Conditions.Find(v1.ConditionHealthy).Reason == "Running"
+		return harness.First[v1.Bundle](w, "bundles").Status.Conditions.Find(v1.ConditionHealthy).Reason == "Running"
 	})
-	w.exits(3, "bundle 2", "wait", "bundle/site", "--for", "condition=Healthy", "--timeout", "0")
+	exits(w, 3, "bundle 2", "wait", "bundle/site", "--for", "condition=Healthy", "--timeout", "0")
 	contains(t, "why", w.Ctl("why", "bundle/site"), "has failed: bundle 2", "the cluster has bundle 1")
 }

@@ -3,12 +3,14 @@
 package node
 
 import (
+	"encoding/json"
 	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 )
 
 // TestMigrationInOrder changes a database, its migration and an application together, by a kiosk's directory and by apply. The database
@@ -25,21 +27,21 @@ func TestMigrationInOrder(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "boot", "shop.yaml")
 	write(t, file, shop(8001, 0))
 	w := startNode(t, "--manifests", filepath.Dir(file))
-	set := func() v1.SetStatus { return only[v1.Set](w, "sets").Status }
+	set := func() v1.SetStatus { return harness.First[v1.Set](w, "sets").Status }
 	healthy := func() bool { return set().Conditions.Find(v1.ConditionHealthy).Reason == "Running" }
-	migrated := func() *v1.Task {
+	migrated := func() v1.Task {
 		t.Helper()
-		all := w.tasks("migrate")
-		if last := all[len(all)-1]; last.Status.Phase == v1.TaskComplete {
-			return last
+		all := w.Tasks("migrate")
+		last := all[len(all)-1]
+		if last.Status.Phase != v1.TaskComplete {
+			t.Fatalf("the migration has not completed: %s", w.Ctl("get", "tasks", "-o", "wide"))
 		}
-		t.Fatalf("the migration has not completed: %s", w.Ctl("get", "tasks", "-o", "wide"))
-		return nil
+		return last
 	}
-	w.Await("the shop runs", func() bool { return len(w.list("sets")) == 1 && healthy() })
+	w.Await("the shop runs", func() bool { return len(harness.Items[json.RawMessage](w, "sets")) == 1 && healthy() })
 
 	write(t, file, shop(8002, 0))
-	web := w.awaitVersion("8002")
+	web := awaitVersion(w, "8002")
 	if m := migrated(); len(set().Failed) > 0 || m.Metadata.Name != "migrate-1-2" || web.Status.StartedAt.Before(m.Status.FinishedAt) {
 		t.Fatalf("web has started at %s; %s: %+v; %+v", web.Status.StartedAt, m.Metadata.Name, m.Status, set())
 	}
@@ -56,14 +58,14 @@ func TestMigrationInOrder(t *testing.T) {
 		}
 		return len(st.Failed) == 1
 	})
-	w.awaitVersion("8001")
+	awaitVersion(w, "8001")
 	if m := migrated(); !m.Status.StartedAt.IsZero() {
 		t.Errorf("the rollback has run the earlier migration again, as %s", m.Metadata.Name)
 	}
 
 	job := service("job", image+"args: [-lines, '8', -rate, '2', -exit, '3']\nrestart: {policy: Never}\nupdate: {minHealthyTime: 500ms}")
 	w.Apply(service("report", image+"dependsOn: [{service: job, condition: Completed}]"))
-	if r := w.applies(job); r.code != 3 || !strings.Contains(r.err, "it has not completed yet") {
+	if r := w.Feed(job, "apply", "-f", "-", "--wait"); r.Code != 3 || !strings.Contains(r.Stderr, "it has not completed yet") {
 		t.Errorf("apply --wait of a job that fails: %+v", r)
 	}
 }

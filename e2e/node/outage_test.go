@@ -13,17 +13,18 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/postgres"
 	"warren.io/warren/runtime/git/gittest"
 )
 
 // awaitPage asks a published port as a customer does, until the answer contains a text.
-func (w *testNode) awaitPage(url, text string) {
+func awaitPage(w *harness.Node, url, text string) {
 	w.T.Helper()
 	c := &http.Client{Timeout: 3 * time.Second, Transport: &http.Transport{DialContext: w.Dial, DisableKeepAlives: true}}
 	w.Await(url+" answers with "+text, func() bool {
-		a, err := get(c, url)
-		return err == nil && a.code == http.StatusOK && strings.Contains(a.body, text)
+		a := harness.Fetch(c, url)
+		return a.Err == nil && a.Code == http.StatusOK && strings.Contains(a.Body, text)
 	})
 }
 
@@ -54,7 +55,7 @@ func testHangInProbation(t *testing.T) {
 
 	office.hears("Failure Service Service")
 	office.hears("Failure Rollout Service RolledBack")
-	w.awaitPage(tillPage, "v1-of-till")
+	awaitPage(w, tillPage, "v1-of-till")
 	office.hears("Recovery Service Service")
 }
 
@@ -74,12 +75,12 @@ func testOutageInProbation(t *testing.T) {
 	w.Ctl("scale", "service/bank", "--replicas", "0")
 	office.hears("Failure Service Service")
 	w.Await("version 1 is tried", func() bool {
-		return slices.ContainsFunc(w.current("till"), func(t *v1.Task) bool {
+		return slices.ContainsFunc(w.CurrentTasks("till"), func(t v1.Task) bool {
 			return slices.Contains(t.Spec.Args, "-schema=1") && t.Status.Failures > 0
 		})
 	})
 	w.Ctl("scale", "service/bank", "--replicas", "1")
-	w.awaitPage(tillPage, "v2-of-till")
+	awaitPage(w, tillPage, "v2-of-till")
 	office.hears("Recovery Service Service")
 }
 
@@ -153,12 +154,12 @@ func TestShopSellsAfterOutage(t *testing.T) {
 	postgres.BuildImage(t)
 	w := startNode(t)
 	w.Ctl("image", "import", postgres.Image)
-	office, repo := newHeadOffice(w, ""), gittest.Serve(t, w.loopback())
+	office, repo := newHeadOffice(w, ""), gittest.Serve(t, w.Listen("127.0.0.1:0"))
 	push := func(migration, column string) string {
 		return repo.Commit(map[string]string{"shop.yaml": fmt.Sprintf(postgresShop, migration, column)})
 	}
-	sell := func(item, column string) { w.awaitPage("http://127.0.0.1:8072/"+item, "sold for "+column) }
-	source := func() v1.GitSourceStatus { return only[v1.GitSource](w, "gitsources").Status }
+	sell := func(item, column string) { awaitPage(w, "http://127.0.0.1:8072/"+item, "sold for "+column) }
+	source := func() v1.GitSourceStatus { return harness.First[v1.GitSource](w, "gitsources").Status }
 
 	push("create table sales (item text primary key, euros int)", "euros")
 	w.Ctl("create", "secret", "db", "--from-literal", "password="+postgres.Password)
@@ -172,11 +173,11 @@ func TestShopSellsAfterOutage(t *testing.T) {
 	sell("bread", "cents")
 
 	maintain := func(query string) {
-		w.Ctl("exec", w.current("notes-db")[0].Metadata.Name, "--", "psql", "-d", "template1", "-c", query)
+		w.Ctl("exec", w.CurrentTasks("notes-db")[0].Metadata.Name, "--", "psql", "-d", "template1", "-c", query)
 	}
 	maintain("alter database postgres allow_connections false")
 	maintain("select pg_terminate_backend(pid) from pg_stat_activity where datname = 'postgres'")
-	w.awaitTask("shop", "has failed often enough for a rollback", func(t *v1.Task) bool { return t.Status.Failures > 7 })
+	w.AwaitTask("shop", "has failed often enough for a rollback", func(t v1.Task) bool { return t.Status.Failures > 7 })
 	for range 2 { // the database and the shop
 		office.hears("Failure Service Service")
 	}
@@ -191,18 +192,15 @@ func TestShopSellsAfterOutage(t *testing.T) {
 	}
 	w.Await("the source is Healthy", func() bool { return source().Conditions.Find(v1.ConditionHealthy).Status == meta.True })
 
-	if err := w.Reboot(); err != nil {
-		t.Fatal(err)
-	}
-	<-w.Exited
-	w.start()
-	w.ready()
+	w.CutPower()
+	w.StartAlone()
+	w.AwaitReady()
 	sell("dates", "cents")
 	if st := source(); st.Applied != migrated || len(st.Failed) > 0 {
 		t.Errorf("applied = %s, failed = %+v; want %s and no failure", st.Applied, st.Failed, migrated)
 	}
 	const sold = "apple bread cheese dates"
-	if got := w.sql("select string_agg(item, ' ' order by item) from sales"); got != sold {
+	if got := sql(w, "select string_agg(item, ' ' order by item) from sales"); got != sold {
 		t.Errorf("sales = %q, want %q", got, sold)
 	}
 }

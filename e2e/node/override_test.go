@@ -4,7 +4,6 @@ package node
 
 import (
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,6 +12,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/git/gittest"
 )
 
@@ -21,10 +21,7 @@ import (
 func TestHotfixOutsideWindow(t *testing.T) {
 	t.Parallel()
 	w := startNode(t)
-	var l net.Listener
-	if err := w.Do(func() (err error) { l, err = net.Listen("tcp4", "127.0.0.1:0"); return err }); err != nil {
-		t.Fatal(err)
-	}
+	l := w.Listen("127.0.0.1:0")
 	repo := gittest.Serve(t, l)
 	source := func(more string) string {
 		return fmt.Sprintf("apiVersion: warren.io/v1\nkind: GitSource\nmetadata: {name: site}\n"+
@@ -38,7 +35,7 @@ func TestHotfixOutsideWindow(t *testing.T) {
 		t.Helper()
 		w.Await("the status says "+text, func() bool { return strings.Contains(w.Ctl("gitops", "status"), text) })
 	}
-	hasWindows := func() bool { return len(only[v1.GitSource](w, "gitsources").Spec.Windows) > 0 }
+	hasWindows := func() bool { return len(harness.First[v1.GitSource](w, "gitsources").Spec.Windows) > 0 }
 
 	repo.Commit(map[string]string{
 		"web.yaml":     web("one"),
@@ -57,9 +54,9 @@ func TestHotfixOutsideWindow(t *testing.T) {
 	w.Ctl("gitops", "suspend", "--object", "gitsource/site")
 	w.Ctl("patch", "gitsource/site", "-p", `{"spec": {"windows": null, "timeZone": null}}`)
 	contains(t, "sync", w.Ctl("gitops", "sync", "site", "--wait"), "commit "+hotfix[:12]+" is healthy")
-	w.awaitTask("web", "has the hotfix", func(t *v1.Task) bool { return ready(t) && t.Spec.Env[0].Value == "fixed" })
+	w.AwaitTask("web", "has the hotfix", func(t v1.Task) bool { return ready(t) && t.Spec.Env[0].Value == "fixed" })
 	shows("gitsource/site is overridden")
-	contains(t, "why", w.try("why", "gitsource/site").out, "is degraded: the repository is overridden for gitsource/site")
+	contains(t, "why", w.Try("why", "gitsource/site").Out, "is degraded: the repository is overridden for gitsource/site")
 
 	w.Ctl("gitops", "resume", "--object", "gitsource/site")
 	w.Await("the windows are back", hasWindows)
@@ -73,55 +70,55 @@ func TestVersionByHandOutlastsRollback(t *testing.T) {
 	w := startNode(t)
 	const v2 = "warren.io/hello:2"
 	w.Ctl("image", "tag", "warren.io/hello:1", v2)
-	repo := w.serveGit()
+	repo := serveGit(w)
 	commit := func(dbImage, web string) {
 		repo.Commit(map[string]string{"shop.yaml": web +
 			service("db", "image: "+dbImage+"\n"+shortProbation+"mounts: [{volume: db, path: /data}]") +
 			"---\napiVersion: warren.io/v1\nkind: Volume\nmetadata: {name: db}\nspec: {}\n"})
 	}
 	commit("warren.io/hello:1", versioned("web", 1, 8071, ""))
-	w.followWithPrune(repo)
+	followWithPrune(w, repo)
 	w.Ctl("gitops", "sync", "site", "--proven")
 
 	w.Ctl("gitops", "suspend", "--object", "service/db")
 	w.Ctl("set", "image", "service/db", "db="+v2)
 	w.Ctl("rollout", "status", "service/db")
-	mended := w.awaitTask("db", "runs version 2", func(t *v1.Task) bool { return ready(t) && t.Spec.Image == v2 })
+	mended := w.AwaitTask("db", "runs version 2", func(t v1.Task) bool { return ready(t) && t.Spec.Image == v2 })
 
 	commit(v2, versioned("web", 2, 8071, "args: [-fail-after, 8s]"))
 	w.Ctl("gitops", "sync", "site")
-	w.awaitPage("http://127.0.0.1:8071/env", "web-v2")
-	if r := w.try("gitops", "resume", "--object", "service/db"); r.code != 0 || r.err != "" {
+	awaitPage(w, "http://127.0.0.1:8071/env", "web-v2")
+	if r := w.Try("gitops", "resume", "--object", "service/db"); r.Code != 0 || r.Stderr != "" {
 		t.Fatalf("resume: %+v", r)
 	}
-	w.exits(3, "except for service/db", "wait", "gitsource/site", "--proven")
-	w.awaitPage("http://127.0.0.1:8071/env", "web-v1")
-	w.checkAlive(mended)
+	exits(w, 3, "except for service/db", "wait", "gitsource/site", "--proven")
+	awaitPage(w, "http://127.0.0.1:8071/env", "web-v1")
+	checkAlive(w, mended)
 
 	const v3 = "warren.io/hello:3"
 	w.Ctl("image", "tag", v2, v3)
 	w.Ctl("gitops", "suspend", "--object", "service/db")
 	w.Ctl("set", "image", "service/db", "db="+v3)
 	w.Ctl("rollout", "status", "service/db")
-	w.exits(1, v2+", which would start on data that "+v3+" has written", "gitops", "resume", "--object", "service/db")
+	exits(w, 1, v2+", which would start on data that "+v3+" has written", "gitops", "resume", "--object", "service/db")
 }
 
 // TestKioskOverride replaces a Secret of the kiosk directory as after a theft, and restarts the node.
 func TestKioskOverride(t *testing.T) {
 	t.Parallel()
-	w, dir := newTestNode(t), filepath.Join(t.TempDir(), "boot")
+	w, dir := harness.New(t).Add("a"), filepath.Join(t.TempDir(), "boot")
 	secret := func(name, value string) string {
 		return "---\napiVersion: warren.io/v1\nkind: Secret\nmetadata: {name: " + name + "}\nspec: {stringData: {password: " + value + "}}\n"
 	}
 	has := func(name, value string) bool {
 		file := filepath.Join(t.TempDir(), "secret.yaml")
 		write(t, file, secret(name, value))
-		return w.try("diff", "-f", file).code == 0
+		return w.Try("diff", "-f", file).Code == 0
 	}
 	write(t, filepath.Join(dir, "secrets.yaml"), secret("db", "stolen")+secret("other", "stolen"))
-	w.start("--manifests", dir)
-	w.ready()
-	w.awaitManifestsOK()
+	w.StartAlone("--manifests", dir)
+	w.AwaitReady()
+	awaitManifestsOK(w)
 	w.Await("the directory is applied", func() bool { return has("db", "stolen") })
 
 	w.Ctl("gitops", "suspend", "--object", "secret/db")
@@ -129,13 +126,13 @@ func TestKioskOverride(t *testing.T) {
 		w.Ctl("create", "secret", name, "--overwrite", "--from-literal", "password=replaced")
 	}
 	w.KillWarren()
-	w.start("--manifests", dir)
-	w.ready()
+	w.StartAlone("--manifests", dir)
+	w.AwaitReady()
 	w.Await("the start has reverted the plain change", func() bool { return has("other", "stolen") })
 	if !has("db", "replaced") {
 		t.Error("the restart has reverted the overridden Secret")
 	}
-	contains(t, "why", w.try("why", "set/manifests").out, "the directory is overridden for secret/db")
+	contains(t, "why", w.Try("why", "set/manifests").Out, "the directory is overridden for secret/db")
 
 	write(t, filepath.Join(dir, "secrets.yaml"), secret("db", "final")+secret("other", "final"))
 	w.Await("the directory is applied again", func() bool { return has("other", "final") })
@@ -149,29 +146,29 @@ func TestKioskOverride(t *testing.T) {
 // TestKioskWaitsForLock changes two services during a sale of one.
 func TestKioskWaitsForLock(t *testing.T) {
 	t.Parallel()
-	w, dir, program := newTestNode(t), filepath.Join(t.TempDir(), "boot"), insideProgram(t)
+	w, dir, program := harness.New(t).Add("a"), filepath.Join(t.TempDir(), "boot"), insideProgram(t)
 	ship := func(version string) {
 		common := image + "env: {VERSION: " + version + "}\nupdate: {order: StopFirst, minHealthyTime: 0s}\n"
 		till := common + "updateLock: {timeout: 1h}\nmounts: [{hostPath: " + program + ", path: /inside, readOnly: true}]"
 		write(t, filepath.Join(dir, "shop.yaml"), service("api", common)+service("till", till))
 	}
-	runs := func(version string) func(*v1.Task) bool {
-		return func(t *v1.Task) bool { return ready(t) && t.Spec.Env[0].Value == version }
+	runs := func(version string) func(v1.Task) bool {
+		return func(t v1.Task) bool { return ready(t) && t.Spec.Env[0].Value == version }
 	}
 	ship("one")
-	w.start("--manifests", dir, "--allow-host-path", program)
-	w.ready()
+	w.StartAlone("--manifests", dir, "--allow-host-path", program)
+	w.AwaitReady()
 	w.Ctl("image", "import", artifacts.HelloTar)
-	api, till := w.awaitTask("api", "runs", runs("one")), w.awaitTask("till", "runs", runs("one"))
+	api, till := w.AwaitTask("api", "runs", runs("one")), w.AwaitTask("till", "runs", runs("one"))
 
-	w.beginSale(till)
+	beginSale(w, till)
 	ship("two")
 	w.Await("the release waits", func() bool {
 		return strings.Contains(w.Ctl("get", "sets", "-o", "wide"), "waits for the update lock of "+till.Metadata.Name)
 	})
-	w.awaitManifestsOK()
-	w.checkAlive(api)
-	w.endSale(till)
-	w.awaitTask("api", "is updated", runs("two"))
-	w.awaitTask("till", "is updated", runs("two"))
+	awaitManifestsOK(w)
+	checkAlive(w, api)
+	endSale(w, till)
+	w.AwaitTask("api", "is updated", runs("two"))
+	w.AwaitTask("till", "is updated", runs("two"))
 }

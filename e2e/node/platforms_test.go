@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"strings"
 	"testing"
@@ -21,6 +22,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/static"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 	"github.com/google/go-containerregistry/pkg/v1/types"
+
+	"warren.io/warren/e2e/harness"
 )
 
 // greeter needs no library, so gcc builds it for 386 as well. It opens a socket as Go and glibc do there, which the
@@ -93,7 +96,7 @@ func (s *testRegistry) pushGreeters(tag string, platforms ...string) {
 	}
 	ref, err := name.ParseReference(s.address + "/" + tag)
 	if err == nil {
-		err = remote.WriteIndex(ref, index, remote.WithTransport(s.w.hostHTTP.Transport))
+		err = remote.WriteIndex(ref, index, remote.WithTransport(s.w.Browser().Transport))
 	}
 	if err != nil {
 		s.w.T.Fatal(err)
@@ -105,20 +108,18 @@ func TestVariantsOfImages(t *testing.T) {
 	if runtime.GOARCH != "amd64" {
 		t.Skip("the programs are for amd64 and 386")
 	}
-	w := newTestNode(t)
+	w := harness.New(t).Add("a")
 	s := newRegistry(w)
 	old, _ := greeterImage(t, "linux/386")
 	s.push("old:1", old)
 	s.pushGreeters("modern:1", "linux/386", "linux/amd64/v2")
 	s.pushGreeters("future:1", "linux/amd64/v5")
 	s.pushGreeters("all:1", "linux/amd64/v2", "linux/386", "linux/amd64")
-	w.start()
-	w.ready()
+	w.StartAlone()
+	w.AwaitReady()
 	greets := func(service, platform string) {
 		t.Helper()
-		w.Await(service+" runs as "+platform, func() bool {
-			return strings.Contains(w.try("logs", "service/"+service).out, "I am "+platform+".")
-		})
+		w.AwaitOutput(regexp.QuoteMeta("I am "+platform+"."), "logs", "service/"+service)
 	}
 	const quick = "stopGracePeriod: 0s\n"
 
@@ -155,6 +156,6 @@ func TestVariantsOfImages(t *testing.T) {
 	w.Apply(service("future", imageLine("future:1")))
 	w.Apply(service("pi", imageLine("all:1")+"platform: linux/arm/v7"))
 	for pending, want := range map[string]string{"future": "the image is made for linux/amd64/v5", "pi": "cannot run linux/arm/v7"} {
-		w.Await(pending+" is told that "+want, func() bool { return strings.Contains(w.try("why", "service/"+pending).out, want) })
+		w.AwaitOutput(regexp.QuoteMeta(want), "why", "service/"+pending)
 	}
 }

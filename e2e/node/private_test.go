@@ -27,12 +27,12 @@ func TestPrivateValues(t *testing.T) {
 `)
 	apply := func(password, code string) int {
 		write(t, filepath.Join(dir, ".env"), "PROGRAM=/hello\nPORT=8080\nPW="+password+"\nCODE="+code+"\n")
-		return w.try("apply", "-f", dir, "--wait").code
+		return w.Try("apply", "-f", dir, "--wait").Code
 	}
-	runsWith := func(password string) *v1.Task {
+	runsWith := func(password string) v1.Task {
 		t.Helper()
-		task := w.awaitTask("shop-web", "runs", ready)
-		if env := w.visit(task).Env; !slices.Contains(env, "URL=db://u:"+password+"@db") {
+		task := w.AwaitTask("shop-web", "runs", ready)
+		if env := visit(w, task).Env; !slices.Contains(env, "URL=db://u:"+password+"@db") {
 			t.Errorf("the task has %q, want %s", env, password)
 		}
 		return task

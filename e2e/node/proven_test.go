@@ -3,7 +3,6 @@
 package node
 
 import (
-	"net"
 	"strings"
 	"testing"
 
@@ -16,10 +15,7 @@ const shortProbation = "update: {monitor: 12s, minHealthyTime: 1s}\n"
 func TestProvenCommit(t *testing.T) {
 	t.Parallel()
 	w := startNode(t)
-	var l net.Listener
-	if err := w.Do(func() (err error) { l, err = net.Listen("tcp4", "127.0.0.1:0"); return err }); err != nil {
-		t.Fatal(err)
-	}
+	l := w.Listen("127.0.0.1:0")
 	repo := gittest.Serve(t, l)
 	db := func(args string) string { return service("db", image+quickRestarts+shortProbation+"args: "+args) }
 	till := func(password string) string {
@@ -28,7 +24,7 @@ func TestProvenCommit(t *testing.T) {
 	}
 	fails := func(want string) {
 		t.Helper()
-		w.exits(3, want, "gitops", "sync", "site", "--proven")
+		exits(w, 3, want, "gitops", "sync", "site", "--proven")
 	}
 	repo.Commit(map[string]string{"db.yaml": db("[]"), "till.yaml": till("old")})
 	w.Apply("---\napiVersion: warren.io/v1\nkind: Secret\nmetadata: {name: login}\nspec: {stringData: {username: anna, password: secret}}\n" +
@@ -38,7 +34,7 @@ func TestProvenCommit(t *testing.T) {
 	repo.Commit(map[string]string{"db.yaml": db("[-fail-after, 5s]"), "till.yaml": till("undone")})
 	fails("earlier values again: secret/till; it is rolled back")
 	w.Ctl("rollout", "status", "service/db", "service/till")
-	tasksOf := func(name string) int64 { return w.service(name).Status.Count }
+	tasksOf := func(name string) int64 { return w.Service(name).Status.Count }
 	dbs, tills := tasksOf("db"), tasksOf("till")
 
 	repo.Commit(map[string]string{"till.yaml": till("new")})
@@ -62,19 +58,19 @@ func TestProvenService(t *testing.T) {
 	web := func(args string) string { return service("web", image+quickRestarts+shortProbation+"args: "+args) }
 	file := t.TempDir() + "/web.yaml"
 	write(t, file, web("[-fail-after, 5s]"))
-	w.exits(3, "service/web", "apply", "-f", file, "--proven")
+	exits(w, 3, "service/web", "apply", "-f", file, "--proven")
 	w.Apply(web("[]"), "--proven")
-	if r := w.service("web").Status.Rollout; r != nil && r.Probation {
+	if r := w.Service("web").Status.Rollout; r != nil && r.Probation {
 		t.Errorf("rollout = %+v, want no probation", r)
 	}
-	w.exits(3, "service/web", "apply", "-f", file, "--proven")
+	exits(w, 3, "service/web", "apply", "-f", file, "--proven")
 	w.Apply(service("web", image+"update: {monitor: 3s, minHealthyTime: 1s}"), "--wait")
 	for _, verb := range []string{"service update web --env-add A=b", "rollout undo service/web", "service rollback web",
 		"restart service/web", "rollout restart service/web"} {
 		w.Ctl(append(strings.Fields(verb), "--proven")...)
-		if r := w.service("web").Status.Rollout; r.Probation {
+		if r := w.Service("web").Status.Rollout; r.Probation {
 			t.Errorf("after %s: rollout = %+v, want no probation", verb, r)
 		}
 	}
-	w.exits(4, "on probation", "service", "create", "new", "--image", w.service("web").Spec.Image, "--proven", "--timeout", "20s")
+	exits(w, 4, "on probation", "service", "create", "new", "--image", w.Service("web").Spec.Image, "--proven", "--timeout", "20s")
 }

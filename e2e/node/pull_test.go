@@ -5,7 +5,6 @@ package node
 import (
 	"archive/tar"
 	"bytes"
-	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -91,23 +90,23 @@ func checkFetchedOnce(t *testing.T, r *registrytest.Registry, but ...string) {
 
 func TestPullGoesOnAfterAKill(t *testing.T) {
 	t.Parallel()
-	w := newTestNode(t)
+	w := harness.New(t).Add("a")
 	s := newRegistry(w)
 	big := randomLayer(t, 1, 8<<20)
 	digest, size := digestOf(t, big)
 	s.push("hello:big", helloWithLayers(t, "big", big))
 	s.count.Set(registrytest.Rules{Hold: map[string]int64{digest: size / 2}})
-	w.start()
-	w.ready()
+	w.StartAlone()
+	w.AwaitReady()
 	w.Apply(service("web", imageLine("hello:big")))
 	w.Await("half of the layer is here, and all else", func() bool {
-		return s.count.Sent(digest) == size/2 && w.ingests() == 1 && w.unfinishedBytes() >= size/2-slack
+		return s.count.Sent(digest) == size/2 && ingests(w) == 1 && unfinishedBytes(w) >= size/2-slack
 	})
 	w.KillWarren()
 	s.count.Set(registrytest.Rules{})
-	w.start()
-	w.ready()
-	w.awaitTask("web", "runs", ready)
+	w.StartAlone()
+	w.AwaitReady()
+	w.AwaitTask("web", "runs", ready)
 	gets := s.count.Gets(digest)
 	if len(gets) != 2 || gets[0].Range != "" || !strings.HasPrefix(gets[1].Range, "bytes=") {
 		t.Errorf("requests for the layer: %+v", gets)
@@ -116,11 +115,11 @@ func TestPullGoesOnAfterAKill(t *testing.T) {
 		t.Errorf("%d bytes of a layer of %d were sent", sent, size)
 	}
 	checkFetchedOnce(t, s.count, digest)
-	w.Await("nothing half-fetched is left", func() bool { return w.ingests() == 0 })
+	w.Await("nothing half-fetched is left", func() bool { return ingests(w) == 0 })
 }
 
 // unfinishedBytes returns the size of unfinished content on the node's disk.
-func (w *testNode) unfinishedBytes() (sum int64) {
+func unfinishedBytes(w *harness.Node) (sum int64) {
 	files, _ := filepath.Glob(filepath.Join(w.DataDir, "containerd/io.containerd.content.v1.content/ingest/*/data"))
 	for _, f := range files {
 		if info, err := os.Stat(f); err == nil {
@@ -130,7 +129,7 @@ func (w *testNode) unfinishedBytes() (sum int64) {
 	return sum
 }
 
-func (w *testNode) ingests() int {
+func ingests(w *harness.Node) int {
 	dirs, _ := filepath.Glob(filepath.Join(w.DataDir, "containerd/io.containerd.content.v1.content/ingest/*"))
 	return len(dirs)
 }
@@ -138,24 +137,24 @@ func (w *testNode) ingests() int {
 // A broken connection does not cost what came over it, and neither does a registry that is away for a while.
 func TestPullGoesOnAfterACut(t *testing.T) {
 	t.Parallel()
-	w := newTestNode(t)
+	w := harness.New(t).Add("a")
 	s := newRegistry(w)
 	big := randomLayer(t, 2, 4<<20)
 	digest, size := digestOf(t, big)
 	s.push("hello:cut", helloWithLayers(t, "cut", big))
 	s.count.Set(registrytest.Rules{Cut: map[string]int64{digest: 1 << 20}})
-	w.start()
-	w.ready()
+	w.StartAlone()
+	w.AwaitReady()
 	w.Apply(service("web", imageLine("hello:cut")))
 	w.Await("it was cut", func() bool { return len(s.count.Gets(digest)) > 1 })
 	s.close()
 	w.Await("it says why it waits", func() bool {
-		tasks := w.current("web")
+		tasks := w.CurrentTasks("web")
 		return len(tasks) == 1 && (tasks[0].Status.Reason == "ImagePull" || ready(tasks[0]))
 	})
 	s.count.Set(registrytest.Rules{})
 	s.open()
-	w.awaitTask("web", "runs", ready)
+	w.AwaitTask("web", "runs", ready)
 	if sent := s.count.Sent(digest); sent > size+slack {
 		t.Errorf("%d bytes of a layer of %d were sent: %+v", sent, size, s.count.Gets(digest))
 	}
@@ -164,7 +163,7 @@ func TestPullGoesOnAfterACut(t *testing.T) {
 // Images that share layers, and one image with two names, fetch each digest once, however many tasks want them at once.
 func TestContentIsFetchedOnce(t *testing.T) {
 	t.Parallel()
-	w := newTestNode(t)
+	w := harness.New(t).Add("a")
 	s := newRegistry(w)
 	shared, own := randomLayer(t, 3, 3<<20), randomLayer(t, 4, 1<<20)
 	first := helloWithLayers(t, "same", shared)
@@ -172,11 +171,11 @@ func TestContentIsFetchedOnce(t *testing.T) {
 	s.push("a:latest", first)
 	s.push("b:1", helloWithLayers(t, "other", shared, own))
 	s.count.Set(registrytest.Rules{Slow: 5 * time.Millisecond})
-	w.start()
-	w.ready()
+	w.StartAlone()
+	w.AwaitReady()
 	w.Apply(service("a", imageLine("a:1")+"replicas: 2") + service("latest", imageLine("a")) + service("b", imageLine("b:1")))
 	for _, name := range []string{"a", "latest", "b"} {
-		w.Await(name+" runs", func() bool { r := w.service(name); return r.Status.Ready == r.Status.Desired && r.Status.Ready > 0 })
+		w.Await(name+" runs", func() bool { r := w.Service(name); return r.Status.Ready == r.Status.Desired && r.Status.Ready > 0 })
 	}
 	checkFetchedOnce(t, s.count)
 	digest, size := digestOf(t, shared)
@@ -187,7 +186,7 @@ func TestContentIsFetchedOnce(t *testing.T) {
 
 func TestPullLimits(t *testing.T) {
 	t.Parallel()
-	w := newTestNode(t)
+	w := harness.New(t).Add("a")
 	s := newRegistry(w)
 	var layers []ggcr.Layer
 	for i := range 5 {
@@ -196,8 +195,8 @@ func TestPullLimits(t *testing.T) {
 	s.push("hello:wide", helloWithLayers(t, "wide", layers...))
 	s.push("hello:narrow", helloWithLayers(t, "narrow", randomLayer(t, 20, 3<<20)))
 	s.count.Set(registrytest.Rules{Slow: 10 * time.Millisecond})
-	w.start("--pull-parallel", "2", "--pull-rate", "1Mi")
-	w.ready()
+	w.StartAlone("--pull-parallel", "2", "--pull-rate", "1Mi")
+	w.AwaitReady()
 	w.Apply(service("wide", imageLine("hello:wide")), "--wait")
 	if most := s.count.Most(); most != 2 {
 		t.Errorf("%d layers were fetched at once, want 2", most)
@@ -214,7 +213,7 @@ func TestPullLimits(t *testing.T) {
 // TestPullWindow: a download waits for the window, and goes on where it was. Imports do not wait.
 func TestPullWindow(t *testing.T) {
 	t.Parallel()
-	w := newTestNode(t)
+	w := harness.New(t).Add("a")
 	s := newRegistry(w)
 	big := randomLayer(t, 40, 4<<20)
 	digest, size := digestOf(t, big)
@@ -222,19 +221,19 @@ func TestPullWindow(t *testing.T) {
 	s.count.Set(registrytest.Rules{Hold: map[string]int64{digest: size / 2}})
 	at := func(hours time.Duration) string { return time.Now().UTC().Add(hours * time.Hour).Format("15:04") }
 	open, from, to := at(-2)+"-"+at(2), at(5), at(7)
-	w.start("--pull-window", open)
-	w.ready()
+	w.StartAlone("--pull-window", open)
+	w.AwaitReady()
 	w.Apply(service("web", imageLine("hello:night")))
 	w.Await("half of the layer is here", func() bool {
-		return w.ingests() == 1 && w.unfinishedBytes() >= size/2-slack && s.count.Sent(digest) == size/2
+		return ingests(w) == 1 && unfinishedBytes(w) >= size/2-slack && s.count.Sent(digest) == size/2
 	})
 	w.KillWarren()
 	s.count.Set(registrytest.Rules{})
 	before := len(s.count.Gets(""))
-	w.start("--pull-window", from+"-"+to)
-	w.ready()
+	w.StartAlone("--pull-window", from+"-"+to)
+	w.AwaitReady()
 	waits := "waits for the pull window, " + from + " to " + to + " UTC"
-	task := w.awaitTask("web", "waits for the window", func(t *v1.Task) bool { return t.Status.Reason == v1.ReasonPullWindow })
+	task := w.AwaitTask("web", "waits for the window", func(t v1.Task) bool { return t.Status.Reason == v1.ReasonPullWindow })
 	if task.Status.Message != waits || task.Status.Failures != 0 {
 		t.Errorf("%+v", task.Status)
 	}
@@ -245,9 +244,9 @@ func TestPullWindow(t *testing.T) {
 		t.Errorf("%d requests while the window was closed", now-before)
 	}
 	w.KillWarren()
-	w.start("--pull-window", open)
-	w.ready()
-	w.awaitTask("web", "runs", ready)
+	w.StartAlone("--pull-window", open)
+	w.AwaitReady()
+	w.AwaitTask("web", "runs", ready)
 	contains(t, "images", w.Ctl("get", "images"), "/hello:night")
 	if sent := s.count.Sent(digest); sent > size+slack {
 		t.Errorf("%d bytes of a layer of %d were sent", sent, size)
@@ -258,7 +257,7 @@ func TestPullWindow(t *testing.T) {
 // is discarded, and the layer is fetched whole, once.
 func TestWrongParts(t *testing.T) {
 	t.Parallel()
-	w := newTestNode(t)
+	w := harness.New(t).Add("a")
 	s := newRegistry(w)
 	files := make([][]byte, 50)
 	for i := range files {
@@ -273,8 +272,8 @@ func TestWrongParts(t *testing.T) {
 		t.Fatal(err)
 	}
 	digest, size := digestOf(t, layers[len(layers)-1])
-	w.start()
-	w.ready()
+	w.StartAlone()
+	w.AwaitReady()
 	w.Apply(service("web", imageLine("app:ann")), "--wait")
 	w.Apply(service("next", imageLine("app:anm")), "--wait")
 	whole := 0
@@ -290,7 +289,7 @@ func TestWrongParts(t *testing.T) {
 
 func TestMirrors(t *testing.T) {
 	t.Parallel()
-	w := newTestNode(t)
+	w := harness.New(t).Add("a")
 	mirror := newRegistryAt(w, "127.0.0.1:5001")
 	s := newRegistry(w)
 	big := randomLayer(t, 30, 4<<20)
@@ -301,9 +300,9 @@ func TestMirrors(t *testing.T) {
 	s.push("hello:half", img)
 	s.push("hello:own", helloImage(t, "only here", ""))
 	mirror.count.Set(registrytest.Rules{Lose: map[string]int64{digest: 2 << 20}})
-	w.start("--registry-mirror", registryAddress+"=http://127.0.0.1:5999", "--registry-mirror", registryAddress+"=http://127.0.0.1:5001",
+	w.StartAlone("--registry-mirror", registryAddress+"=http://127.0.0.1:5999", "--registry-mirror", registryAddress+"=http://127.0.0.1:5001",
 		"--registry-mirror", "docker.io=http://127.0.0.1:5001")
-	w.ready()
+	w.AwaitReady()
 
 	// The first mirror is down, the second breaks off and has nothing more: the registry itself provides the rest.
 	w.Apply(service("half", imageLine("hello:half")), "--wait")
@@ -320,7 +319,7 @@ func TestMirrors(t *testing.T) {
 
 func TestRegistryFlagsAreChecked(t *testing.T) {
 	t.Parallel()
-	w := newTestNode(t)
+	w := harness.New(t).Add("a")
 	for _, bad := range [][3]string{
 		{"--registry-mirror", "docker.io", "write REGISTRY=URL"},
 		{"--registry-mirror", "docker.io=mirror:5000", "must begin with https://HOST"},
@@ -331,16 +330,16 @@ func TestRegistryFlagsAreChecked(t *testing.T) {
 		{"--pull-window", "01:00-05:00 Nowhere", "not a valid time zone"},
 		{"--registry-ca", "/nothing/here", "no such file"},
 	} {
-		r := w.run("", artifacts.Warren, "run", "--data-dir", w.DataDir, "--run-dir", w.RunDir, bad[0], bad[1])
-		if r.code != 2 || !strings.Contains(r.err, bad[0]) || !strings.Contains(r.err, bad[2]) {
-			t.Errorf("%s %s: exit %d\n%s", bad[0], bad[1], r.code, r.err)
+		r := w.Warren("run", "--data-dir", w.DataDir, "--run-dir", w.RunDir, bad[0], bad[1])
+		if r.Code != 2 || !strings.Contains(r.Stderr, bad[0]) || !strings.Contains(r.Stderr, bad[2]) {
+			t.Errorf("%s %s: exit %d\n%s", bad[0], bad[1], r.Code, r.Stderr)
 		}
 	}
 }
 
 func TestCredentialHelper(t *testing.T) {
 	t.Parallel()
-	w := newTestNode(t)
+	w := harness.New(t).Add("a")
 	s := newRegistry(w)
 	s.push("hello:1", helloImage(t, "helped", ""))
 	s.login.Store("ann:s3cret-word")
@@ -348,10 +347,10 @@ func TestCredentialHelper(t *testing.T) {
 	file, seen := filepath.Join(dir, "config.json"), filepath.Join(dir, "seen")
 	write(t, file, `{"credHelpers": {"`+registryAddress+`": "vault"}}`)
 	w.Env = []string{"PATH=" + dir + ":" + os.Getenv("PATH"), "AWS_PROFILE=shops", "DB_PASSWORD=not-for-helpers"}
-	w.start("--registry-credentials", file)
-	w.ready()
+	w.StartAlone("--registry-credentials", file)
+	w.AwaitReady()
 	w.Apply(service("web", imageLine("hello:1")))
-	task := w.awaitTask("web", "is refused", func(t *v1.Task) bool { return t.Status.Reason == "ImagePull" })
+	task := w.AwaitTask("web", "is refused", func(t v1.Task) bool { return t.Status.Reason == "ImagePull" })
 	contains(t, "message", task.Status.Message, "docker-credential-vault for "+registryAddress+" is not installed")
 	script := "#!/bin/sh\nread -r at\n{ echo \"$1 $at\"; env; } > " + seen + ".new\nmv " + seen + ".new " + seen +
 		"\necho '{\"Username\":\"ann\",\"Secret\":\"s3cret-word\"}'\n"
@@ -363,7 +362,7 @@ func TestCredentialHelper(t *testing.T) {
 	if err := os.Rename(program+".new", program); err != nil {
 		t.Fatal(err)
 	}
-	w.awaitTask("web", "runs", ready)
+	w.AwaitTask("web", "runs", ready)
 	said, err := os.ReadFile(seen)
 	if err != nil || !strings.HasPrefix(string(said), "get "+registryAddress+"\n") || strings.Contains(string(said), "not-for-helpers") ||
 		!strings.Contains(string(said), "AWS_PROFILE=shops") {
@@ -375,61 +374,23 @@ func TestCredentialHelper(t *testing.T) {
 	}
 }
 
-// startCtl starts warrenctl until the end of the test, and returns a function that returns its output so far.
-func (w *testNode) startCtl(args ...string) func() string {
-	w.T.Helper()
-	path := filepath.Join(w.T.TempDir(), "out")
-	out, err := os.Create(path)
-	if err != nil {
-		w.T.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	cmd := w.Command(ctx, artifacts.Warrenctl, args...)
-	cmd.Stdout = out
-	if err := cmd.Start(); err != nil {
-		w.T.Fatal(err)
-	}
-	w.T.Cleanup(func() {
-		cancel()
-		_, _ = cmd.Wait(), out.Close()
-	})
-	return func() string {
-		data, _ := os.ReadFile(path)
-		return string(data)
-	}
-}
-
-// revision returns the store's newest revision.
-func (w *testNode) revision() int64 {
-	w.T.Helper()
-	var list struct{ Revision int64 }
-	a, err := get(w.HTTP(), "http://node/v1/tasks")
-	if err == nil {
-		err = json.Unmarshal([]byte(a.body), &list)
-	}
-	if err != nil {
-		w.T.Fatal(err)
-	}
-	return list.Revision
-}
-
 func TestPullIsShown(t *testing.T) {
 	t.Parallel()
-	w := newTestNode(t)
+	w := harness.New(t).Add("a")
 	s := newRegistry(w)
 	big := randomLayer(t, 40, 8<<20)
 	digest, size := digestOf(t, big)
 	s.push("hello:show", helloWithLayers(t, "show", big))
 	s.count.Set(registrytest.Rules{Hold: map[string]int64{digest: size / 2}, Slow: 20 * time.Millisecond})
-	w.start()
-	w.ready()
-	none := w.try("get", "images")
-	if none.code != 0 || !strings.Contains(none.err, "no images") {
+	w.StartAlone()
+	w.AwaitReady()
+	none := w.Try("get", "images")
+	if none.Code != 0 || !strings.Contains(none.Stderr, "no images") {
 		t.Errorf("%+v", none)
 	}
-	waited := make(chan result, 1)
+	waited := make(chan harness.Result, 1)
 	go func() {
-		waited <- w.run(service("web", imageLine("hello:show")), artifacts.Warrenctl, "apply", "--wait", "-f", "-")
+		waited <- w.Feed(service("web", imageLine("hello:show")), "apply", "--wait", "-f", "-")
 	}()
 	const name = registryAddress + "/hello:show"
 	revision := int64(0)
@@ -439,7 +400,7 @@ func TestPullIsShown(t *testing.T) {
 			return false
 		}
 		before := revision
-		revision = w.revision()
+		revision = w.Revision()
 		return revision == before
 	})
 	var pull host.Pull
@@ -453,7 +414,7 @@ func TestPullIsShown(t *testing.T) {
 		return pull.Total-pull.Done == size-size/2
 	})
 	// The node reports once which authority it trusts, at a time of its own.
-	now, node := w.revision(), harness.Items[v1.Node](w, "nodes")[0]
+	now, node := w.Revision(), harness.Items[v1.Node](w, "nodes")[0]
 	if now != revision && (now != revision+1 || node.Metadata.Revision != now || node.Status.Trusts == "") {
 		t.Errorf("the store went from revision %d to %d by what only memory should know:\n%s", revision, now,
 			w.Ctl("get", "nodes,services,tasks,vips,events", "-o", "yaml"))
@@ -462,16 +423,16 @@ func TestPullIsShown(t *testing.T) {
 	contains(t, "images", w.Ctl("get", "images"), name, status)
 	contains(t, "names", w.Ctl("get", "images", "-o", "name"), "image/"+name)
 	contains(t, "task", w.Ctl("describe", "task/web-1-1"), status)
-	watched := w.startCtl("get", "images", "-w")
+	watched := w.Begin("get", "images", "-w").String
 	w.Await("half is shown to who watches", func() bool { return strings.Contains(watched(), status) })
 	s.count.Set(registrytest.Rules{})
 	s.close()
 	s.open()
 	r := <-waited
-	if r.code != 0 {
+	if r.Code != 0 {
 		t.Fatalf("%+v", r)
 	}
-	contains(t, "what apply said", r.err, "0 of 1 ready, 1 Preparing, pulling "+name, "1 of 1 ready")
+	contains(t, "what apply said", r.Stderr, "0 of 1 ready, 1 Preparing, pulling "+name, "1 of 1 ready")
 	contains(t, "images", w.Ctl("get", "images"), name, "Complete")
 	w.Await("the end is shown to who watches", func() bool { return strings.Contains(watched(), "Complete") })
 }
@@ -479,21 +440,23 @@ func TestPullIsShown(t *testing.T) {
 // A node that is removed during a pull leaves nothing in somebody else's containerd.
 func TestResetLeavesNoParts(t *testing.T) {
 	t.Parallel()
-	owner := startNode(t)
+	owner := harness.New(t).Add("a")
+	owner.StartAlone()
+	owner.AwaitReady()
 	socket := filepath.Join(owner.Host.RunDir, "containerd", "containerd.sock")
-	w := newTestNode(t)
+	w := harness.New(t).Add("a")
 	s := newRegistry(w)
 	big := randomLayer(t, 50, 4<<20)
 	digest, size := digestOf(t, big)
 	s.push("hello:big", helloWithLayers(t, "left", big))
 	s.count.Set(registrytest.Rules{Hold: map[string]int64{digest: size / 2}})
-	w.start("--containerd", socket)
-	w.ready()
+	w.StartAlone("--containerd", socket)
+	w.AwaitReady()
 	w.Apply(service("web", imageLine("hello:big")))
-	w.Await("a part is here", func() bool { return owner.ingests() == 1 && owner.unfinishedBytes() >= 1<<20 })
-	w.terminate()
-	if r := w.run("", artifacts.Warren, "reset", "--yes", "--containerd", socket); r.code != 0 {
+	w.Await("a part is here", func() bool { return ingests(owner) == 1 && unfinishedBytes(owner) >= 1<<20 })
+	w.Terminate()
+	if r := w.Warren("reset", "--yes", "--containerd", socket); r.Code != 0 {
 		t.Fatalf("reset: %+v", r)
 	}
-	w.Await("nothing half-fetched is left", func() bool { return owner.ingests() == 0 })
+	w.Await("nothing half-fetched is left", func() bool { return ingests(owner) == 0 })
 }

@@ -4,10 +4,12 @@ package node
 
 import (
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 )
 
 // TestRebootWindowOfOneBox kills warren at each step: while it waits for the window, for a lock, and for the shutdown.
@@ -16,28 +18,28 @@ func TestRebootWindowOfOneBox(t *testing.T) {
 	w, till, flags, rebooted := startTill(t, "1h")
 	killAndStart := func() {
 		w.KillWarren()
-		w.start(flags...)
-		w.ready()
+		w.StartAlone(flags...)
+		w.AwaitReady()
 	}
 	awaitDetail := func(want string) {
-		w.Await(want, func() bool { return strings.Contains(w.try("why", "node/n1").out, want) })
+		w.AwaitOutput(regexp.QuoteMeta(want), "why", "node/n1")
 	}
-	report := func() v1.RebootReport { return only[v1.Node](w, "nodes").Status.Reboot }
+	report := func() v1.RebootReport { return harness.First[v1.Node](w, "nodes").Status.Reboot }
 	contains(t, "node reboot", w.Ctl("node", "reboot", "n1", "--dry-run"), "can be rebooted")
-	contains(t, "a bad window", w.try("cluster", "set", "reboot-window=Sunday").err, "like 03:00-05:00")
+	contains(t, "a bad window", w.Try("cluster", "set", "reboot-window=Sunday").Stderr, "like 03:00-05:00")
 
 	write(t, w.RebootRequired(), "")
 	awaitDetail("it has no reboot-window")
 	since := report().RequiredSince
 	contains(t, "describe", w.Ctl("describe", "node/n1"), "required since ")
 	killAndStart()
-	w.beginSale(till)
+	beginSale(w, till)
 	w.Ctl("cluster", "set", "reboot-window=00:00-24:00")
 	contains(t, "the audit log", w.Ctl("audit"), "cluster/warren")
 	awaitDetail("it waits for the update lock of " + till.Metadata.Name)
 	write(t, w.RebootRequired(), "another package")
 	killAndStart()
-	w.awaitHeldLock()
+	awaitHeldLock(w)
 	if rebooted() {
 		t.Fatal("the node has rebooted during a sale")
 	}
@@ -45,21 +47,19 @@ func TestRebootWindowOfOneBox(t *testing.T) {
 		t.Errorf("required since %s, want %s as before", now, since)
 	}
 
-	w.endSale(till)
+	endSale(w, till)
 	w.Await("the reboot", rebooted)
-	next := w.try("exec", till.Metadata.Name, "--", "/inside", "mkdir", v1.UpdateLockPath)
-	contains(t, "the next sale", next.out, "file exists")
+	next := w.Try("exec", till.Metadata.Name, "--", "/inside", "mkdir", v1.UpdateLockPath)
+	contains(t, "the next sale", next.Out, "file exists")
 	w.KillWarren()
 	if err := os.Remove(strings.Fields(flags[len(flags)-1])[1]); err != nil { // the sign of the reboot command
 		t.Fatal(err)
 	}
-	w.start(flags...)
+	w.StartAlone(flags...)
 	w.Await("the next process goes on with the reboot", rebooted)
-	if err := w.Reboot(); err != nil {
-		t.Fatal(err)
-	}
-	w.start(flags...)
-	w.ready()
+	w.CutPower()
+	w.StartAlone(flags...)
+	w.AwaitReady()
 	w.Await("the node no longer waits", func() bool { return report().RequiredSince.IsZero() })
 }
 
@@ -70,6 +70,6 @@ func TestRebootWithoutEffect(t *testing.T) {
 	write(t, w.RebootRequired(), "")
 	w.Ctl("cluster", "set", "reboot-window=00:00-24:00")
 	w.Await("the reboot", rebooted)
-	w.awaitWhy("node/n1", "has not begun to shut down")
-	w.beginSale(till)
+	awaitWhy(w, "node/n1", "has not begun to shut down")
+	beginSale(w, till)
 }

@@ -4,6 +4,7 @@ package node
 
 import (
 	"encoding/base64"
+	"encoding/json"
 	"fmt"
 	"io"
 	"log"
@@ -26,6 +27,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/host/containerd/registry/registrytest"
 )
 
@@ -33,7 +35,7 @@ const registryAddress = "127.0.0.1:5000"
 
 // testRegistry is a registry on the host's loopback device.
 type testRegistry struct {
-	w        *testNode
+	w        *harness.Node
 	address  string
 	count    *registrytest.Registry
 	server   *http.Server
@@ -44,9 +46,9 @@ type testRegistry struct {
 	refused []string // user names of failed logins
 }
 
-func newRegistry(w *testNode) *testRegistry { return newRegistryAt(w, registryAddress) }
+func newRegistry(w *harness.Node) *testRegistry { return newRegistryAt(w, registryAddress) }
 
-func newRegistryAt(w *testNode, address string) *testRegistry {
+func newRegistryAt(w *harness.Node, address string) *testRegistry {
 	s := &testRegistry{w: w, address: address, count: registrytest.New(registry.New(registry.Logger(log.New(io.Discard, "", 0))))}
 	s.login.Store("")
 	s.open()
@@ -92,7 +94,7 @@ func (s *testRegistry) push(tag string, img ggcr.Image) string {
 	if err != nil {
 		s.w.T.Fatal(err)
 	}
-	if err := remote.Write(ref, img, remote.WithTransport(s.w.hostHTTP.Transport)); err != nil {
+	if err := remote.Write(ref, img, remote.WithTransport(s.w.Browser().Transport)); err != nil {
 		s.w.T.Fatal(err)
 	}
 	d, err := img.Digest()
@@ -125,13 +127,13 @@ func imageLine(ref string) string { return "image: " + registryAddress + "/" + r
 
 func TestPullPinsTheDigest(t *testing.T) {
 	t.Parallel()
-	w := newTestNode(t)
+	w := harness.New(t).Add("a")
 	s := newRegistry(w)
-	w.start()
-	w.ready()
+	w.StartAlone()
+	w.AwaitReady()
 	old := s.push("hello:1", helloImage(t, "old", ""))
 	w.Apply(service("web", imageLine("hello:1")), "--wait")
-	first := w.awaitTask("web", "runs", ready)
+	first := w.AwaitTask("web", "runs", ready)
 	if first.Status.ImageDigest != old || first.Spec.ImageDigest != "" {
 		t.Errorf("the first task runs %s and was given %q, want %s", first.Status.ImageDigest, first.Spec.ImageDigest, old)
 	}
@@ -139,7 +141,7 @@ func TestPullPinsTheDigest(t *testing.T) {
 	fresh := s.push("hello:1", helloImage(t, "new", ""))
 	pulled := s.requests.Load()
 	w.Apply(service("web", imageLine("hello:1")+"replicas: 3"), "--wait")
-	for _, task := range w.current("web") {
+	for _, task := range w.CurrentTasks("web") {
 		if task.Status.ImageDigest != old || task.Metadata.Name != first.Metadata.Name && task.Spec.ImageDigest != old {
 			t.Errorf("%s runs %s (given %s), want %s", task.Metadata.Name, task.Status.ImageDigest, task.Spec.ImageDigest, old)
 		}
@@ -150,14 +152,14 @@ func TestPullPinsTheDigest(t *testing.T) {
 	}
 
 	w.Ctl("delete", "service/web", "service/pinned")
-	w.Await("no task is left", func() bool { return len(w.list("tasks")) == 0 })
+	w.Await("no task is left", func() bool { return len(harness.Items[json.RawMessage](w, "tasks")) == 0 })
 	w.Apply(service("web", imageLine("hello:1")), "--wait")
-	if got := w.awaitTask("web", "runs", ready).Status.ImageDigest; got != fresh {
+	if got := w.AwaitTask("web", "runs", ready).Status.ImageDigest; got != fresh {
 		t.Errorf("a new service runs %s, want %s, which the tag means now", got, fresh)
 	}
 	second := s.push("hello:2", helloImage(t, "two", ""))
 	w.Apply(service("web", imageLine("hello:2")+"replicas: 2"), "--wait")
-	for _, task := range w.current("web") {
+	for _, task := range w.CurrentTasks("web") {
 		if task.Status.ImageDigest != second {
 			t.Errorf("%s runs %s, want %s", task.Metadata.Name, task.Status.ImageDigest, second)
 		}
@@ -167,35 +169,35 @@ func TestPullPinsTheDigest(t *testing.T) {
 
 func TestRegistryDown(t *testing.T) {
 	t.Parallel()
-	w := newTestNode(t)
+	w := harness.New(t).Add("a")
 	s := newRegistry(w)
 	digest := s.push("hello:1", helloImage(t, "x", ""))
 	s.close()
-	w.start()
-	w.ready()
+	w.StartAlone()
+	w.AwaitReady()
 	w.Apply(service("web", imageLine("hello:1")))
-	task := w.awaitTask("web", "says why", func(t *v1.Task) bool { return t.Status.Reason == "ImagePull" })
+	task := w.AwaitTask("web", "says why", func(t v1.Task) bool { return t.Status.Reason == "ImagePull" })
 	contains(t, "message", task.Status.Message, "pull "+registryAddress+"/hello:1", "connection refused")
 	if task.Status.Phase != v1.TaskPreparing || ready(task) {
 		t.Errorf("status %+v", task.Status)
 	}
 	contains(t, "list", w.Ctl("get", "tasks", "-o", "wide"), "ImagePull", "connection refused")
 	s.open()
-	task = w.awaitTask("web", "runs", ready)
+	task = w.AwaitTask("web", "runs", ready)
 	if task.Status.ImageDigest != digest || task.Status.Message != "" || task.Metadata.Name != "web-1-1" {
 		t.Errorf("after recovery: %s %+v", task.Metadata.Name, task.Status)
 	}
 	// A missing image is not the same as an unreachable registry.
 	w.Apply(service("none", imageLine("nothing:7")))
-	none := w.awaitTask("none", "says why", func(t *v1.Task) bool { return t.Status.Reason == "ImagePull" })
+	none := w.AwaitTask("none", "says why", func(t v1.Task) bool { return t.Status.Reason == "ImagePull" })
 	contains(t, "message", none.Status.Message, "not found")
 	before := s.requests.Load()
 	w.Await("it is asked for again and again", func() bool { return s.requests.Load() > before+3 }) // less and less often
-	if now := w.tasks("none")[0]; now.Metadata.Revision != none.Metadata.Revision {
+	if now := w.Tasks("none")[0]; now.Metadata.Revision != none.Metadata.Revision {
 		t.Errorf("each try is written down: %+v", now.Status)
 	}
 	s.push("nothing:7", helloImage(t, "late", ""))
-	w.awaitTask("none", "runs", ready)
+	w.AwaitTask("none", "runs", ready)
 }
 
 func credentials(t *testing.T, path, login string) {
@@ -205,16 +207,16 @@ func credentials(t *testing.T, path, login string) {
 
 func TestRegistryCredentials(t *testing.T) {
 	t.Parallel()
-	w := newTestNode(t)
+	w := harness.New(t).Add("a")
 	s := newRegistry(w)
 	s.push("hello:1", helloImage(t, "secret", ""))
 	s.login.Store("ann:s3cret-word")
 	file := filepath.Join(t.TempDir(), "config.json")
 	credentials(t, file, "ann:wrong-word")
-	w.start("--registry-credentials", file)
-	w.ready()
+	w.StartAlone("--registry-credentials", file)
+	w.AwaitReady()
 	w.Apply(service("web", imageLine("hello:1")))
-	task := w.awaitTask("web", "is refused", func(t *v1.Task) bool { return t.Status.Reason == "ImagePull" })
+	task := w.AwaitTask("web", "is refused", func(t v1.Task) bool { return t.Status.Reason == "ImagePull" })
 	contains(t, "message", task.Status.Message, "pull "+registryAddress+"/hello:1", "401")
 	s.mu.Lock()
 	if !slices.Contains(s.refused, "ann") {
@@ -224,9 +226,9 @@ func TestRegistryCredentials(t *testing.T) {
 	write(t, file, `{"auths": {}}`)
 	before := s.requests.Load()
 	w.Await("tries without a login", func() bool { return s.requests.Load() > before })
-	w.awaitTask("web", "is still refused", func(t *v1.Task) bool { return t.Status.Reason == "ImagePull" })
+	w.AwaitTask("web", "is still refused", func(t v1.Task) bool { return t.Status.Reason == "ImagePull" })
 	credentials(t, file, "ann:s3cret-word") // read again for every pull
-	w.awaitTask("web", "runs", ready)
+	w.AwaitTask("web", "runs", ready)
 	data, err := os.ReadFile(w.LogFile)
 	if err != nil || strings.Contains(string(data), "-word") {
 		t.Errorf("a password is in the node's log (%v)", err)
@@ -239,13 +241,13 @@ func TestRegistryCredentials(t *testing.T) {
 // TestImageCredentials uses the login for an image from a Secret named by its service, which is nowhere in plain text.
 func TestImageCredentials(t *testing.T) {
 	t.Parallel()
-	w := newTestNode(t)
+	w := harness.New(t).Add("a")
 	s := newRegistry(w)
 	s.push("hello:1", helloImage(t, "secret", ""))
 	s.push("hello:2", helloImage(t, "later", ""))
 	s.login.Store("ann:s3cret-word")
-	w.start()
-	w.ready()
+	w.StartAlone()
+	w.AwaitReady()
 	w.Apply(service("web", imageLine("hello:1")+"imageCredentials: shelf"))
 	w.Await("it is told that the secret is missing", func() bool {
 		return strings.Contains(w.Ctl("describe", "service/web"), "secret shelf does not exist")
@@ -253,21 +255,21 @@ func TestImageCredentials(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "config.json")
 	credentials(t, file, "ann:wrong-word")
 	w.Ctl("create", "secret", "shelf", "--from-file", ".dockerconfigjson="+file)
-	task := w.awaitTask("web", "is refused", func(t *v1.Task) bool { return t.Status.Reason == "ImagePull" })
+	task := w.AwaitTask("web", "is refused", func(t v1.Task) bool { return t.Status.Reason == "ImagePull" })
 	contains(t, "message", task.Status.Message, "pull "+registryAddress+"/hello:1", "401")
 	credentials(t, file, "ann:s3cret-word")
 	w.Ctl("create", "secret", "shelf", "--from-file", ".dockerconfigjson="+file, "--overwrite")
-	first := w.awaitTask("web", "runs", ready)
+	first := w.AwaitTask("web", "runs", ready)
 
 	// Another login restarts nothing, and the secret stays while the service names it.
 	credentials(t, file, "ann:later-word")
 	w.Ctl("create", "secret", "shelf", "--from-file", ".dockerconfigjson="+file, "--overwrite")
 	s.login.Store("ann:later-word")
-	if now := w.awaitTask("web", "runs", ready); now.Metadata.UID != first.Metadata.UID || now.Status.PID != first.Status.PID {
+	if now := w.AwaitTask("web", "runs", ready); now.Metadata.UID != first.Metadata.UID || now.Status.PID != first.Status.PID {
 		t.Errorf("the task was replaced: %+v", now)
 	}
 	w.Apply(service("web", imageLine("hello:2")+"imageCredentials: shelf"), "--wait")
-	if r := w.try("delete", "secret/shelf"); r.code == 0 || !strings.Contains(r.err, "web") {
+	if r := w.Try("delete", "secret/shelf"); r.Code == 0 || !strings.Contains(r.Stderr, "web") {
 		t.Errorf("a secret in use is deleted: %+v", r)
 	}
 
@@ -285,23 +287,23 @@ func TestImageCredentials(t *testing.T) {
 
 func TestOtherPlatform(t *testing.T) {
 	t.Parallel()
-	w := newTestNode(t)
+	w := harness.New(t).Add("a")
 	s := newRegistry(w)
 	const arch = "riscv64"
 	digest := s.push("hello:riscv", helloImage(t, "x", arch))
-	w.start()
-	w.ready()
+	w.StartAlone()
+	w.AwaitReady()
 	w.Apply(service("web", imageLine("hello:riscv")))
-	task := w.awaitTask("web", "is pending for its platform", func(t *v1.Task) bool {
+	task := w.AwaitTask("web", "is pending for its platform", func(t v1.Task) bool {
 		return len(t.Status.Pending) > 0 && slices.ContainsFunc(t.Spec.Platforms, func(p string) bool { return strings.Contains(p, arch) })
 	})
 	if p := task.Status.Pending[0]; p.Nodes != 1 || p.Cause != "platform" || task.Spec.Node != "" {
 		t.Errorf("%s on %q is pending: %+v", task.Metadata.Name, task.Spec.Node, p)
 	}
-	if e := w.events("Task/web-1-1", "Rejected"); len(e) != 1 || !strings.Contains(e[0].Status.Message, "no variant for linux/") {
+	if e := w.Events("Task/web-1-1", "Rejected"); len(e) != 1 || !strings.Contains(e[0].Status.Message, "no variant for linux/") {
 		t.Errorf("events %+v", e)
 	}
-	if got := w.service("web").Status.Image; got.Digest != digest || !slices.Equal(got.Platforms, []string{"linux/" + arch}) {
+	if got := w.Service("web").Status.Image; got.Digest != digest || !slices.Equal(got.Platforms, []string{"linux/" + arch}) {
 		t.Errorf("what was learnt of the image: %+v", got)
 	}
 	contains(t, "description", w.Ctl("describe", "task/"+task.Metadata.Name), task.Status.Pending[0].Message)
@@ -310,11 +312,11 @@ func TestOtherPlatform(t *testing.T) {
 // A revision that was rolled back for lack of its image runs when the registry gets that.
 func TestLateImage(t *testing.T) {
 	t.Parallel()
-	w := newTestNode(t)
+	w := harness.New(t).Add("a")
 	s := newRegistry(w)
 	s.push("hello:1", helloImage(t, "old", ""))
-	w.start()
-	w.ready()
+	w.StartAlone()
+	w.AwaitReady()
 	const update = "update: {failureAction: Rollback, progressDeadline: 5s, minHealthyTime: 500ms}"
 	w.Apply(service("web", imageLine("hello:1")+update), "--wait")
 	w.Apply(service("web", imageLine("hello:2")+update))
@@ -323,7 +325,7 @@ func TestLateImage(t *testing.T) {
 	})
 	late := s.push("hello:2", helloImage(t, "new", ""))
 	w.Await("the new image runs", func() bool {
-		tasks := w.current("web")
+		tasks := w.CurrentTasks("web")
 		return len(tasks) == 1 && ready(tasks[0]) && tasks[0].Status.ImageDigest == late
 	})
 	contains(t, "events", w.Ctl("events", "--for", "service/web"), "RolledForward", "its image is available now")

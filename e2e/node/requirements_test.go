@@ -4,6 +4,7 @@ package node
 
 import (
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -19,26 +20,23 @@ func TestRemovedSettingsAreReported(t *testing.T) {
 	grant := []string{"cluster", "set", "allow-host-path=" + dir, "device=scanner=/dev/loop4"}
 	w.Ctl(grant...)
 	w.Apply(service("till", image+"devices: [{class: scanner}]\nmounts: [{hostPath: "+dir+", path: /shop}]"))
-	till := w.awaitTask("till", "runs", ready)
-	w.awaitWhy("service/till", "is healthy")
+	till := w.AwaitTask("till", "runs", ready)
+	awaitWhy(w, "service/till", "is healthy")
 
 	lacksPath, lacksDevice := "node n1 does not allow hostPath "+dir, "node n1 lacks a device scanner"
-	contains(t, "the warning", w.try("cluster", "unset", "allow-host-path").err, "service/till cannot start again: "+lacksPath)
-	contains(t, "the warning", w.try("cluster", "unset", "device").err, "service/till cannot start again: "+lacksDevice)
-	w.awaitWhy("service/till", "is degraded: it cannot start again", lacksPath)
-	w.Await("why names the device, too", func() bool { return strings.Contains(w.try("why", "service/till").out, lacksDevice) })
-	w.checkAlive(till)
+	contains(t, "the warning", w.Try("cluster", "unset", "allow-host-path").Stderr, "service/till cannot start again: "+lacksPath)
+	contains(t, "the warning", w.Try("cluster", "unset", "device").Stderr, "service/till cannot start again: "+lacksDevice)
+	awaitWhy(w, "service/till", "is degraded: it cannot start again", lacksPath)
+	w.AwaitOutput(regexp.QuoteMeta(lacksDevice), "why", "service/till")
+	checkAlive(w, till)
 
 	t.Log("it stays down after a reboot, until the settings are back")
-	if err := w.Reboot(); err != nil {
-		t.Fatal(err)
-	}
-	<-w.Exited
-	w.start()
-	w.awaitWhy("service/till", "0 of 1 task ready", "scanner") // a start fails at the first thing that it lacks
-	contains(t, "why", w.try("why", "service/till").out, lacksPath)
+	w.CutPower()
+	w.StartAlone()
+	awaitWhy(w, "service/till", "0 of 1 task ready", "scanner") // a start fails at the first thing that it lacks
+	contains(t, "why", w.Try("why", "service/till").Out, lacksPath)
 	w.Ctl(grant...)
-	w.awaitTask("till", "runs again", func(t *v1.Task) bool { return ready(t) && t.Status.Restarts > 0 })
+	w.AwaitTask("till", "runs again", func(t v1.Task) bool { return ready(t) && t.Status.Restarts > 0 })
 }
 
 func TestObjectsAreDeletedBeforeTheirController(t *testing.T) {
@@ -58,7 +56,7 @@ func TestObjectsAreDeletedBeforeTheirController(t *testing.T) {
 		w.Ctl("cluster", "set", "api-write=recorder:Camera")
 		w.Ctl("apply", "-f", all, "--set", "site")
 		// The test acts as the controller, through the socket of its task.
-		task := w.awaitTask("recorder", "runs", ready)
+		task := w.AwaitTask("recorder", "runs", ready)
 		api, err := client.Dial("unix://"+(&fieldCheck{T: t, w: w, task: task}).path(v1.APISocketPath), client.Options{})
 		if err != nil {
 			t.Fatal(err)
@@ -74,7 +72,7 @@ func TestObjectsAreDeletedBeforeTheirController(t *testing.T) {
 		}
 
 		done := make(chan string, 1)
-		go func() { done <- w.try(removal...).err }()
+		go func() { done <- w.Try(removal...).Stderr }()
 		w.Await("the controller sees the deletion", func() bool {
 			o, err = api.Get(ctx, key)
 			return err == nil && !o.Meta().Deleted.IsZero()
@@ -83,7 +81,7 @@ func TestObjectsAreDeletedBeforeTheirController(t *testing.T) {
 			t.Fatalf("%s: the controller cannot remove its finalizer: %v", removal[0], err)
 		}
 		contains(t, "the note", <-done, "for the controller to clean up after camera/front")
-		w.Await("the controller is gone", func() bool { return len(w.tasks("recorder")) == 0 })
+		w.Await("the controller is gone", func() bool { return len(w.Tasks("recorder")) == 0 })
 		if left := w.Ctl("get", "customresources,crds", "-o", "name"); left != "" {
 			t.Errorf("%s has left %q", removal[0], left)
 		}

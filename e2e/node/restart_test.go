@@ -14,8 +14,8 @@ import (
 	"warren.io/warren/e2e/harness"
 )
 
-func inPhase(p v1.TaskPhase) func(*v1.Task) bool {
-	return func(t *v1.Task) bool { return t.Status.Phase == p }
+func inPhase(p v1.TaskPhase) func(v1.Task) bool {
+	return func(t v1.Task) bool { return t.Status.Phase == p }
 }
 
 func TestRestartPolicies(t *testing.T) {
@@ -26,17 +26,17 @@ func TestRestartPolicies(t *testing.T) {
 	}
 	w.Apply(service("never-well", quick("Never", 0)) + service("never-ill", quick("Never", 3)) + service("failure-well", quick("OnFailure", 0)) +
 		service("failure-ill", quick("OnFailure", 4)) + service("always", quick("Always", 0)))
-	restarted := func(t *v1.Task) bool { return t.Status.Restarts >= 2 && t.Status.Phase == v1.TaskRunning }
-	again := w.awaitTask("failure-ill", "is started again", restarted)
+	restarted := func(t v1.Task) bool { return t.Status.Restarts >= 2 && t.Status.Phase == v1.TaskRunning }
+	again := w.AwaitTask("failure-ill", "is started again", restarted)
 	if again.Status.ExitCode == nil || *again.Status.ExitCode != 4 {
 		t.Errorf("status %+v", again.Status)
 	}
-	w.awaitTask("always", "is started again", restarted)
+	w.AwaitTask("always", "is started again", restarted)
 	for name, want := range map[string]struct {
 		phase v1.TaskPhase
 		code  int
 	}{"never-well": {v1.TaskComplete, 0}, "never-ill": {v1.TaskFailed, 3}, "failure-well": {v1.TaskComplete, 0}} {
-		task := w.awaitTask(name, string(want.phase), inPhase(want.phase))
+		task := w.AwaitTask(name, string(want.phase), inPhase(want.phase))
 		if st := task.Status; st.Restarts != 0 || st.ExitCode == nil || *st.ExitCode != want.code || task.Metadata.Name != name+"-1-1" {
 			t.Errorf("%s: %+v", name, st)
 		}
@@ -44,7 +44,7 @@ func TestRestartPolicies(t *testing.T) {
 }
 
 // startTimes returns when each attempt of a task wrote its first line.
-func (w *testNode) startTimes(task string) (at []time.Time) {
+func startTimes(w *harness.Node, task string) (at []time.Time) {
 	data, _ := os.ReadFile(filepath.Join(w.DataDir, "logs", task, "current.log"))
 	for line := range strings.Lines(string(data)) {
 		stamp, rest, _ := strings.Cut(line, " ")
@@ -62,10 +62,10 @@ func TestDelaysGrow(t *testing.T) {
 	w.Apply(service("ill", image+`
 args: [-lines, "1", -exit, "1"]
 restart: {delay: 200ms, maxDelay: 1600ms}`))
-	task := w.awaitTask("ill", "loops", func(t *v1.Task) bool { return t.Status.Restarts >= 6 && t.Status.Reason == v1.ReasonCrashLoop })
+	task := w.AwaitTask("ill", "loops", func(t v1.Task) bool { return t.Status.Restarts >= 6 && t.Status.Reason == v1.ReasonCrashLoop })
 	contains(t, "message", task.Status.Message, "exited with code 1", "started again at")
 	w.Await("the list shows it between two starts", func() bool { return strings.Contains(w.Ctl("get", "tasks"), "CrashLoop") })
-	at := w.startTimes(task.Metadata.Name)
+	at := startTimes(w, task.Metadata.Name)
 	if len(at) < 6 {
 		t.Fatalf("starts at %v", at)
 	}
@@ -75,7 +75,7 @@ restart: {delay: 200ms, maxDelay: 1600ms}`))
 			t.Errorf("restart %d after %v, want about %v ms", i+1, gap, int64(want))
 		}
 	}
-	if e := w.events("Task/"+task.Metadata.Name, "CrashLoop"); len(e) != 1 || e[0].Status.Count != 1 || e[0].Spec.Type != v1.EventWarning {
+	if e := w.Events("Task/"+task.Metadata.Name, "CrashLoop"); len(e) != 1 || e[0].Status.Count != 1 || e[0].Spec.Type != v1.EventWarning {
 		t.Errorf("events of the crash loop: %+v", e)
 	}
 }
@@ -86,15 +86,15 @@ func TestGivenUpAndReplaced(t *testing.T) {
 	w.Apply(service("hopeless", image+`
 args: [-lines, "1", -exit, "1"]
 restart: {delay: 100ms, maxDelay: 10s, maxAttempts: 2}`))
-	first := w.awaitTask("hopeless", "is given up", inPhase(v1.TaskFailed))
-	if first.Status.Reason != v1.ReasonMaxAttempts || first.Status.Restarts != 2 || len(w.startTimes(first.Metadata.Name)) != 3 {
-		t.Errorf("given up: %+v after %v", first.Status, w.startTimes(first.Metadata.Name))
+	first := w.AwaitTask("hopeless", "is given up", inPhase(v1.TaskFailed))
+	if first.Status.Reason != v1.ReasonMaxAttempts || first.Status.Restarts != 2 || len(startTimes(w, first.Metadata.Name)) != 3 {
+		t.Errorf("given up: %+v after %v", first.Status, startTimes(w, first.Metadata.Name))
 	}
-	next := w.awaitTask("hopeless", "is replaced", func(t *v1.Task) bool { return t.Metadata.Name == "hopeless-1-2" })
+	next := w.AwaitTask("hopeless", "is replaced", func(t v1.Task) bool { return t.Metadata.Name == "hopeless-1-2" })
 	if wait := next.Metadata.Created.Sub(first.Status.FinishedAt); wait < 10*time.Second || wait > 30*time.Second {
 		t.Errorf("replaced after %v, want 10 s", wait)
 	}
-	if e := w.events("Service/hopeless", "TaskReplaced"); len(e) != 1 {
+	if e := w.Events("Service/hopeless", "TaskReplaced"); len(e) != 1 {
 		t.Errorf("events: %+v", e)
 	}
 }
@@ -106,8 +106,8 @@ func TestStartThatFails(t *testing.T) {
 	barrier := filepath.Join(w.RunDir, "tasks", "barred-1-1")
 	write(t, barrier, "a file where there has to be a folder")
 	w.Apply(service("barred", image+"restart: {delay: 200ms, maxDelay: 1s}"))
-	first := w.awaitTask("barred", "is a crash loop", func(t *v1.Task) bool { return t.Status.Reason == v1.ReasonCrashLoop })
-	later := w.awaitTask("barred", "was tried again three times", func(t *v1.Task) bool {
+	first := w.AwaitTask("barred", "is a crash loop", func(t v1.Task) bool { return t.Status.Reason == v1.ReasonCrashLoop })
+	later := w.AwaitTask("barred", "was tried again three times", func(t v1.Task) bool {
 		if t.Status.Reason != v1.ReasonCrashLoop || !strings.Contains(t.Status.Message, "could not be started") {
 			w.T.Errorf("it does not say why it fails: %+v", t.Status)
 		}
@@ -116,11 +116,11 @@ func TestStartThatFails(t *testing.T) {
 	if took := later.Status.FinishedAt.Sub(first.Status.FinishedAt); took < 2*time.Second {
 		t.Errorf("three more attempts within %v, with a delay of up to 1 s between two", took)
 	}
-	w.awaitWhy("task/barred-1-1", "is not running: it could not be started", "not a directory", "failures in a row")
+	awaitWhy(w, "task/barred-1-1", "is not running: it could not be started", "not a directory", "failures in a row")
 	if err := os.Remove(barrier); err != nil {
 		t.Fatal(err)
 	}
-	w.awaitTask("barred", "runs", ready)
+	w.AwaitTask("barred", "runs", ready)
 }
 
 // TestHealthyEndsTheRow checks that a task that ran for the window starts a new series of failures.
@@ -132,20 +132,20 @@ args: [-fail-after, 2s]
 restart: {delay: 100ms, window: 500ms}`) + service("sooner", image+`
 args: [-fail-after, 300ms]
 restart: {delay: 100ms, maxDelay: 300ms, window: 60s}`))
-	loop := w.awaitTask("sooner", "is a crash loop", func(t *v1.Task) bool { return t.Status.Reason == v1.ReasonCrashLoop })
+	loop := w.AwaitTask("sooner", "is a crash loop", func(t v1.Task) bool { return t.Status.Reason == v1.ReasonCrashLoop })
 	if loop.Status.Failures < 3 {
 		t.Errorf("crash loop after %d failures", loop.Status.Failures)
 	}
 	worst := 0
-	w.awaitTask("later", "was started again five times", func(t *v1.Task) bool {
+	w.AwaitTask("later", "was started again five times", func(t v1.Task) bool {
 		worst = max(worst, t.Status.Failures)
 		return t.Status.Restarts >= 5
 	})
-	if worst > 1 || len(w.events("Task/later-1-1", "CrashLoop")) > 0 {
+	if worst > 1 || len(w.Events("Task/later-1-1", "CrashLoop")) > 0 {
 		t.Errorf("%d failures in a row of a task that was healthy in between", worst)
 	}
 	w.Apply(service("sooner", image+"restart: {delay: 100ms, window: 500ms}"), "--wait")
-	w.awaitTask("sooner", "is well", func(t *v1.Task) bool { return ready(t) && t.Status.Failures == 0 })
+	w.AwaitTask("sooner", "is well", func(t v1.Task) bool { return ready(t) && t.Status.Failures == 0 })
 }
 
 func TestOutOfMemory(t *testing.T) {
@@ -156,11 +156,11 @@ args: [-eat, 128Mi]
 resources: {limits: {memory: 32Mi}}
 restart: {delay: 200ms, maxDelay: 400ms}`))
 	const why = "killed for using more memory than its limit"
-	task := w.awaitTask("eater", why, func(t *v1.Task) bool { return strings.Contains(t.Status.Message, why) })
+	task := w.AwaitTask("eater", why, func(t v1.Task) bool { return strings.Contains(t.Status.Message, why) })
 	if task.Status.ExitReason != "OOMKilled" || ready(task) {
 		t.Errorf("status %+v", task.Status)
 	}
-	w.awaitTask("eater", "is a crash loop", func(t *v1.Task) bool { return t.Status.Reason == v1.ReasonCrashLoop })
+	w.AwaitTask("eater", "is a crash loop", func(t v1.Task) bool { return t.Status.Reason == v1.ReasonCrashLoop })
 	contains(t, "description", w.Ctl("describe", "task/"+task.Metadata.Name), "memory")
 }
 
@@ -169,8 +169,8 @@ func TestLogsAreBounded(t *testing.T) {
 	t.Parallel()
 	w := startNode(t)
 	w.Apply(service("chatty", image+unlimitedLog+`args: [-lines, "100000", -width, "1000"]`), "--wait")
-	task := w.awaitTask("chatty", "listens", ready)
-	w.visit(task)
+	task := w.AwaitTask("chatty", "listens", ready)
+	visit(w, task)
 	w.Await("all is in the log", func() bool { return strings.HasPrefix(w.Ctl("logs", task.Metadata.Name, "--tail", "1"), "GET /") })
 	files, _ := filepath.Glob(filepath.Join(w.DataDir, "logs", task.Metadata.Name, "*.log"))
 	var total int64
@@ -204,13 +204,13 @@ func TestRollingUpdate(t *testing.T) {
 	t.Parallel()
 	w := startNode(t)
 	w.Apply(service("web", image+"replicas: 3\nenv: {VERSION: one}"), "--wait")
-	before := w.tasks("web")
+	before := w.Tasks("web")
 	w.Apply(service("web", image+"replicas: 3\nenv: {VERSION: two}"))
 	least := 3
 	var order []string
 	w.Await("all are new", func() bool {
 		up, fresh := 0, 0
-		for _, task := range w.current("web") {
+		for _, task := range w.CurrentTasks("web") {
 			if !task.Metadata.Deleted.IsZero() || !ready(task) {
 				continue
 			}
@@ -227,8 +227,8 @@ func TestRollingUpdate(t *testing.T) {
 		t.Errorf("only %d of 3 ran during the update", least)
 	}
 	w.Ctl("apply", "-f", "../../manifests/examples/hello.yaml", "--wait")
-	for _, task := range w.current("web") {
-		if got := w.visit(task); !contained(got.Env, "VERSION=two") {
+	for _, task := range w.CurrentTasks("web") {
+		if got := visit(w, task); !contained(got.Env, "VERSION=two") {
 			t.Errorf("%s has %q", task.Metadata.Name, got.Env)
 		}
 	}
@@ -247,21 +247,21 @@ func TestStopSignalAndGracePeriod(t *testing.T) {
 	w.Apply(service("signal", image+"stopSignal: SIGUSR1")+service("slow", image+`
 args: [-stop-slow, 60s]
 stopGracePeriod: 8s`), "--wait")
-	w.visit(w.awaitTask("signal", "runs", ready))
-	w.visit(w.awaitTask("slow", "runs", ready))
-	follow := w.stream("logs", "-f", "signal-1-1")
-	follow.until("listening on")
+	visit(w, w.AwaitTask("signal", "runs", ready))
+	visit(w, w.AwaitTask("slow", "runs", ready))
+	follow := w.Begin("logs", "-f", "signal-1-1")
+	follow.AwaitLine("listening on")
 	began := time.Now()
 	w.Ctl("delete", "service/signal", "service/slow")
-	w.Await("the signalled one is gone", func() bool { return len(w.tasks("signal")) == 0 })
-	if len(w.tasks("slow")) == 0 {
+	w.Await("the signalled one is gone", func() bool { return len(w.Tasks("signal")) == 0 })
+	if len(w.Tasks("slow")) == 0 {
 		t.Error("the one that ends at once took as long as the slow one")
 	}
-	w.Await("the slow one is gone", func() bool { return len(w.tasks("slow")) == 0 })
+	w.Await("the slow one is gone", func() bool { return len(w.Tasks("slow")) == 0 })
 	if took := time.Since(began); took < 8*time.Second {
 		t.Errorf("the slow one had %v, want 8 s", took)
 	}
-	follow.until("^hello: stopping on user defined signal 1$")
-	follow.until("^hello: stopped$")
-	w.awaitNoOrphans()
+	follow.AwaitLine("^hello: stopping on user defined signal 1$")
+	follow.AwaitLine("^hello: stopped$")
+	awaitNoOrphans(w)
 }

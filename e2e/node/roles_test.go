@@ -16,16 +16,16 @@ func TestRolesOfTasks(t *testing.T) {
 	const blue = image + "ports: [{port: 8080}]\nupdate: {strategy: BlueGreen, minHealthyTime: 1s, standby: 1s}\n"
 	const canary = image + "replicas: 2\nupdate: {strategy: Canary, minHealthyTime: 1s, steps: [{percent: 50}]}\n"
 	w.Apply(service("blue", blue)+service("bird", canary), "--wait")
-	tasks := w.stream("get", "tasks", "-w", "-o", "wide")
-	tasks.until(`^blue-1-1 +Running .* 1 +-$`)
+	tasks := w.Begin("get", "tasks", "-w", "-o", "wide")
+	tasks.AwaitLine(`^blue-1-1 +Running .* 1 +-$`)
 	w.Apply(service("blue", blue+"env: {V: 2}"))
-	tasks.until(`^blue-1-2 +Running .* 2 +Preview$`)
-	tasks.until(`^blue-1-1 +Standby .* 1 +Standby$`)
-	tasks.until(`^blue-1-1 +Deleted `)
+	tasks.AwaitLine(`^blue-1-2 +Running .* 2 +Preview$`)
+	tasks.AwaitLine(`^blue-1-1 +Standby .* 1 +Standby$`)
+	tasks.AwaitLine(`^blue-1-1 +Deleted `)
 	w.Apply(service("bird", canary+"env: {V: 2}"))
-	tasks.until(`^bird-[12]-3 +Running .* 2 +Canary$`)
+	tasks.AwaitLine(`^bird-[12]-3 +Running .* 2 +Canary$`)
 	w.Ctl("rollout", "promote", "service/bird")
-	tasks.until(`^bird-[12]-3 +Running .* 2 +-$`)
+	tasks.AwaitLine(`^bird-[12]-3 +Running .* 2 +-$`)
 }
 
 func TestWhyKeepsRestarting(t *testing.T) {
@@ -33,10 +33,10 @@ func TestWhyKeepsRestarting(t *testing.T) {
 	w := startNode(t)
 	w.Apply(service("web", image+"restart: {delay: 100ms}"))
 	for restarts := range 4 {
-		task := w.awaitTask("web", "runs", func(t *v1.Task) bool { return ready(t) && t.Status.Restarts == restarts })
+		task := w.AwaitTask("web", "runs", func(t v1.Task) bool { return ready(t) && t.Status.Restarts == restarts })
 		if err := syscall.Kill(task.Status.PID, syscall.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
 	}
-	w.awaitWhy("service/web", "keeps restarting", "after 4 restarts: its process was killed by signal 9")
+	awaitWhy(w, "service/web", "keeps restarting", "after 4 restarts: its process was killed by signal 9")
 }

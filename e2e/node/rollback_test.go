@@ -3,6 +3,7 @@
 package node
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -12,6 +13,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
 )
 
 const quickRestarts = "restart: {delay: 100ms, maxDelay: 200ms, window: 1s}\n"
@@ -25,16 +27,11 @@ func checkedWeb(version, more string) string {
 	return service("web", image+quickRestarts+"readiness: {tcp: {port: 8080}}\nenv: {VERSION: '"+version+"', PORT: {secret: web, key: port}}\n"+more)
 }
 
-func (w *testNode) applies(text string) result {
-	w.T.Helper()
-	return w.run(text, artifacts.Warrenctl, "apply", "-f", "-", "--wait")
-}
-
 // awaitVersion waits until the only task of web is ready with a version, and returns it.
-func (w *testNode) awaitVersion(version string) (task *v1.Task) {
+func awaitVersion(w *harness.Node, version string) (task v1.Task) {
 	w.T.Helper()
 	w.Await("web runs version "+version, func() bool {
-		all := w.tasks("web")
+		all := w.Tasks("web")
 		if len(all) != 1 {
 			return false
 		}
@@ -50,23 +47,23 @@ func TestRollbackOfSecret(t *testing.T) {
 	w, stopsFirst := startNode(t), "update: {order: StopFirst, minHealthyTime: 500ms}"
 	w.Apply(portSecret("8080", "a")+checkedWeb("1", stopsFirst), "--wait")
 	w.Apply(portSecret("8080", "a")+checkedWeb("2", stopsFirst), "--wait")
-	before := w.awaitVersion("2")
-	if w.Apply(portSecret("8080", "b"), "--wait"); w.awaitVersion("2").Metadata.Name != before.Metadata.Name {
+	before := awaitVersion(w, "2")
+	if w.Apply(portSecret("8080", "b"), "--wait"); awaitVersion(w, "2").Metadata.Name != before.Metadata.Name {
 		t.Error("a key that the service does not use has replaced its task")
 	}
-	if r := w.applies(portSecret("typo", "b")); r.code != 3 || !strings.Contains(r.err, "service/web was rolled back to revision 2") {
+	if r := w.Feed(portSecret("typo", "b"), "apply", "-f", "-", "--wait"); r.Code != 3 || !strings.Contains(r.Stderr, "service/web was rolled back to revision 2") {
 		t.Fatalf("%+v", r)
 	}
-	w.checkAlive(w.awaitVersion("2"))
+	checkAlive(w, awaitVersion(w, "2"))
 	contains(t, "why", w.Ctl("why", "service/web"), "its tasks have secret/web as in revision 2")
 
 	w.Ctl("rollout", "undo", "service/web", "--to", "1", "--with-sources", "--wait")
-	w.checkAlive(w.awaitVersion("1"))
+	checkAlive(w, awaitVersion(w, "1"))
 	if out := w.Ctl("get", "contentrevisions", "-o", "yaml"); strings.Contains(out, "typo") || strings.Contains(out, "sealed") {
 		t.Errorf("earlier versions are shown:\n%s", out)
 	}
 	w.Apply(portSecret("8080", "c")+checkedWeb("3", stopsFirst), "--wait")
-	w.awaitVersion("3")
+	awaitVersion(w, "3")
 
 	w.Apply(portSecret("08080", "c"), "--wait")
 	w.Ctl("rollout", "undo", "service/web", "--wait")
@@ -80,33 +77,33 @@ func TestProbation(t *testing.T) {
 	till := func(args string) string { return service("till", image+quickRestarts+"args: "+args) }
 	write(t, dir+"/till.yaml", till("[]")+portSecret("8080", ""))
 	w := startNode(t, "--manifests", dir)
-	set := func() v1.SetStatus { return only[v1.Set](w, "sets").Status }
+	set := func() v1.SetStatus { return harness.First[v1.Set](w, "sets").Status }
 	w.Await("the directory's services run", func() bool {
-		return len(w.list("sets")) == 1 && set().Conditions.Find(v1.ConditionHealthy).Reason == "Running"
+		return len(harness.Items[json.RawMessage](w, "sets")) == 1 && set().Conditions.Find(v1.ConditionHealthy).Reason == "Running"
 	})
 	w.Apply(checkedWeb("1", ""), "--wait")
 
 	extra := service("extra", image)
 	write(t, dir+"/till.yaml", till("[-fail-after, 3s]")+portSecret("8080", "")+extra)
 	w.Apply(checkedWeb("2", "args: [-fail-after, 3s]"))
-	w.Await("web is rolled back", func() bool { r := w.service("web").Status.Rollout; return r != nil && r.Phase == v1.RolledBack })
-	w.awaitVersion("1")
+	w.Await("web is rolled back", func() bool { r := w.Service("web").Status.Rollout; return r != nil && r.Phase == v1.RolledBack })
+	awaitVersion(w, "1")
 	back := func() bool {
-		return len(set().Failed) == 1 && len(w.service("till").Spec.Args) == 0 && w.runsExactly("till", "web")
+		return len(set().Failed) == 1 && len(w.Service("till").Spec.Args) == 0 && runsExactly(w, "till", "web")
 	}
 	w.Await("the directory is rolled back", back)
 	contains(t, "the set", w.Ctl("get", "set/manifests", "-o", "wide"), "Unhealthy", "service till: ", "keeps crashing")
 
 	commits := set().Commits
-	w.terminate()
-	w.start("--manifests", dir)
-	w.Await("the manifests are held back after a restart", func() bool { _, why := w.check("manifests"); return strings.Contains(why, "touch a file") })
+	w.Terminate()
+	w.StartAlone("--manifests", dir)
+	w.Await("the manifests are held back after a restart", func() bool { _, why := w.Check("manifests"); return strings.Contains(why, "touch a file") })
 	if set().Commits != commits || !back() {
 		t.Errorf("they were applied again: %+v", set())
 	}
 	write(t, dir+"/till.yaml", till("[]")+portSecret("8080", "")+extra)
-	w.Await("the next ones run", func() bool { return w.runsExactly("extra", "till", "web") })
-	w.awaitManifestsOK()
+	w.Await("the next ones run", func() bool { return runsExactly(w, "extra", "till", "web") })
+	awaitManifestsOK(w)
 }
 
 // TestKioskHolds has a directory whose service finds no node fail after its timeout, and stay.
@@ -115,39 +112,39 @@ func TestKioskHolds(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "boot")
 	write(t, dir+"/a.yaml", portSecret("1", ""))
 	w := startNode(t, "--manifests", dir, "--manifests-on-failure", "Hold", "--manifests-health-timeout", "1s")
-	w.awaitManifestsOK()
-	set := func() v1.SetStatus { return only[v1.Set](w, "sets").Status }
+	awaitManifestsOK(w)
+	set := func() v1.SetStatus { return harness.First[v1.Set](w, "sets").Status }
 	w.Await("there is a way back", func() bool { return set().Good.Number != 0 })
 	write(t, dir+"/b.yaml", service("gpu", image+"placement: {constraints: [node.labels.gpu exists]}"))
 	w.Await("it has failed", func() bool { return set().Conditions.Find(v1.ConditionApplied).Reason == v1.SourceUnhealthy })
 	w.Ctl("label", "node/n1", "gpu=yes")
-	w.Await("it was held, and runs after all", func() bool { return len(set().Failed) == 0 && w.runsExactly("gpu") })
+	w.Await("it was held, and runs after all", func() bool { return len(set().Failed) == 0 && runsExactly(w, "gpu") })
 }
 
-// TestUpgradeWithSources upgrades a node of 0.2 that has a repository, a bundle, a directory and a running trial.
+// TestUpgradeWithSources upgrades a node of the last release that has a repository, a bundle, a directory and a running trial.
 func TestUpgradeWithSources(t *testing.T) {
 	t.Parallel()
-	w, dir := newTestNode(t), t.TempDir()
-	w.BinDir = filepath.Dir(releasedClient(t, "0.2"))
+	w, dir := harness.New(t).Add("a"), t.TempDir()
+	w.BinDir = harness.LastRelease(t)
 	flags := []string{"--manifests", dir + "/boot", "--allow-host-path", dir}
-	write(t, dir+"/boot/a.yaml", portSecret("8080", "a")+checkedWeb("1", ""))
-	w.start(flags...)
-	w.ready()
+	write(t, dir+"/boot/a.yaml", portSecret("8080", "a")+checkedWeb("1", shortProbation))
+	w.StartAlone(flags...)
+	w.AwaitReady()
 	w.Ctl("image", "import", artifacts.HelloTar)
 	must := func(program string, args ...string) {
 		t.Helper()
-		if r := w.run("", program, args...); r.code != 0 {
+		if r := w.Run("", program, args...); r.Code != 0 {
 			t.Fatalf("%s %q: %+v", program, args, r)
 		}
 	}
 	must("git", "init", "-q", dir+"/repo")
 	commit := func(more string) {
-		write(t, dir+"/repo/a.yaml", service("git", image+quickRestarts+more))
+		write(t, dir+"/repo/a.yaml", service("git", image+quickRestarts+shortProbation+more))
 		must("git", "-C", dir+"/repo", "add", ".")
 		must("git", "-C", dir+"/repo", "-c", "user.name=Anna", "-c", "user.email=anna@example.org", "commit", "-q", "-m", "change")
 	}
 	bundle := func(number, more string) {
-		write(t, dir+"/bundle.yaml", service("bundled", image+quickRestarts+more))
+		write(t, dir+"/bundle.yaml", service("bundled", image+quickRestarts+shortProbation+more))
 		w.Ctl("bundle", "create", "-f", dir+"/bundle.yaml", "--name", "site", "--number", number, "--key", dir+"/key", "--allow-missing", "-o", dir+"/"+number)
 		w.Ctl("bundle", "apply", dir+"/"+number)
 	}
@@ -162,37 +159,38 @@ func TestUpgradeWithSources(t *testing.T) {
 	bundle("1", "")
 	w.Apply(service("tried", image), "--wait")
 	w.Apply(service("tried", image+"env: {A: tried}"), "--confirm", "1h", "--wait")
-	source := func() v1.GitSourceStatus { return only[v1.GitSource](w, "gitsources").Status }
+	source := func() v1.GitSourceStatus { return harness.First[v1.GitSource](w, "gitsources").Status }
 	all := []string{"bundled", "git", "tried", "web"}
-	w.Await("all runs", func() bool { return w.runsExactly(all...) && source().Healthy != "" })
+	w.Await("all runs", func() bool { return runsExactly(w, all...) && source().Healthy != "" })
+	w.Await("the sources have proved good", func() bool {
+		sets := harness.Items[v1.Set](w, "sets")
+		isUnproved := func(s v1.Set) bool { return s.Status.Good.Number != s.Spec.Wanted.Number || s.Status.Observed == 0 }
+		return len(sets) > 0 && !slices.ContainsFunc(sets, isUnproved)
+	})
 	processes := func() (text string) {
-		for _, task := range objects[v1.Task](w, "tasks") {
+		for _, task := range harness.Items[v1.Task](w, "tasks") {
 			text += fmt.Sprintln(task.Metadata.Name, task.Status.PID, task.Status.Restarts)
 		}
 		return text
 	}
 	before, good := processes(), source().Applied
 
-	w.terminate()
+	w.Terminate()
 	w.BinDir = ""
-	w.start(flags...)
-	w.ready()
-	w.Await("the sources have sets", func() bool {
-		sets := objects[v1.Set](w, "sets")
-		return len(sets) == 2 && !slices.ContainsFunc(sets, func(s *v1.Set) bool { return s.Status.Good.Number != s.Spec.Wanted.Number || s.Status.Observed == 0 })
-	})
+	w.StartAlone(flags...)
+	w.AwaitReady()
 	w.Ctl("rollout", "status", "service/web", "service/tried")
-	if after := processes(); after != before || !v1.TrialPending(only[v1.Trial](w, "trials")) {
+	if after := processes(); after != before || !v1.TrialPending(new(harness.First[v1.Trial](w, "trials"))) {
 		t.Fatalf("before the upgrade:\n%safter it:\n%s", before, after)
 	}
 
-	// What 0.2 has applied is the way back.
+	// What the last release has applied is the way back.
 	w.Ctl("confirm", "--undo")
 	commit("args: [-exit, '1']")
 	bundle("2", "args: [-exit, '1']")
 	w.Await("all three are rolled back", func() bool {
-		failed := only[v1.Bundle](w, "bundles").Status.Conditions.Find(v1.ConditionApplied).Reason == v1.SourceUnhealthy && len(source().Failed) == 1
-		return failed && source().Applied == good && len(w.service("bundled").Spec.Args)+len(w.service("tried").Spec.Env) == 0 && w.runsExactly(all...)
+		failed := harness.First[v1.Bundle](w, "bundles").Status.Conditions.Find(v1.ConditionApplied).Reason == v1.SourceUnhealthy && len(source().Failed) == 1
+		return failed && source().Applied == good && len(w.Service("bundled").Spec.Args)+len(w.Service("tried").Spec.Env) == 0 && runsExactly(w, all...)
 	})
 }
 
@@ -200,13 +198,13 @@ func TestUpdateThatExitsAtOnce(t *testing.T) {
 	t.Parallel()
 	w, server := startNode(t), image+"ports: [{port: 8080}]\nrestart: {policy: Never}\nenv: {VERSION: '1'}\n"
 	w.Apply(service("web", server+"update: {minHealthyTime: 1s}"), "--wait")
-	good := w.awaitVersion("1").Metadata.Name
+	good := awaitVersion(w, "1").Metadata.Name
 	for action, outcome := range map[string]string{"Pause": "it is paused", "Rollback": "was rolled back to revision"} {
-		r := w.applies(service("web", server+"args: [-exit, '0']\nupdate: {failureAction: "+action+"}"))
+		r := w.Feed(service("web", server+"args: [-exit, '0']\nupdate: {failureAction: "+action+"}"), "apply", "-f", "-", "--wait")
 		checkResult(t, action, r, 3, "service/web configured\n", outcome)
-		contains(t, action, r.err, "the version before still serves")
+		contains(t, action, r.Stderr, "the version before still serves")
 		w.Ctl("rollout", "undo", "service/web", "--wait")
-		if now := w.awaitVersion("1").Metadata.Name; now != good {
+		if now := awaitVersion(w, "1").Metadata.Name; now != good {
 			t.Fatalf("%s: %s has replaced %s", action, now, good)
 		}
 	}

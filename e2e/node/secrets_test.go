@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
 )
 
 // canary may be in no file of a node.
@@ -27,7 +27,7 @@ spec:
 `
 
 // checkSealed fails the test if the canary is in a file of the node or in its output.
-func (w *testNode) checkSealed() {
+func checkSealed(w *harness.Node) {
 	w.T.Helper()
 	for _, dir := range []string{w.DataDir, w.RunDir} {
 		err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
@@ -46,14 +46,14 @@ func (w *testNode) checkSealed() {
 			w.T.Error(err)
 		}
 	}
-	log, _ := os.ReadFile(w.LogFile)
+	log := w.Log()
 	bundle := filepath.Join(w.T.TempDir(), "bundle.tar.gz")
 	w.Ctl("debug", "bundle", "-o", bundle)
 	unpacked, err := exec.Command("tar", "xzOf", bundle).Output()
 	if err != nil || len(unpacked) == 0 {
 		w.T.Errorf("debug bundle: %v", err)
 	}
-	for what, text := range map[string]string{"the log": string(log), "the bundle": string(unpacked), "events": w.Ctl("events"), "audit": w.Ctl("audit"), "get": w.Ctl("get", "all", "-o", "yaml")} {
+	for what, text := range map[string]string{"the log": log, "the bundle": string(unpacked), "events": w.Ctl("events"), "audit": w.Ctl("audit"), "get": w.Ctl("get", "all", "-o", "yaml")} {
 		if strings.Contains(text, canary) {
 			w.T.Errorf("%s shows a secret", what)
 		}
@@ -61,11 +61,11 @@ func (w *testNode) checkSealed() {
 }
 
 // checkSecretReadable checks that the node can still read the secret: only then it sees that nothing would change.
-func (w *testNode) checkSecretReadable() {
+func checkSecretReadable(w *harness.Node) {
 	w.T.Helper()
 	w.Await("the secret is known", func() bool {
-		r := w.run(database, artifacts.Warrenctl, "diff", "-f", "-")
-		return r.code == 0 && r.out+r.err == ""
+		r := w.Feed(database, "diff", "-f", "-")
+		return r.Code == 0 && r.Text() == ""
 	})
 }
 
@@ -73,48 +73,48 @@ func (w *testNode) checkSecretReadable() {
 // kiosk's directory, and survives restarts, kill -9, a recovery from a backup, and a later start with --listen.
 func TestSecretsOfALonelyNode(t *testing.T) {
 	t.Parallel()
-	w, boot := newTestNode(t), t.TempDir()
+	w, boot := harness.New(t).Add("a"), t.TempDir()
 	write(t, filepath.Join(boot, "db.yaml"), database)
-	w.start("--manifests", boot)
-	w.ready()
-	w.checkSecretReadable()
-	w.checkSealed()
+	w.StartAlone("--manifests", boot)
+	w.AwaitReady()
+	checkSecretReadable(w)
+	checkSealed(w)
 	w.KillWarren()
-	w.start("--manifests", boot)
-	w.ready()
-	w.checkSecretReadable()
+	w.StartAlone("--manifests", boot)
+	w.AwaitReady()
+	checkSecretReadable(w)
 	if got := w.Ctl("get", "secret/db", "-o", "jsonpath={.metadata.generation}"); got != "1\n" {
 		t.Errorf("after a restart the secret is of generation %s", got)
 	}
 	write(t, filepath.Join(boot, "db.yaml"), strings.Replace(database, canary, "["+canary+"]", 1))
-	w.awaitManifestsCheck("db.yaml:5")
-	w.checkSealed()
+	awaitManifestsCheck(w, "db.yaml:5")
+	checkSealed(w)
 
 	dir, pass := backupDir(t)
 	file := filepath.Join(dir, "a.backup")
 	w.Ctl("backup", "create", "-o", file, "--passphrase-file", pass)
-	w.terminate()
-	w.runWarren("reset", "--yes")
+	w.Terminate()
+	w.Warren("reset", "--yes").Must().Text()
 	w.Ctl("backup", "restore", file, "--passphrase-file", pass, "--data-dir", w.DataDir, "--run-dir", w.RunDir)
-	w.start()
-	w.ready()
-	w.checkSecretReadable()
-	w.terminate()
-	w.start("--listen", "127.0.0.1:7070")
-	w.ready()
-	w.checkSecretReadable()
-	w.checkSealed()
+	w.StartAlone()
+	w.AwaitReady()
+	checkSecretReadable(w)
+	w.Terminate()
+	w.StartAlone("--listen", "127.0.0.1:7070")
+	w.AwaitReady()
+	checkSecretReadable(w)
+	checkSealed(w)
 }
 
 // TestKilledAtTheFirstSecret kills a node while it creates its encryption keys. The next attempt works.
 func TestKilledAtTheFirstSecret(t *testing.T) {
 	t.Parallel()
-	w := newTestNode(t)
+	w := harness.New(t).Add("a")
 	for range 5 {
-		w.start()
-		w.ready()
+		w.StartAlone()
+		w.AwaitReady()
 		pause := time.Duration(rand.IntN(700)) * time.Millisecond
-		cmd := w.Command(t.Context(), artifacts.Warrenctl, "apply", "-f", "-")
+		cmd := w.Program(w.Binary("warrenctl"), "apply", "-f", "-")
 		cmd.Stdin = strings.NewReader(database)
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
@@ -122,13 +122,13 @@ func TestKilledAtTheFirstSecret(t *testing.T) {
 		time.Sleep(pause) // the moment is the subject of the test
 		w.KillWarren()
 		_ = cmd.Wait()
-		w.start()
-		w.ready()
+		w.StartAlone()
+		w.AwaitReady()
 		w.Apply(database)
-		w.checkSecretReadable()
+		checkSecretReadable(w)
 		t.Logf("killed after %s", pause)
-		w.terminate()
-		w.runWarren("reset", "--yes")
+		w.Terminate()
+		w.Warren("reset", "--yes").Must().Text()
 	}
 }
 
@@ -139,10 +139,10 @@ func TestNewDataKey(t *testing.T) {
 	w.Apply(database)
 	w.Apply(service("web", image+"env: {PASSWORD: {secret: db, key: password}}"))
 	w.Ctl("cluster", "rotate-key")
-	w.checkSecretReadable()
+	checkSecretReadable(w)
 	for range 5 {
 		pause := time.Duration(rand.IntN(500)) * time.Millisecond
-		cmd := w.Command(t.Context(), artifacts.Warrenctl, "cluster", "rotate-key")
+		cmd := w.Program(w.Binary("warrenctl"), "cluster", "rotate-key")
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
@@ -150,21 +150,21 @@ func TestNewDataKey(t *testing.T) {
 		w.KillWarren()
 		_ = cmd.Process.Kill() // the command would wait for the node
 		_ = cmd.Wait()
-		w.start()
-		w.ready()
-		w.checkSecretReadable()
+		w.StartAlone()
+		w.AwaitReady()
+		checkSecretReadable(w)
 		w.Await("all is sealed anew", func() bool {
-			r := w.try("get", "cluster/warren", "-o", "jsonpath={.spec.dataKey} {.status.dataKey}")
-			wish, done, _ := strings.Cut(strings.TrimSpace(r.out), " ")
-			return r.code == 0 && wish != "" && wish == done
+			r := w.Try("get", "cluster/warren", "-o", "jsonpath={.spec.dataKey} {.status.dataKey}")
+			wish, done, _ := strings.Cut(strings.TrimSpace(r.Out), " ")
+			return r.Code == 0 && wish != "" && wish == done
 		})
-		w.checkSecretReadable()
+		checkSecretReadable(w)
 		t.Logf("killed after %s", pause)
 	}
 	if got := w.Ctl("get", "secret/db", "-o", "jsonpath={.metadata.generation}"); got != "1\n" {
 		t.Errorf("sealed anew, the secret is of generation %s", got)
 	}
-	w.checkSealed()
+	checkSealed(w)
 }
 
 // TestNewAuthorityAfterNewDataKey has a leader that has read the Authority before it had the key to open it.
@@ -176,6 +176,6 @@ func TestNewAuthorityAfterNewDataKey(t *testing.T) {
 	for _, rotate := range [][]string{{"cluster", "unlock-key", "--rotate"}, {"cluster", "rotate-key"}} {
 		w.Ctl(rotate...)
 		w.Ctl("cluster", "rotate-ca")
-		w.checkSecretReadable()
+		checkSecretReadable(w)
 	}
 }

@@ -11,9 +11,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"net"
 	"net/http"
-	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
 	"os"
@@ -72,23 +70,16 @@ func (o *shopsOffice) heard(site string) []v1.Alert {
 
 // shop is a cluster of one node.
 type shop struct {
-	*testNode
+	*harness.Node
 	key    sopstest.Key
 	office string // the URL at which it reaches head office and the repository
 }
 
 func newShop(t *testing.T, c *harness.Cluster, name string, office http.Handler) *shop {
 	t.Helper()
-	s := &shop{testNode: &testNode{Node: c.Add(name)}, key: sopstest.NewKey(t)}
-	s.hostHTTP = &http.Client{Timeout: harness.Timeout, Transport: &http.Transport{DisableKeepAlives: true, DialContext: s.Dial}}
-	s.start()
-	web := &httptest.Server{Config: &http.Server{Handler: office, ReadHeaderTimeout: harness.Timeout}}
-	if err := s.Do(func() (err error) { web.Listener, err = net.Listen("tcp4", "127.0.0.1:0"); return err }); err != nil {
-		t.Fatal(err)
-	}
-	web.Start()
-	t.Cleanup(web.Close)
-	s.office = web.URL
+	s := &shop{Node: c.Add(name), key: sopstest.NewKey(t)}
+	s.StartAlone()
+	s.office = "http://" + s.Serve("127.0.0.1:0", office)
 	return s
 }
 
@@ -102,8 +93,8 @@ func (s *shop) secrets(key sopstest.Key, password string) map[string]string {
 func (s *shop) awaitEnv(want ...string) (env string) {
 	s.T.Helper()
 	s.Await(fmt.Sprintf("the till of %s has %q", s.Name, want), func() bool {
-		a, _ := get(s.hostHTTP, "http://"+s.Address.Addr().String()+":8080/env") // empty while it is replaced
-		env = a.body
+		a := s.Visit("http://" + s.Address.Addr().String() + ":8080/env") // empty while it is replaced
+		env = a.Body
 		return !slices.ContainsFunc(want, func(v string) bool { return !strings.Contains(env, v+"\n") })
 	})
 	return env
@@ -114,7 +105,7 @@ func databaseURL(password string) string {
 }
 
 // checkHidden fails if a text is in the log or the data directory of a node, or in what users can read.
-func checkHidden(w *testNode, secret string) {
+func checkHidden(w *harness.Node, secret string) {
 	w.T.Helper()
 	shown := w.Log() + w.Ctl("audit") +
 		w.Ctl("get", "services,tasks,configs,secrets,sets,gitsources,bundles,notifications,events", "-o", "yaml")
@@ -164,7 +155,7 @@ func TestShops(t *testing.T) {
 	replace("base/office.yaml", "delay: 30s", "delay: 1s")
 	replace("base/till/compose.yaml", "restart: always", "restart: always\n    deploy: {update_config: {monitor: 1s}}")
 	for _, s := range shops {
-		s.ready()
+		s.AwaitReady()
 		s.Ctl("image", "import", artifacts.HelloTar)
 		s.Ctl("create", "secret", "site-key", "--from-literal", "age.agekey="+s.key.Private)
 		s.Ctl("create", "secret", "login", "--from-literal", "username=anna", "--from-literal", "password=secret")
@@ -187,11 +178,11 @@ func TestShops(t *testing.T) {
 	}
 	syncFails := func(words ...string) {
 		t.Helper()
-		r := south.try("gitops", "sync", "shop", "--wait")
-		if contains(t, "gitops sync", r.out+r.err, words...); r.code == 0 {
+		r := south.Try("gitops", "sync", "shop", "--wait")
+		if contains(t, "gitops sync", r.Text(), words...); r.Code == 0 {
 			t.Errorf("gitops sync succeeds: %+v", r)
 		}
-		t.Logf("gitops sync: %s%s", r.out, r.err)
+		t.Logf("gitops sync: %s%s", r.Out, r.Stderr)
 	}
 
 	// A commit for all shops, whose patch breaks the till in the south. That goes back to the commit before.
@@ -222,7 +213,7 @@ func TestShops(t *testing.T) {
 	hears(3, v1.AlertRecovery)
 
 	for _, s := range shops {
-		checkHidden(s.testNode, "hunter2")
+		checkHidden(s.Node, "hunter2")
 	}
 	office.mu.Lock()
 	defer office.mu.Unlock()

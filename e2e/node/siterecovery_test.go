@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"warren.io/warren/e2e/harness"
 )
 
 // TestSiteRecoveryIntoPool recovers a site into a volume pool, and then uses that backup by its ID.
@@ -17,15 +19,15 @@ func TestSiteRecoveryIntoPool(t *testing.T) {
 	id := old.backUpSite(dir, pass)
 	old.KillWarren()
 
-	w := &poolNode{testNode: newTestNode(t)}
+	w := &poolNode{Node: harness.New(t).Add("a")}
 	_, err := w.AddDisk()
-	w.must(err)
-	w.runWarren("recover", "--from", dir, "--passphrase-file", pass, "--lost-node", "n1", "--volume-pool", "512Mi")
+	harness.Must(w.T, err)
+	w.Warren("recover", "--from", dir, "--passphrase-file", pass, "--lost-node", "n1", "--volume-pool", "512Mi").Must().Text()
 	_, err = os.Stat(w.image())
-	w.must(err)
-	w.start()
-	w.ready()
-	w.awaitCount("db", "1")
+	harness.Must(w.T, err)
+	w.StartAlone()
+	w.AwaitReady()
+	awaitCount(w.Node, "db", "1")
 	w.Ctl("volume", "restore", "copy", "--from", dir, "--backup", id, "--passphrase-file", pass)
 	contains(t, "the copy", w.Ctl("volume", "export", "copy"), "./rows")
 	for _, verb := range [][]string{{"list"}, {"verify"}, {"extract", "--to", dir + "/out"}, {"rm", "--yes"}} {
@@ -45,11 +47,11 @@ func TestRecoveryPoolsAVolumeWithAStandby(t *testing.T) {
 	old.backUpSite(dir, pass)
 	old.KillWarren()
 
-	w := &poolNode{testNode: newTestNode(t)}
-	w.runWarren("recover", "--from", dir, "--passphrase-file", pass, "--lost-node", "n1")
-	w.start()
-	w.ready()
-	w.awaitCount("db", "1")
+	w := &poolNode{Node: harness.New(t).Add("a")}
+	w.Warren("recover", "--from", dir, "--passphrase-file", pass, "--lost-node", "n1").Must().Text()
+	w.StartAlone()
+	w.AwaitReady()
+	awaitCount(w.Node, "db", "1")
 	w.Await("the volume is on XFS or Btrfs", func() bool {
 		return regexp.MustCompile(`reason: (Pool|Reflink)`).MatchString(w.Ctl("get", "volume", "db", "-o", "yaml"))
 	})
@@ -63,9 +65,9 @@ func (w *poolNode) backUpSite(dir, pass string) string {
 	w.Apply("{apiVersion: warren.io/v1, kind: BackupTarget, metadata: {name: stick}, " +
 		"spec: {url: " + dir + ", passphrase: {secret: vault, key: pass}}}")
 	w.Await("the site is backed up", func() bool {
-		run, list := w.try("backup", "run", "stick"), w.try("backup", "list", dir, "--passphrase-file", pass)
-		id = regexp.MustCompile(`volume/db +(\w+)`).FindStringSubmatch(list.out)
-		return run.code == 0 && id != nil
+		run, list := w.Try("backup", "run", "stick"), w.Try("backup", "list", dir, "--passphrase-file", pass)
+		id = regexp.MustCompile(`volume/db +(\w+)`).FindStringSubmatch(list.Out)
+		return run.Code == 0 && id != nil
 	})
 	return id[1]
 }

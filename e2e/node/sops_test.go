@@ -5,7 +5,6 @@ package node
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,13 +12,14 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/sops/sopstest"
 )
 
 // TestEncryptedFiles brings passwords that the real sops has encrypted by the kiosk's directory, by a bundle on a stick, and by apply.
 func TestEncryptedFiles(t *testing.T) {
 	t.Parallel()
-	w, desk, key := newTestNode(t), t.TempDir(), sopstest.NewKey(t)
+	w, desk, key := harness.New(t).Add("a"), t.TempDir(), sopstest.NewKey(t)
 	at := func(name string) string { return filepath.Join(desk, name) }
 	stack := func(name, password string) string {
 		secret := fmt.Sprintf("apiVersion: warren.io/v1\nkind: Secret\nmetadata: {name: %s}\nspec: {stringData: {password: %s}}\n",
@@ -29,20 +29,18 @@ func TestEncryptedFiles(t *testing.T) {
 	}
 	runs := func(name, password string) {
 		t.Helper()
-		if env := w.visit(w.awaitTask(name, "runs", ready)).Env; !slices.Contains(env, "PASSWORD="+password) {
+		if env := visit(w, w.AwaitTask(name, "runs", ready)).Env; !slices.Contains(env, "PASSWORD="+password) {
 			t.Errorf("%s has %q", name, env)
 		}
 	}
 	kiosk := stack("kiosk", "hunter2-kiosk")
 	write(t, at("kiosk/a.yaml"), kiosk)
 	w.Env = append(w.Env, "XDG_CONFIG_HOME="+at("config"), "SOPS_AGE_KEY=", "SOPS_AGE_KEY_FILE=")
-	w.start("--manifests", at("kiosk"), "--manifests-decryption", "site-key", "--bundles", at("stick"))
-	w.awaitManifestsCheck("a.yaml", "secret site-key with the key does not exist")
+	w.StartAlone("--manifests", at("kiosk"), "--manifests-decryption", "site-key", "--bundles", at("stick"))
+	awaitManifestsCheck(w, "a.yaml", "secret site-key with the key does not exist")
 
 	// Whoever makes a bundle needs no key.
-	if out, err := exec.Command("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", at("signer")).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	harness.Local(t, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", at("signer")).Must()
 	signer, err := os.ReadFile(at("signer.pub"))
 	if err != nil {
 		t.Fatal(err)
@@ -58,7 +56,7 @@ func TestEncryptedFiles(t *testing.T) {
 		t.Errorf("the bundle does not have the encrypted file: %v", err)
 	}
 	w.Await("the bundle is refused", func() bool {
-		applied := only[v1.Bundle](w, "bundles").Status.Conditions.Find(v1.ConditionApplied)
+		applied := harness.First[v1.Bundle](w, "bundles").Status.Conditions.Find(v1.ConditionApplied)
 		return strings.Contains(applied.Message, "site-key with the key does not exist")
 	})
 
@@ -67,25 +65,25 @@ func TestEncryptedFiles(t *testing.T) {
 	w.Ctl("create", "secret", "site-key", "--from-file", at("key"))
 	runs("shop-stick", "hunter2-stick")
 	runs("kiosk", "hunter2-kiosk")
-	if r := w.try("delete", "secret/site-key"); r.code == 0 {
+	if r := w.Try("delete", "secret/site-key"); r.Code == 0 {
 		t.Errorf("the key of a Bundle can be deleted: %+v", r)
 	}
 
 	// A file from which somebody has cut the service prunes nothing.
 	cut, _, _ := strings.Cut(kiosk, "\n---\n")
 	write(t, at("kiosk/a.yaml"), cut+"\n")
-	w.awaitManifestsCheck("MAC does not match", "a.yaml")
+	awaitManifestsCheck(w, "MAC does not match", "a.yaml")
 	runs("kiosk", "hunter2-kiosk")
 
 	write(t, at("hand.yaml"), stack("hand", "hunter2-hand"))
 	for _, verb := range []string{"apply", "diff", "convert"} {
-		if r := w.try(verb, "-f", at("hand.yaml")); r.code == 0 || !strings.Contains(r.err, "set SOPS_AGE_KEY_FILE") {
+		if r := w.Try(verb, "-f", at("hand.yaml")); r.Code == 0 || !strings.Contains(r.Stderr, "set SOPS_AGE_KEY_FILE") {
 			t.Errorf("%s without a key: %+v", verb, r)
 		}
 	}
 	write(t, at("config/sops/age/keys.txt"), key.Private)
 	contains(t, "convert", w.Ctl("convert", "-f", at("hand.yaml")), "password: hunter2-hand")
-	if r := w.try("diff", "-f", at("hand.yaml")); strings.Contains(r.out+r.err, "hunter2") || !strings.Contains(r.out, "secret/hand") {
+	if r := w.Try("diff", "-f", at("hand.yaml")); strings.Contains(r.Text(), "hunter2") || !strings.Contains(r.Out, "secret/hand") {
 		t.Errorf("diff: %+v", r)
 	}
 	w.Ctl("apply", "-f", at("hand.yaml"))

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 )
 
 const tillBehindVPN = `
@@ -42,7 +43,7 @@ func TestEveryStopWaitsForTheLock(t *testing.T) {
 	program := insideProgram(t)
 	w := startNode(t, "--allow-host-path", program)
 	w.Apply(fmt.Sprintf(tillBehindVPN, program))
-	till := w.awaitTask("till", "runs", ready)
+	till := w.AwaitTask("till", "runs", ready)
 	dir := t.TempDir()
 	pass := filepath.Join(dir, "pass")
 	write(t, pass, "correct horse battery staple")
@@ -56,28 +57,28 @@ func TestEveryStopWaitsForTheLock(t *testing.T) {
 		{"service/till", "waits for the update lock of", []string{"volume", "backup", "sales", "--stop-tasks",
 			"-o", filepath.Join(dir, "sales"), "--passphrase-file", pass}},
 	} {
-		w.beginSale(till)
-		w.startCtl(step.command...)
-		w.Await("a held lock", func() bool { return slices.ContainsFunc(w.current("till"), holdsLock) })
-		w.Await(step.answer, func() bool { return hasAll(w.try("why", step.asked).out, []string{step.answer, till.Metadata.Name}) })
+		beginSale(w, till)
+		w.Begin(step.command...)
+		w.Await("a held lock", func() bool { return slices.ContainsFunc(w.CurrentTasks("till"), holdsLock) })
+		w.Await(step.answer, func() bool { return hasAll(w.Try("why", step.asked).Out, []string{step.answer, till.Metadata.Name}) })
 		if _, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", till.Status.PID)); err != nil {
 			t.Fatalf("%s has stopped the till during a sale", step.command)
 		}
-		w.endSale(till)
+		endSale(w, till)
 		old := till.Status.PID
-		till = w.awaitTask("till", "runs again", func(t *v1.Task) bool { return t.Status.PID != old && ready(t) })
+		till = w.AwaitTask("till", "runs again", func(t v1.Task) bool { return t.Status.PID != old && ready(t) })
 	}
 }
 
 func TestAnotherModeWaitsForTheLock(t *testing.T) {
 	t.Parallel()
 	w, till, _, _ := startTill(t, "1h")
-	w.beginSale(till)
+	beginSale(w, till)
 	w.Ctl("patch", "service/shop-till", "-p", `{"spec": {"mode": "Global", "replicas": null}}`)
-	w.awaitHeldLock()
-	w.checkAlive(till)
-	w.endSale(till)
-	w.awaitSuccessor(till)
+	awaitHeldLock(w)
+	checkAlive(w, till)
+	endSale(w, till)
+	awaitSuccessor(w, till)
 }
 
 const endlessMigration = `
@@ -102,7 +103,7 @@ func TestRebootsWaitForJobs(t *testing.T) {
 	}
 	awaitObstacle := func(want string) {
 		t.Helper()
-		w.Await(want, func() bool { return rebooted() || strings.Contains(w.try("why", "node/n1").out, want) })
+		w.Await(want, func() bool { return rebooted() || strings.Contains(w.Try("why", "node/n1").Out, want) })
 		if rebooted() {
 			t.Fatalf("the node has rebooted although %s", want)
 		}
@@ -110,10 +111,10 @@ func TestRebootsWaitForJobs(t *testing.T) {
 	w.Apply(endlessMigration)
 	w.Ctl("create", "job", "nightly", "--image", "warren.io/hello:1")
 	w.Await("both jobs run", func() bool {
-		running := slices.DeleteFunc(objects[v1.Task](w, "tasks"), func(t *v1.Task) bool { return t.Status.PID == 0 })
+		running := slices.DeleteFunc(harness.Items[v1.Task](w, "tasks"), func(t v1.Task) bool { return t.Status.PID == 0 })
 		return len(running) == 2
 	})
-	contains(t, "node reboot", w.try("node", "reboot", "n1").err, "migration migrate.1 is running")
+	contains(t, "node reboot", w.Try("node", "reboot", "n1").Stderr, "migration migrate.1 is running")
 	request, longAgo := w.RebootRequired()+".new", time.Now().AddDate(0, -1, 0) // the node keeps the first time that it sees
 	write(t, request, "")
 	if err := errors.Join(os.Chtimes(request, longAgo, longAgo), os.Rename(request, w.RebootRequired())); err != nil {

@@ -3,31 +3,33 @@
 package node
 
 import (
+	"encoding/json"
 	"fmt"
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
 )
 
 // TestTagMeansOneThing follows one tag through restart, delete and apply, the policies, a pull, an outage of the registry and an import.
 func TestTagMeansOneThing(t *testing.T) {
 	t.Parallel()
 	const image = registryAddress + "/hello:1"
-	w := newTestNode(t)
+	w := harness.New(t).Add("a")
 	s := newRegistry(w)
-	w.start()
-	w.ready()
+	w.StartAlone()
+	w.AwaitReady()
 	web := service("web", imageLine("hello:1")+"update: {minHealthyTime: 0s}")
 	push := func(label string) string { return s.push("hello:1", helloImage(t, label, "")) }
 	last := int64(0)
 	runs := func(what, digest string) {
 		t.Helper()
-		task := w.awaitTask("web", what, func(x *v1.Task) bool { return x.Metadata.UID > last && x.Status.Ready })
+		task := w.AwaitTask("web", what, func(x v1.Task) bool { return x.Metadata.UID > last && x.Status.Ready })
 		if last = task.Metadata.UID; task.Status.ImageDigest != digest {
 			t.Fatalf("%s: it runs %s, want %s", what, task.Status.ImageDigest, digest)
 		}
-		w.Await("the old task is gone", func() bool { return len(w.list("tasks")) == 1 })
+		w.Await("the old task is gone", func() bool { return len(harness.Items[json.RawMessage](w, "tasks")) == 1 })
 	}
 
 	digest := push("1")
@@ -45,10 +47,7 @@ func TestTagMeansOneThing(t *testing.T) {
 	runs("after apply --pull", digest)
 
 	s.close()
-	_, warning, err := w.Try("restart", "service/web", "--wait")
-	if err != nil {
-		t.Fatal(err, warning)
-	}
+	warning := w.Try("restart", "service/web", "--wait").Must().Stderr
 	contains(t, "restart without the registry", warning, "is taken from the cache")
 	runs("without the registry", digest)
 	s.open()
@@ -74,27 +73,27 @@ func TestTagMeansOneThing(t *testing.T) {
 // TestNewContentIsReported moves a tag, changes a Secret, and then edits the service.
 func TestNewContentIsReported(t *testing.T) {
 	t.Parallel()
-	w := newTestNode(t)
+	w := harness.New(t).Add("a")
 	s := newRegistry(w)
-	w.start()
-	w.ready()
+	w.StartAlone()
+	w.AwaitReady()
 	file := t.TempDir() + "/web.yaml"
 	run := func(verb, password, level string, flags ...string) string {
 		write(t, file, service("web", imageLine("hello:1")+"update: {minHealthyTime: 0s}\nenv: {LEVEL: "+level+", KEY: {secret: db, key: password}}")+
 			"\n---\n{apiVersion: warren.io/v1, kind: Secret, metadata: {name: db}, spec: {stringData: {password: "+password+"}}}\n")
-		out, notes, err := w.Try(append([]string{verb, "-f", file}, flags...)...)
-		if err != nil && verb != "diff" {
-			t.Fatal(err, notes)
+		r := w.Try(append([]string{verb, "-f", file}, flags...)...)
+		if !r.OK() && verb != "diff" {
+			t.Fatal(r)
 		}
-		return out + notes
+		return r.Text()
 	}
 	old := s.push("hello:1", helloImage(t, "16", ""))
 	run("apply", "one", "info", "--wait")
-	first := w.awaitTask("web", "runs", ready)
+	first := w.AwaitTask("web", "runs", ready)
 	moved := s.push("hello:1", helloImage(t, "17", ""))
 
 	run("apply", "two", "info", "--wait")
-	second := w.awaitTask("web", "has the new Secret", func(x *v1.Task) bool { return x.Metadata.UID > first.Metadata.UID && x.Status.Ready })
+	second := w.AwaitTask("web", "has the new Secret", func(x v1.Task) bool { return x.Metadata.UID > first.Metadata.UID && x.Status.Ready })
 	if second.Status.ImageDigest != old {
 		t.Errorf("with another Secret it runs %s, want %s", second.Status.ImageDigest, old)
 	}

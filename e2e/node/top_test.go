@@ -3,7 +3,6 @@
 package node
 
 import (
-	"context"
 	"strconv"
 	"strings"
 	"syscall"
@@ -11,7 +10,7 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/load"
 )
 
@@ -48,7 +47,7 @@ func TestTop(t *testing.T) {
 	w := startNode(t)
 	w.Apply(service("busy", image+"args: [-lines, \"-1\"]\nresources: {limits: {cpu: 300m, memory: 64Mi}}")+
 		service("fat", image+"args: [-eat, 48Mi]\nresources: {limits: {memory: 100Mi}}")+service("web", image), "--wait")
-	web := w.awaitTask("web", "runs", ready)
+	web := w.AwaitTask("web", "runs", ready)
 	traffic := load.Start(load.Config{URL: "http://" + web.Status.Address + ":8080/", Dial: w.Dial, Every: 10 * time.Millisecond})
 	out := w.Ctl("top", "tasks", "--interval", "3s")
 	traffic.Stop()
@@ -79,33 +78,18 @@ func TestTop(t *testing.T) {
 	}
 
 	w.Await("top only reads", func() bool { // while nothing else is written
-		before := w.revision()
-		w.watchTop()
-		return w.revision() == before
+		before := w.Revision()
+		watchTop(w)
+		return w.Revision() == before
 	})
 }
 
 // watchTop checks that top -w does not end by itself.
-func (w *testNode) watchTop() {
+func watchTop(w *harness.Node) {
 	w.T.Helper()
-	cmd := w.Command(context.Background(), artifacts.Warrenctl, "top", "tasks", "-w", "--interval", "100ms")
-	pipe, err := cmd.StdoutPipe()
-	if err != nil {
-		w.T.Fatal(err)
+	s := w.Begin("top", "tasks", "-w", "--interval", "100ms")
+	for range 5 {
+		s.AwaitLine("^NAME ")
 	}
-	s := w.session(cmd, pipe)
-	heads := 0
-	for line := range s.lines {
-		if strings.HasPrefix(line, "NAME ") {
-			if heads++; heads == 5 {
-				break
-			}
-		}
-	}
-	_ = cmd.Process.Signal(syscall.SIGINT)
-	for range s.lines {
-	}
-	if code := s.code(); code != 130 {
-		w.T.Errorf("exit code %d", code)
-	}
+	s.Stop(syscall.SIGINT).Want(130, "")
 }

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"warren.io/warren/e2e/harness"
 )
 
 // versioned returns a service that shows its version at a port of the node.
@@ -21,7 +23,7 @@ func versioned(name string, version, port int, spec string) string {
 func TestFrontEndGoesBackWithAPI(t *testing.T) {
 	t.Parallel()
 	w := startNode(t)
-	repo := w.serveGit()
+	repo := serveGit(w)
 	commit := func(version int, api string) string {
 		return repo.Commit(map[string]string{"shop.yaml": api +
 			versioned("front", version, 8072, "dependsOn: [{service: api}]") +
@@ -32,33 +34,33 @@ func TestFrontEndGoesBackWithAPI(t *testing.T) {
 		t.Helper()
 		w.Ctl("rollout", "status", "service/api", "service/front", "service/stock")
 		for i, version := range versions {
-			w.awaitPage(fmt.Sprintf("http://127.0.0.1:%d/env", 8071+i), version)
+			awaitPage(w, fmt.Sprintf("http://127.0.0.1:%d/env", 8071+i), version)
 		}
 	}
 	first := commit(1, versioned("api", 1, 8071, ""))
-	w.followWithPrune(repo)
+	followWithPrune(w, repo)
 	w.Ctl("gitops", "sync", "site", "--proven")
 
 	broken := versioned("api", 2, 8071, "args: [-fail-after, 6s]")
 	second := commit(2, broken)
 	w.Ctl("gitops", "sync", "site")
-	w.awaitPage("http://127.0.0.1:8072/env", "front-v2")
-	w.exits(3, "except for service/stock", "wait", "gitsource/site", "--proven")
+	awaitPage(w, "http://127.0.0.1:8072/env", "front-v2")
+	exits(w, 3, "except for service/stock", "wait", "gitsource/site", "--proven")
 	serves("api-v1", "front-v1", "stock-v2")
 	w.Await("the status names only the first commit for front", func() bool { // both, until it has seen the other task go
-		status := w.try("gitops", "status").out
+		status := w.Try("gitops", "status").Out
 		return strings.Contains(status, "service stock: commit "+second) &&
 			regexp.MustCompile(`service front: commit `+first+`\w*\n`).MatchString(status)
 	})
-	contains(t, "why", w.try("why", "gitsource/site").out, "service/front goes back, because it needs service/api")
+	contains(t, "why", w.Try("why", "gitsource/site").Out, "service/front goes back, because it needs service/api")
 
 	commit(3, broken)
-	w.exits(3, "without its changes to service/api, service/front,", "gitops", "sync", "site", "--wait")
+	exits(w, 3, "without its changes to service/api, service/front,", "gitops", "sync", "site", "--wait")
 	serves("api-v1", "front-v1", "stock-v3")
 
 	commit(4, broken)
 	w.Ctl("gitops", "sync", "site", "--retry")
-	w.awaitPage("http://127.0.0.1:8071/env", "api-v2")
+	awaitPage(w, "http://127.0.0.1:8071/env", "api-v2")
 }
 
 // TestUndoneTrialOpensNoRoute lets a trial expire that has closed a route and changed a password.
@@ -70,7 +72,7 @@ func TestUndoneTrialOpensNoRoute(t *testing.T) {
 			"---\napiVersion: warren.io/v1\nkind: Ingress\nmetadata: {name: door}\nspec: {rules: [{service: web, port: 8080}" + rule + "]}\n"
 	}
 	w.Apply(shop("old-word", ""))
-	w.awaitPage("http://127.0.0.1/env", "old-word")
+	awaitPage(w, "http://127.0.0.1/env", "old-word")
 	w.Apply(shop("new-word", ", {path: /admin, service: web, port: 8080, allow: {addresses: [192.0.2.0/24]}}"), "--confirm", "10s")
 
 	var said string
@@ -79,10 +81,10 @@ func TestUndoneTrialOpensNoRoute(t *testing.T) {
 		return strings.Contains(said, "restored")
 	})
 	contains(t, "trial", said, "ingress/door stays, because a route would lose its protection", "PASSWORD of service/web")
-	w.awaitPage("http://127.0.0.1/env", "old-word")
+	awaitPage(w, "http://127.0.0.1/env", "old-word")
 	c := &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{DialContext: w.Dial, DisableKeepAlives: true}}
-	if a, err := get(c, "http://127.0.0.1/admin"); err != nil || a.code != http.StatusForbidden {
-		t.Errorf("/admin answers %+v, %v; want 403", a, err)
+	if a := harness.Fetch(c, "http://127.0.0.1/admin"); a.Err != nil || a.Code != http.StatusForbidden {
+		t.Errorf("/admin answers %+v, %v; want 403", a, a.Err)
 	}
 }
 
@@ -91,7 +93,7 @@ func TestUndoneTrialOpensNoRoute(t *testing.T) {
 func TestDatabaseKeepsKeyOfSharedSecret(t *testing.T) {
 	t.Parallel()
 	w := startNode(t)
-	repo := w.serveGit()
+	repo := serveGit(w)
 	commit := func(version int, keys, storeEnv, webArgs string) {
 		store := fmt.Sprintf("args: [-rows, /data/rows, -schema, '%d']\nuser: root\nenv: {VERSION: store-v%[1]d%s}\n", version, storeEnv)
 		web := fmt.Sprintf("args: [%s]\nenv: {VERSION: web-v%d, SESSION: {secret: shop, key: session}}\n", webArgs, version)
@@ -102,16 +104,16 @@ func TestDatabaseKeepsKeyOfSharedSecret(t *testing.T) {
 			"---\napiVersion: warren.io/v1\nkind: Secret\nmetadata: {name: shop}\nspec: {stringData: {" + keys + "}}\n"})
 	}
 	commit(1, "session: first-session", "", "")
-	w.followWithPrune(repo)
+	followWithPrune(w, repo)
 	w.Ctl("gitops", "sync", "site", "--proven")
 
 	commit(2, "session: second-session, pepper: new-pepper", ", PEPPER: {secret: shop, key: pepper}", "-fail-after, 4s")
 	w.Ctl("gitops", "sync", "site")
-	w.awaitPage("http://127.0.0.1:8071/env", "store-v2")
-	w.exits(3, "except for service/store, secret/shop", "wait", "gitsource/site", "--proven")
-	w.awaitPage("http://127.0.0.1:8072/env", "first-session")
-	contains(t, "why", w.try("why", "gitsource/site").out, "secret/shop stays, because it is needed by service/store")
+	awaitPage(w, "http://127.0.0.1:8071/env", "store-v2")
+	exits(w, 3, "except for service/store, secret/shop", "wait", "gitsource/site", "--proven")
+	awaitPage(w, "http://127.0.0.1:8072/env", "first-session")
+	contains(t, "why", w.Try("why", "gitsource/site").Out, "secret/shop stays, because it is needed by service/store")
 
 	w.Ctl("restart", "service/store", "--wait") // what runs can start again
-	w.awaitPage("http://127.0.0.1:8071/env", "new-pepper")
+	awaitPage(w, "http://127.0.0.1:8071/env", "new-pepper")
 }

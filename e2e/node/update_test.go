@@ -9,10 +9,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/harness"
 )
 
@@ -35,28 +33,28 @@ func TestFailingVersions(t *testing.T) {
 	w := startNode(t)
 	tries, _ := strconv.Atoi(os.Getenv("TRIES"))
 	for range max(tries, 1) {
-		w.failingVersions()
+		failingVersions(w)
 	}
 }
 
-func (w *testNode) failingVersions() {
+func failingVersions(w *harness.Node) {
 	const unhurried = "\nupdate: {}"
 	var good strings.Builder
 	for way := range failing {
 		good.WriteString(service(way, image))
 	}
 	w.Apply(good.String(), "--wait")
-	before := map[string]*v1.Task{}
+	before := map[string]v1.Task{}
 	for way := range failing {
-		before[way] = w.awaitTask(way, "runs", ready)
+		before[way] = w.AwaitTask(way, "runs", ready)
 	}
 	var all sync.WaitGroup
 	for way, spec := range failing {
 		for _, name := range []string{way, "new-" + way} {
 			all.Go(func() {
-				r := w.run(service(name, spec+unhurried), artifacts.Warrenctl, "apply", "-f", "-", "--wait", "--timeout", "20s")
-				if r.code != 3 && r.code != 4 {
-					w.T.Errorf("%s: apply --wait ends with exit code %d\n%s%s", name, r.code, r.out, r.err)
+				r := w.Feed(service(name, spec+unhurried), "apply", "-f", "-", "--wait", "--timeout", "20s")
+				if r.Code != 3 && r.Code != 4 {
+					w.T.Errorf("%s: apply --wait ends with exit code %d\n%s%s", name, r.Code, r.Out, r.Stderr)
 				}
 			})
 		}
@@ -64,7 +62,7 @@ func (w *testNode) failingVersions() {
 	all.Wait()
 	var mended, gone strings.Builder
 	for way, task := range before {
-		w.checkAlive(task)
+		checkAlive(w, task)
 		mended.WriteString(service(way, image+"env: {MENDED: 'yes'}"))
 		fmt.Fprintf(&gone, " service/new-%s", way)
 	}
@@ -79,16 +77,14 @@ func TestHostPortIsKept(t *testing.T) {
 	const spec = image + "ports: [{port: 80, targetPort: 8080, publish: Host, hostPort: 8090}]\nreadiness: {http: {port: 8080}}\n"
 	address := w.Address.Addr().String() + ":8090"
 	w.Apply(service("web", spec), "--wait")
-	first := w.awaitTask("web", "runs", ready).Metadata.Name
-	w.Await("it is reached", func() bool { return w.answerAt(address) == first })
+	first := w.AwaitTask("web", "runs", ready).Metadata.Name
+	w.Await("it is reached", func() bool { return answerAt(w, address) == first })
 	w.Apply(service("web", spec+"env: {V: two}"))
-	for end := time.Now().Add(harness.Timeout); ; {
-		who := w.answerAt(address)
-		if who == "" || time.Now().After(end) {
-			t.Fatalf("%q answers during the update", who)
+	w.AwaitMoment("the new task has taken over", func() bool {
+		who := answerAt(w, address)
+		if who == "" {
+			t.Fatal("nobody answers during the update")
 		}
-		if all := w.tasks("web"); who != first && len(all) == 1 {
-			return
-		}
-	}
+		return who != first && len(w.Tasks("web")) == 1
+	})
 }

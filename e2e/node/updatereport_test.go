@@ -9,11 +9,11 @@ import (
 	"strings"
 	"testing"
 
-	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
 )
 
 // answers runs warrenctl on a terminal on which a line has been typed, and returns its standard output.
-func (w *testNode) answers(line string, args ...string) (string, error) {
+func answers(w *harness.Node, line string, args ...string) (string, error) {
 	w.T.Helper()
 	master, tty := pty(w.T, 200, 50)
 	defer tty.Close()
@@ -21,7 +21,7 @@ func (w *testNode) answers(line string, args ...string) (string, error) {
 		w.T.Fatal(err)
 	}
 	var out bytes.Buffer
-	cmd := w.Program(artifacts.Warrenctl, args...)
+	cmd := w.Program(w.Binary("warrenctl"), args...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = tty, &out, tty
 	err := cmd.Run()
 	return out.String(), err
@@ -43,20 +43,20 @@ func TestUndoSaysWhatItLeaves(t *testing.T) {
 	w.Ctl("scale", "service/web=2")
 
 	for _, verb := range [][]string{{"rollout", "undo", "service/web"}, {"service", "rollback", "web"}} {
-		if out, err := w.answers("no", verb...); err == nil || out != "" || host() != "second" {
+		if out, err := answers(w, "no", verb...); err == nil || out != "" || host() != "second" {
 			t.Fatalf("%s after the answer no: %q, %v", verb, out, err)
 		}
 	}
-	r := w.try("rollout", "undo", "service/web", "--wait")
-	if r.code != 1 || !strings.Contains(r.err, `spec.networks ["shop"] -> ["shpo"]`) || host() != "second" {
+	r := w.Try("rollout", "undo", "service/web", "--wait")
+	if r.Code != 1 || !strings.Contains(r.Stderr, `spec.networks ["shop"] -> ["shpo"]`) || host() != "second" {
 		t.Fatalf("in a script: %+v, want a refusal", r)
 	}
-	if code, body := w.Get("/v1/services/web/undo"); code != http.StatusConflict {
-		t.Errorf("over HTTP: %d %s, want a refusal", code, body)
+	if a := w.Get("/v1/services/web/undo"); a.Code != http.StatusConflict {
+		t.Errorf("over HTTP: %d %s, want a refusal", a.Code, a.Body)
 	}
-	r = w.try("rollout", "undo", "service/web", "--to", "1", "--wait")
+	r = w.Try("rollout", "undo", "service/web", "--to", "1", "--wait")
 	checkResult(t, "with a revision", r, 0, "service/web returns to revision 1\n", "going back to revision 1 reverts:")
-	contains(t, "undo", r.err, "spec.hostname   second -> first", `spec.networks ["shop"] -> ["shpo"]`, "spec.replicas 1 -> 2")
+	contains(t, "undo", r.Stderr, "spec.hostname   second -> first", `spec.networks ["shop"] -> ["shpo"]`, "spec.replicas 1 -> 2")
 
 	for _, c := range []struct {
 		typed, host string
@@ -66,7 +66,7 @@ func TestUndoSaysWhatItLeaves(t *testing.T) {
 		{"no", "first", []string{"rollout", "undo", "service/web", "--wait", "--yes"}},
 		{"no", "second", []string{"service", "rollback", "web", "--detach", "--yes"}},
 	} {
-		if out, err := w.answers(c.typed, c.verb...); err != nil || host() != c.host {
+		if out, err := answers(w, c.typed, c.verb...); err != nil || host() != c.host {
 			t.Fatalf("%s after the answer %s: %q, %v", c.verb, c.typed, out, err)
 		}
 	}
@@ -84,34 +84,36 @@ func TestBadChangeOfABroker(t *testing.T) {
 	}
 	w.Apply(broker("error", false, "[]"), "--wait")
 
-	r := w.run(broker("debug", true, "[]"), artifacts.Warrenctl, "diff", "-f", "-")
-	contains(t, "diff", r.out, "\n      @@ -1,", "\n      +log_type debug\n", "\n      -allow_anonymous false\n      +allow_anonymous true\n", "~ secret/web")
-	if r.code != 3 || strings.Contains(r.out+r.err, "hunter") {
+	r := w.Feed(broker("debug", true, "[]"), "diff", "-f", "-")
+	contains(t, "diff", r.Out, "\n      @@ -1,", "\n      +log_type debug\n", "\n      -allow_anonymous false\n      +allow_anonymous true\n", "~ secret/web")
+	if r.Code != 3 || strings.Contains(r.Text(), "hunter") {
 		t.Errorf("diff: %+v", r)
 	}
 
-	if r := w.applies(broker("error", false, "[-exit, '1']")); r.code != 3 {
+	if r := w.Feed(broker("error", false, "[-exit, '1']"), "apply", "-f", "-", "--wait"); r.Code != 3 {
 		t.Fatalf("apply: %+v", r)
 	}
 	w.Await("the outage leads", func() bool {
 		return strings.HasPrefix(w.Ctl("why", "service/broker"), "service/broker is down: ") &&
-			strings.Contains(w.try("rollout", "status", "service/broker").err, "warrenctl: service/broker is down; the update")
+			strings.Contains(w.Try("rollout", "status", "service/broker").Stderr, "warrenctl: service/broker is down; the update")
 	})
 }
 
 func TestDiffOfACommit(t *testing.T) {
 	t.Parallel()
-	w := startNode(t)
-	repo := w.serveGit()
+	w := harness.New(t).Add("a")
+	w.StartAlone()
+	w.AwaitReady()
+	repo := serveGit(w)
 	commit := func(conf string) {
 		repo.Commit(map[string]string{"broker.conf": conf,
 			"a.yaml": "apiVersion: warren.io/v1\nkind: Config\nmetadata: {name: broker}\nspec: {files: [broker.conf]}\n"})
 	}
 	commit("listener 1883\nallow_anonymous false\n")
-	w.followWithPrune(repo)
+	followWithPrune(w, repo)
 	w.Ctl("wait", "gitsource/site", "--for", "condition=Applied")
 	w.Ctl("gitops", "suspend", "site")
 	commit("listener 1884\r\nallow_anonymous true")
-	checkResult(t, "gitops diff", w.try("gitops", "diff", "site"), 3,
+	checkResult(t, "gitops diff", w.Try("gitops", "diff", "site"), 3,
 		"      +listener 1884\\r\n      +allow_anonymous true\n      \\ No newline at end of file\n", "")
 }

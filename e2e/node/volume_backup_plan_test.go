@@ -33,13 +33,13 @@ func TestVolumeBackupsByThemselves(t *testing.T) {
 	if n := len(files()); n > 3 {
 		w.T.Errorf("%d backups are kept", n)
 	}
-	w.awaitCause("volume/db", "on the same disk")
+	awaitCause(w, "volume/db", "on the same disk")
 	if err := os.Rename(own, own+".away"); err != nil { // at once: a backup may be on its way
 		w.T.Fatal(err)
 	}
 	w.Await("the failure is told", func() bool { return strings.Contains(w.Ctl("describe", "volume/db"), "does not exist on node n1") })
 	contains(w.T, "events", w.Ctl("events"), "BackupFailed")
-	contains(w.T, "metrics", w.api("/metrics").body, "\nwarren_volume_backup_failures_total ")
+	contains(w.T, "metrics", w.Get("/metrics").Body, "\nwarren_volume_backup_failures_total ")
 }
 
 // TestScheduledAndManualBackups: retention keeps a backup made by hand, and a scheduled one restores with the file that its Secret was made from,

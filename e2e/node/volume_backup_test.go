@@ -11,15 +11,16 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 )
 
-// rows returns what a task has in its volume.
-func (w *testNode) rows(t *v1.Task) string {
-	a, err := get(w.hostHTTP, "http://"+t.Status.Address+":8080/rows")
-	if err != nil {
-		return err.Error()
+// countRows returns what a task has in its volume.
+func countRows(w *harness.Node, t v1.Task) string {
+	a := w.Visit("http://" + t.Status.Address + ":8080/rows")
+	if a.Err != nil {
+		return a.Err.Error()
 	}
-	return strings.TrimSpace(a.body)
+	return strings.TrimSpace(a.Body)
 }
 
 // TestVolumeBackup saves a database while it runs and restores it to a new volume: on demand, on the node, and by schedule.
@@ -29,7 +30,7 @@ func TestVolumeBackup(t *testing.T) {
 	w := startNode(t, "--allow-host-path", dir)
 	w.Ctl("create", "volume", "db")
 	w.Apply(service("db", keepsRows))
-	last, stop := w.startRowClient("db")
+	last, stop := startRowClient(w, "db")
 	w.Await("rows", func() bool { return last.Load() > 100 })
 	before := last.Load()
 	file := filepath.Join(t.TempDir(), "db.volume")
@@ -45,20 +46,20 @@ func TestVolumeBackup(t *testing.T) {
 		w.Apply(service(name, strings.Replace(keepsRows, "volume: db", "volume: "+name, 1)))
 	}
 	w.Await("the newer backup has all rows", func() bool {
-		return w.rows(w.awaitTask("new", "runs", ready)) == w.rows(w.awaitTask("db", "runs", ready))
+		return countRows(w, w.AwaitTask("new", "runs", ready)) == countRows(w, w.AwaitTask("db", "runs", ready))
 	})
-	if n := w.rows(w.awaitTask("old", "runs", ready)); n == w.rows(w.awaitTask("db", "runs", ready)) {
+	if n := countRows(w, w.AwaitTask("old", "runs", ready)); n == countRows(w, w.AwaitTask("db", "runs", ready)) {
 		t.Errorf("the older backup has %s rows, too", n)
 	}
 	w.Ctl("volume", "restore", "new", "--from", file, "--passphrase-file", pass)
 	w.Await("the service goes on with the older backup", func() bool {
-		return w.rows(w.awaitTask("new", "runs", ready)) == w.rows(w.awaitTask("old", "runs", ready))
+		return countRows(w, w.AwaitTask("new", "runs", ready)) == countRows(w, w.AwaitTask("old", "runs", ready))
 	})
 	if out := w.Ctl("volume", "snapshots", "new"); strings.Contains(out, "backup-") || !strings.Contains(out, "before-restore") {
 		t.Errorf("snapshots after a restore:\n%s", out)
 	}
 	write(t, pass+"2", "another passphrase\n")
-	if r := w.try("volume", "verify", file, "--passphrase-file", pass+"2"); r.code == 0 || !strings.Contains(r.err, "passphrase is wrong") {
+	if r := w.Try("volume", "verify", file, "--passphrase-file", pass+"2"); r.Code == 0 || !strings.Contains(r.Stderr, "passphrase is wrong") {
 		t.Errorf("another passphrase: %+v", r)
 	}
 }
@@ -94,8 +95,8 @@ func TestBackupLeftovers(t *testing.T) {
 	}
 	age(restore)
 	w.KillWarren()
-	w.start()
-	w.ready()
+	w.StartAlone()
+	w.AwaitReady()
 	w.Await("the leftovers are gone", func() bool {
 		_, err := os.Stat(restore)
 		return errors.Is(err, os.ErrNotExist) && !strings.Contains(w.Ctl("volume", "snapshots", "db", "-o", "name"), old)

@@ -21,18 +21,18 @@ import (
 
 // poolNode is a node on ext4 with a database on the volume db.
 type poolNode struct {
-	*testNode
+	*harness.Node
 	disk *testbed.Disk
 	rows int64 // the last one that was acknowledged
 }
 
 func startPoolNode(t *testing.T, flags ...string) *poolNode {
-	w := &poolNode{testNode: newTestNode(t)}
+	w := &poolNode{Node: harness.New(t).Add("a")}
 	var err error
 	w.disk, err = w.AddDisk()
-	w.must(err)
-	w.start(flags...)
-	w.ready()
+	harness.Must(w.T, err)
+	w.StartAlone(flags...)
+	w.AwaitReady()
 	w.Ctl("image", "import", artifacts.HelloTar)
 	w.Apply("{apiVersion: warren.io/v1, kind: Volume, metadata: {name: db}, spec: {size: 100Mi}}")
 	w.Apply(service("db", keepsRows), "--wait")
@@ -40,28 +40,21 @@ func startPoolNode(t *testing.T, flags ...string) *poolNode {
 	return w
 }
 
-func (w *poolNode) must(err error) {
-	w.T.Helper()
-	if err != nil {
-		w.T.Fatal(err)
-	}
-}
-
 func (w *poolNode) image() string { return filepath.Join(w.DataDir, "volume-pool", "volumes.img") }
 
-func (w *poolNode) warren(args ...string) result {
-	return w.run("", artifacts.Warren, append(args, w.dirFlags()...)...)
+func (w *poolNode) warren(args ...string) harness.Result {
+	return w.Warren(append(args, dirFlags(w.Node)...)...)
 }
 
 func (w *poolNode) reboot() {
-	w.must(w.Reboot())
-	w.must(w.disk.Mount())
+	w.CutPower()
+	harness.Must(w.T, w.disk.Mount())
 }
 
 func (w *poolNode) restart(flags ...string) {
 	w.KillWarren()
-	w.start(flags...)
-	w.ready()
+	w.StartAlone(flags...)
+	w.AwaitReady()
 }
 
 // continuesRows checks that the database still has its rows, and takes more.
@@ -69,8 +62,8 @@ func (w *poolNode) continuesRows() {
 	w.T.Helper()
 	var text []byte
 	w.Await("the database adds a row", func() bool {
-		for _, task := range w.current("db") {
-			if r, err := w.hostHTTP.Post("http://"+task.Status.Address+":8080/rows", "text/plain", nil); err == nil {
+		for _, task := range w.CurrentTasks("db") {
+			if r, err := w.Browser().Post("http://"+task.Status.Address+":8080/rows", "text/plain", nil); err == nil {
 				defer r.Body.Close()
 				text, err = io.ReadAll(r.Body)
 				return err == nil
@@ -86,7 +79,7 @@ func (w *poolNode) continuesRows() {
 }
 
 func (w *poolNode) volumesDisk() (disk unix.Statfs_t) {
-	w.must(unix.Statfs(filepath.Join(w.DataDir, "volumes"), &disk))
+	harness.Must(w.T, unix.Statfs(filepath.Join(w.DataDir, "volumes"), &disk))
 	return disk
 }
 
@@ -94,15 +87,15 @@ func (w *poolNode) volumesDisk() (disk unix.Statfs_t) {
 func TestVolumePool(t *testing.T) {
 	t.Parallel()
 	w := startPoolNode(t)
-	data := only[v1.Volume](w.testNode, "volumes").Status.Path
-	w.must(os.Symlink("rows", filepath.Join(data, "link"))) // it can get a quota project only when it is created
+	data := harness.First[v1.Volume](w.Node, "volumes").Status.Path
+	harness.Must(w.T, os.Symlink("rows", filepath.Join(data, "link"))) // it can get a quota project only when it is created
 	w.Ctl("volume", "snapshot", "db", "plain")
 
 	w.restart("--volume-pool", "512Mi")
-	_, warning := w.check("volume-pool")
+	_, warning := w.Check("volume-pool")
 	contains(t, "readyz", warning, "tasks are using volumes", "warren stop --tasks")
 	w.Await("an event", func() bool { return strings.Contains(w.Ctl("get", "events"), "tasks are using volumes") })
-	contains(t, "check", w.warren("check", "--volume-pool", "5Gi").out, "choose a smaller size")
+	contains(t, "check", w.warren("check", "--volume-pool", "5Gi").Out, "choose a smaller size")
 	w.continuesRows()
 
 	w.reboot()
@@ -110,8 +103,8 @@ func TestVolumePool(t *testing.T) {
 	w.continuesRows()
 	contains(t, "snapshots", w.Ctl("volume", "snapshots", "db"), "plain")
 	if _, err := os.Stat("/proc/fs/xfs/xqm"); err == nil { // hack/vm/test-quota has a kernel with XFS_QUOTA
-		w.Await("the size is enforced", func() bool { return only[v1.Volume](w.testNode, "volumes").Status.Enforced })
-		if r := w.run("", "fallocate", "--length", "101M", filepath.Join(data, "large")); r.code == 0 {
+		w.Await("the size is enforced", func() bool { return harness.First[v1.Volume](w.Node, "volumes").Status.Enforced })
+		if r := w.Run("", "fallocate", "--length", "101M", filepath.Join(data, "large")); r.Code == 0 {
 			t.Error("a file can be larger than its volume")
 		}
 	}
@@ -122,26 +115,26 @@ func TestVolumePool(t *testing.T) {
 		t.Errorf("a snapshot of 32 MiB took %d bytes", took)
 	}
 
-	task := w.awaitTask("db", "runs", ready)
+	task := w.AwaitTask("db", "runs", ready)
 	w.restart("--volume-pool", "768Mi")
 	w.Await("the pool has grown", func() bool { return w.volumesDisk().Blocks > before.Blocks })
 	w.restart("--volume-pool", "512Mi")
-	_, warning = w.check("volume-pool")
+	_, warning = w.Check("volume-pool")
 	contains(t, "readyz", warning, "768Mi", "cannot shrink")
 	w.restart("--volume-pool", "off")
-	_, warning = w.check("volume-pool")
+	_, warning = w.Check("volume-pool")
 	contains(t, "readyz", warning, "tasks are using volumes")
-	w.checkAlive(task)
-	if devices := w.run("", "losetup", "-j", w.image()).out; strings.Count(devices, "\n") != 1 {
+	checkAlive(w.Node, task)
+	if devices := w.Run("", "losetup", "-j", w.image()).Out; strings.Count(devices, "\n") != 1 {
 		t.Errorf("loop devices = %q, want one", devices)
 	}
 
 	w.reboot()
 	w.restart()
 	w.continuesRows()
-	contains(t, "check", w.warren("check").out, "pool of 768Mi")
+	contains(t, "check", w.warren("check").Out, "pool of 768Mi")
 
-	w.must(w.Warren("stop", "--tasks").Run())
+	w.Warren("stop", "--tasks").Must()
 	w.restart("--volume-pool", "off")
 	w.continuesRows()
 	if _, err := os.Stat(w.image()); err == nil || w.volumesDisk().Type != unix.EXT4_SUPER_MAGIC {
@@ -154,30 +147,28 @@ func TestVolumePool(t *testing.T) {
 func TestVolumePoolMissing(t *testing.T) {
 	t.Parallel()
 	w := startPoolNode(t, "--volume-pool", "512Mi")
-	w.must(w.Warren("stop", "--all").Run())
-	if out, err := w.Warren("reset", "--yes").CombinedOutput(); err == nil || !strings.Contains(string(out), w.image()) {
-		t.Fatalf("reset does not protect the unmounted pool: %v\n%s", err, out)
+	w.Warren("stop", "--all").Must()
+	if r := w.Warren("reset", "--yes"); r.OK() || !strings.Contains(r.Text(), w.image()) {
+		t.Fatalf("reset does not protect the unmounted pool: %v", r)
 	}
 
-	w.must(os.Rename(w.image(), w.image()+".away"))
-	w.start("--volume-pool", "512Mi")
+	harness.Must(w.T, os.Rename(w.image(), w.image()+".away"))
+	w.StartAlone("--volume-pool", "512Mi")
 	for _, object := range []string{"volume/db", "service/db", "node/n1"} {
-		w.Await("why names the pool for "+object, func() bool {
-			return strings.Contains(w.try("why", object).out, "cannot be mounted")
-		})
-		if out := w.try("why", object).out; strings.Contains(out, "volume reset") || strings.Contains(out, "moving") {
+		w.AwaitOutput("cannot be mounted", "why", object)
+		if out := w.Try("why", object).Out; strings.Contains(out, "volume reset") || strings.Contains(out, "moving") {
 			t.Errorf("why %s misleads:\n%s", object, out)
 		}
 	}
 	w.Apply(service("web", image), "--wait")
-	contains(t, "check", w.warren("check").out, "volumes.img is missing")
+	contains(t, "check", w.warren("check").Out, "volumes.img is missing")
 
-	w.must(os.Rename(w.image()+".away", w.image()))
-	w.ready()
+	harness.Must(w.T, os.Rename(w.image()+".away", w.image()))
+	w.AwaitReady()
 	w.continuesRows()
 
-	w.terminate()
-	if r := w.warren("reset", "--yes", "--yes-lose-volumes"); r.code != 0 {
+	w.Terminate()
+	if r := w.warren("reset", "--yes", "--yes-lose-volumes"); r.Code != 0 {
 		t.Fatalf("reset: %+v", r)
 	}
 	if left, err := os.ReadDir(w.DataDir); len(left) > 0 || err != nil {
@@ -194,13 +185,12 @@ func TestJoinWithVolumePool(t *testing.T) {
 	t.Parallel()
 	c := harness.New(t)
 	m, worker := c.Add("m"), c.Add("w")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
+	m.StartCluster()
 	_, err := worker.AddDisk()
 	token := strings.TrimSpace(m.Ctl("token", "create", "--role", "worker"))
 	join := worker.Warren("join", m.APIAddress(), "--token", token, "--node-name", "w", "--no-run", "--volume-pool", "1Gi")
 	var disk unix.Statfs_t
-	err = errors.Join(err, join.Run(), unix.Statfs(filepath.Join(worker.DataDir, "volumes"), &disk))
+	err = errors.Join(err, join.Err, unix.Statfs(filepath.Join(worker.DataDir, "volumes"), &disk))
 	if err != nil || disk.Type != unix.XFS_SUPER_MAGIC {
 		t.Fatalf("the volumes are on file system %#x (%v), want XFS", disk.Type, err)
 	}

@@ -10,6 +10,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
 )
 
 // TestRestoreWithoutRoom restores a volume that is larger than the free space of its disk. Its data is given up only
@@ -17,29 +18,29 @@ import (
 func TestRestoreWithoutRoom(t *testing.T) {
 	t.Parallel()
 	dir, pass := backupDir(t)
-	w, file := newTestNode(t), filepath.Join(dir, "db.volume")
+	w, file := harness.New(t).Add("a"), filepath.Join(dir, "db.volume")
 	if err := os.MkdirAll(w.DataDir+"/volumes", 0o700); err != nil {
 		t.Fatal(err)
 	}
-	w.mountTmpfs(w.DataDir+"/volumes", "16m")
-	w.start()
-	w.ready()
+	mountTmpfs(w, w.DataDir+"/volumes", "16m")
+	w.StartAlone()
+	w.AwaitReady()
 	w.Ctl("image", "import", artifacts.HelloTar)
 	w.Apply(withVolume("db", ""))
-	w.addRowTo("db", "0")
-	w.Await("the data is known", func() bool { return only[v1.Volume](w, "volumes").Status.Made })
-	noise, large := make([]byte, 10<<20), w.dataDirOf("db")+"/large"
+	addRowTo(w, "db", "0")
+	w.Await("the data is known", func() bool { return harness.First[v1.Volume](w, "volumes").Status.Made })
+	noise, large := make([]byte, 10<<20), dataDirOf(w, "db")+"/large"
 	_, _ = rand.Read(noise) // never fails
 	write(t, large, string(noise))
 	w.Ctl("volume", "backup", "db", "-o", file, "--stop-tasks", "--passphrase-file", pass)
-	w.addRowTo("db", "1")
+	addRowTo(w, "db", "1")
 	restore := func(from string, code int, flags ...string) string {
 		t.Helper()
-		r := w.try(append([]string{"volume", "restore", "db", "--from", from, "--passphrase-file", pass}, flags...)...)
-		if r.code != code {
+		r := w.Try(append([]string{"volume", "restore", "db", "--from", from, "--passphrase-file", pass}, flags...)...)
+		if r.Code != code {
 			t.Fatalf("restore %q = %+v, want exit code %d", flags, r, code)
 		}
-		return r.err
+		return r.Stderr
 	}
 	contains(t, "the refusal", restore(file, 1), "it takes 10", "are free", "try: --discard-current")
 
@@ -59,8 +60,8 @@ func TestRestoreWithoutRoom(t *testing.T) {
 	if err := os.Rename(elsewhere, large); err != nil {
 		t.Fatal(err)
 	}
-	w.awaitCount("db", "2")
+	awaitCount(w, "db", "2")
 
 	contains(t, "the restore", restore(file, 0, "--discard-current"), "discarded 10")
-	w.awaitCount("db", "1")
+	awaitCount(w, "db", "1")
 }

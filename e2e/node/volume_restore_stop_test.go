@@ -16,12 +16,12 @@ func TestKilledRestoreLeavesNoServiceDown(t *testing.T) {
 	w := startNode(t)
 	slowToStop := strings.NewReplacer("args: [", "args: [-stop-slow, 5s, ", "restart: {", "restart: {policy: OnFailure, ")
 	w.Apply(slowToStop.Replace(withVolume("db", "")))
-	w.addRowTo("db", "0")
+	addRowTo(w, "db", "0")
 	w.Ctl("volume", "snapshot", "db", "one")
 	restored := make(chan struct{})
 	go func() {
 		defer close(restored)
-		w.try("volume", "restore", "db", "one")
+		w.Try("volume", "restore", "db", "one")
 	}()
 	w.Await("the task has its signal", func() bool { return strings.Contains(w.Ctl("logs", "service/db"), "stopping on") })
 	w.KillWarren()
@@ -30,8 +30,8 @@ func TestKilledRestoreLeavesNoServiceDown(t *testing.T) {
 		tasks, err := w.Processes(testbed.Task)
 		return err == nil && len(tasks) == 0
 	})
-	w.start()
-	w.ready()
-	w.awaitTask("db", "runs again", func(t *v1.Task) bool { return ready(t) && t.Status.Restarts > 0 })
-	w.awaitCount("db", "1")
+	w.StartAlone()
+	w.AwaitReady()
+	w.AwaitTask("db", "runs again", func(t v1.Task) bool { return ready(t) && t.Status.Restarts > 0 })
+	awaitCount(w, "db", "1")
 }

@@ -7,8 +7,6 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-
-	"warren.io/warren/e2e/artifacts"
 )
 
 // TestSaysItBeforehand checks that changes which would surprise later are reported when they are made.
@@ -17,11 +15,11 @@ func TestSaysItBeforehand(t *testing.T) {
 	w := startNode(t)
 	apply := func(code int, text string, flags ...string) string {
 		t.Helper()
-		r := w.run(text, artifacts.Warrenctl, append([]string{"apply", "-f", "-"}, flags...)...)
-		if r.code != code {
-			t.Fatalf("exit code %d, want %d: %s%s", r.code, code, r.out, r.err)
+		r := w.Feed(text, append([]string{"apply", "-f", "-"}, flags...)...)
+		if r.Code != code {
+			t.Fatalf("exit code %d, want %d: %s%s", r.Code, code, r.Out, r.Stderr)
 		}
-		return r.err
+		return r.Stderr
 	}
 	explains := func(name, words string) {
 		t.Helper()
@@ -46,12 +44,12 @@ func TestSaysItBeforehand(t *testing.T) {
 	const held = "{port: 8088, publish: Cluster}"
 	contains(t, "warnings", apply(0, web(held+", ")), "keeps port 80")
 	explains("service/web", "holds TCP port 8088")
-	if a, err := get(w.hostHTTP, "http://127.0.0.1"); a.code != http.StatusOK {
-		t.Errorf("with a second port the route answers %v, %v", a, err)
+	if a := w.Visit("http://127.0.0.1"); a.Code != http.StatusOK {
+		t.Errorf("with a second port the route answers %v, %v", a, a.Err)
 	}
 
 	contains(t, "dry run", apply(1, service("rival", image+"ports: ["+held+"]"), "--dry-run"), "taken by Service/web")
-	contains(t, "dry run", w.try("delete", "service/web", "--dry-run").err, "answers 503")
+	contains(t, "dry run", w.Try("delete", "service/web", "--dry-run").Stderr, "answers 503")
 	contains(t, "refusal", apply(1, secret("other")), "would lose the key password, which service/web needs")
 	w.Ctl("patch", "secret/db", "-p", `{"spec": {"keys": null, "stringData": {"other": "x"}}}`)
 	explains("service/web", "secret db has no key password")
@@ -64,9 +62,9 @@ func TestSaysItBeforehand(t *testing.T) {
 	dir := t.TempDir()
 	media := service("media", image+"mounts: [{path: /data, hostPath: "+dir+"}]")
 	contains(t, "failure", apply(3, media, "--wait"), "node n1 does not allow hostPath "+dir)
-	contains(t, "failure", w.try("run", "--rm", "-v", dir+":/data", "warren.io/hello:1").err, "does not allow hostPath")
-	w.terminate()
-	w.start("--allow-host-path", dir)
-	w.ready()
-	w.awaitTask("media", "runs", ready)
+	contains(t, "failure", w.Try("run", "--rm", "-v", dir+":/data", "warren.io/hello:1").Stderr, "does not allow hostPath")
+	w.Terminate()
+	w.StartAlone("--allow-host-path", dir)
+	w.AwaitReady()
+	w.AwaitTask("media", "runs", ready)
 }

@@ -10,27 +10,19 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
 )
 
 // awaitWhy waits until the first line of the answer contains all words.
-func (w *testNode) awaitWhy(thing string, words ...string) {
+func awaitWhy(w *harness.Node, thing string, words ...string) {
 	w.T.Helper()
-	var last result
-	for deadline := time.Now().Add(harness.Timeout); ; time.Sleep(50 * time.Millisecond) {
-		last = w.try("why", thing)
-		line, _, _ := strings.Cut(last.out, "\n")
-		if last.code == 0 && strings.HasPrefix(line, thing+" ") && hasAll(line, words) {
-			return
-		}
-		if time.Now().After(deadline) {
-			w.T.Errorf("why %s lacks %q in its first line:\n%s%s", thing, words, last.out, last.err)
-			return
-		}
-	}
+	w.AwaitSeeing(fmt.Sprintf("why %s has %q in its first line", thing, words), func() (string, bool) {
+		r := w.Try("why", thing)
+		line, _, _ := strings.Cut(r.Out, "\n")
+		return r.Text(), r.OK() && strings.HasPrefix(line, thing+" ") && hasAll(line, words)
+	})
 }
 
 func hasAll(text string, words []string) bool {
@@ -45,26 +37,26 @@ func hasAll(text string, words []string) bool {
 // fault is something that goes wrong, and what the first line of the answer says about it.
 type fault struct {
 	name   string
-	inject func(w *testNode)
+	inject func(w *harness.Node)
 	thing  string
 	says   []string
 }
 
 // applyService returns a function that applies a service.
-func applyService(name, spec string) func(*testNode) {
-	return func(w *testNode) { w.Apply(service(name, spec)) }
+func applyService(name, spec string) func(*harness.Node) {
+	return func(w *harness.Node) { w.Apply(service(name, spec)) }
 }
 
 // applyAndDo returns a function that applies a service, waits until it runs, and does something to it.
-func applyAndDo(name, spec string, more func(w *testNode)) func(*testNode) {
-	return func(w *testNode) { w.Apply(service(name, spec), "--wait"); more(w) }
+func applyAndDo(name, spec string, more func(w *harness.Node)) func(*harness.Node) {
+	return func(w *harness.Node) { w.Apply(service(name, spec), "--wait"); more(w) }
 }
 
-func ctl(args ...string) func(*testNode) { return func(w *testNode) { w.Ctl(args...) } }
+func ctl(args ...string) func(*harness.Node) { return func(w *harness.Node) { w.Ctl(args...) } }
 
-func crash(name string, signal syscall.Signal, shim bool) func(*testNode) {
-	return func(w *testNode) {
-		pid := w.awaitTask(name, "runs", ready).Status.PID
+func crash(name string, signal syscall.Signal, shim bool) func(*harness.Node) {
+	return func(w *harness.Node) {
+		pid := w.AwaitTask(name, "runs", ready).Status.PID
 		victims := []int{pid}
 		if shim {
 			victims = []int{parentOf(w.T, pid), pid}
@@ -112,10 +104,10 @@ var faults = []fault{
 	{"scaled to nothing", applyAndDo("none", image, ctl("scale", "service/none", "--replicas", "0")), "service/none", []string{"has no tasks: spec.replicas is 0"}},
 	{"task deleted", applyAndDo("bare", image, ctl("delete", "task/bare-1-1", "--wait")), "task/bare-1-1", []string{"was removed", "user root deleted task/bare-1-1"}},
 	{"service deleted", applyAndDo("left", image, ctl("delete", "service/left", "--wait")), "task/left-1-1", []string{"was removed", "user root deleted service/left"}},
-	{"template changed", applyAndDo("new", image, func(w *testNode) { w.Apply(service("new", image+"hostname: other"), "--wait") }), "task/new-1-1",
+	{"template changed", applyAndDo("new", image, func(w *harness.Node) { w.Apply(service("new", image+"hostname: other"), "--wait") }), "task/new-1-1",
 		[]string{"was replaced by new-1-2", "the template of service new changed; user root changed service/new: spec.hostname set to other"}},
 	{"restarted", applyAndDo("again", image, ctl("restart", "service/again", "--wait")), "task/again-1-1", []string{"was replaced by again-1-2", "user root changed service/again: restart requested"}},
-	{"update waits", applyAndDo("stuck", image+"replicas: 2", func(w *testNode) {
+	{"update waits", applyAndDo("stuck", image+"replicas: 2", func(w *harness.Node) {
 		w.Apply(service("stuck", image+"replicas: 2\ncommand: [/no/such/program]\nrestart: {maxDelay: 10m}"))
 	}), "service/stuck", []string{"is not up to date: the update is waiting for stuck-1-3, which can never run", "/no/such/program"}},
 	{"no restart", applyService("once", image+"args: [-exit, \"5\"]\nrestart: {policy: Never}"), "task/once-1-1", []string{"will not be restarted", "exited with code 5; spec.restart.policy is Never"}},
@@ -136,33 +128,33 @@ func TestWhy(t *testing.T) {
 	for _, f := range faults {
 		t.Run(f.name, func(t *testing.T) {
 			f.inject(w)
-			w.awaitWhy(f.thing, f.says...)
+			awaitWhy(w, f.thing, f.says...)
 		})
 	}
 	t.Run("healthy", func(t *testing.T) {
 		w.Apply(service("fine", image+"replicas: 2"), "--wait")
-		w.awaitWhy("service/fine", "is healthy: all 2 tasks are running")
+		awaitWhy(w, "service/fine", "is healthy: all 2 tasks are running")
 	})
 	t.Run("refused manifests", func(t *testing.T) {
 		write(t, filepath.Join(manifests, "bad.yaml"), "apiVersion: warren.io/v1\nkind: Nonsense\n")
-		w.awaitWhy("node/n1", "is in trouble: manifests: ", "bad.yaml")
+		awaitWhy(w, "node/n1", "is in trouble: manifests: ", "bad.yaml")
 	})
 	t.Run("after a kill", func(t *testing.T) { afterKill(w) })
 }
 
 // afterKill checks that events still tell the causes in brief after a kill, which clears the memory.
-func afterKill(w *testNode) {
+func afterKill(w *harness.Node) {
 	w.KillWarren()
-	w.start()
-	w.ready()
-	w.awaitWhy("task/small-2-2", "is gone", "ScaledDown: removed small-2-2: service small wants 1 replica")
-	w.awaitWhy("task/bare-1-1", "user root deleted it")
-	w.awaitWhy("service/left", "user root deleted it")
-	w.Await("controllers have made their tasks", func() bool { return len(w.current("fine")) == 2 && ready(w.current("fine")[0]) })
-	if r := w.try("why", "task/nobody-1-1"); r.code != 1 || !strings.Contains(r.err, `task "nobody-1-1": not found`) {
-		w.T.Errorf("exit %d: %s%s", r.code, r.out, r.err)
+	w.StartAlone()
+	w.AwaitReady()
+	awaitWhy(w, "task/small-2-2", "is gone", "ScaledDown: removed small-2-2: service small wants 1 replica")
+	awaitWhy(w, "task/bare-1-1", "user root deleted it")
+	awaitWhy(w, "service/left", "user root deleted it")
+	w.Await("controllers have made their tasks", func() bool { return len(w.CurrentTasks("fine")) == 2 && ready(w.CurrentTasks("fine")[0]) })
+	if r := w.Try("why", "task/nobody-1-1"); r.Code != 1 || !strings.Contains(r.Stderr, `task "nobody-1-1": not found`) {
+		w.T.Errorf("exit %d: %s%s", r.Code, r.Out, r.Stderr)
 	}
-	if got := w.service("small"); got.Status.Desired != 1 || got.Spec.Mode != v1.Replicated {
+	if got := w.Service("small"); got.Status.Desired != 1 || got.Spec.Mode != v1.Replicated {
 		w.T.Errorf("service small: %+v", got.Status)
 	}
 }

@@ -14,20 +14,21 @@ import (
 	"testing"
 
 	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
 )
 
 // laptop is warrenctl for Windows, under Wine.
 type laptop struct {
 	t            *testing.T
-	node         *testNode
+	node         *harness.Node
 	wine, prefix string
 }
 
 // c returns where a path of drive C: is on this machine.
 func (l laptop) c(name string) string { return filepath.Join(l.prefix, "drive_c", name) }
 
-func (l laptop) try(stdin string, args ...string) result {
-	return l.node.run(stdin, "env", append([]string{"-u", "HOME", "-u", "WARREN_SERVER", "-u", "WARREN_CONFIG", "-u", "VISUAL",
+func (l laptop) try(stdin string, args ...string) harness.Result {
+	return l.node.Run(stdin, "env", append([]string{"-u", "HOME", "-u", "WARREN_SERVER", "-u", "WARREN_CONFIG", "-u", "VISUAL",
 		`EDITOR="C:\my tools\edit.bat" -w`, l.wine, l.prefix, `C:\warrenctl.exe`}, args...)...)
 }
 
@@ -35,10 +36,10 @@ func (l laptop) try(stdin string, args ...string) result {
 func (l laptop) ctl(line string) string {
 	l.t.Helper()
 	r := l.try("", strings.Fields(line)...)
-	if r.code != 0 {
+	if r.Code != 0 {
 		l.t.Errorf("%s: %+v", line, r)
 	}
-	return r.out
+	return r.Out
 }
 
 func (l laptop) has(name, want string) {
@@ -69,7 +70,7 @@ func TestWindows(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := laptop{t, newTestNode(t), wine, t.TempDir()}
+	l := laptop{t, harness.New(t).Add("a"), wine, t.TempDir()}
 	build := exec.Command("go", "build", "-o", l.c("warrenctl.exe"), "../../cmd/warrenctl/standalone")
 	build.Env = append(os.Environ(), "GOOS=windows", "CGO_ENABLED=0")
 	for _, c := range []*exec.Cmd{build, exec.Command(wine, l.prefix, `C:\warrenctl.exe`, "--version")} { // here Debian can be reached
@@ -78,8 +79,8 @@ func TestWindows(t *testing.T) {
 		}
 	}
 	w := l.node
-	w.start("--listen", "7070", "--advertise", w.APIAddress())
-	w.ready()
+	w.StartAlone("--listen", "7070", "--advertise", w.APIAddress())
+	w.AwaitReady()
 	token := strings.TrimSpace(w.Ctl("token", "create", "--user", "ann", "--role", "admin"))
 	write(t, l.c("in/web.yaml"), service("web", image+"mounts: [{volume: data, path: /data}]")+
 		"---\napiVersion: warren.io/v1\nkind: Volume\nmetadata: {name: data}\n")
@@ -108,7 +109,7 @@ func (l laptop) copies() {
 	l.has("out/a.txt", "a")
 	l.ctl(`cp web:/data/flat/sub/a.txt C:b.txt`)
 	l.has("b.txt", "a")
-	l.checkModes(l.node.try("cp", "web:/data/tree", "-").out)
+	l.checkModes(l.node.Try("cp", "web:/data/tree", "-").Out)
 }
 
 func (l laptop) unfitNames() {
@@ -117,7 +118,7 @@ func (l laptop) unfitNames() {
 		write(l.t, filepath.Join(dir, name), name)
 	}
 	l.node.Ctl("cp", dir, "web:/data")
-	if r := l.try("", "cp", "web:/data/odd", "out"); r.code != 1 || strings.Count(r.err, "not copied: ") != 4 {
+	if r := l.try("", "cp", "web:/data/odd", "out"); r.Code != 1 || strings.Count(r.Stderr, "not copied: ") != 4 {
 		l.t.Errorf("names that Windows cannot have: %+v", r)
 	}
 	l.has("out/odd/good", "good")
@@ -127,7 +128,7 @@ func (l laptop) unfitNames() {
 	if err := out.AddFS(os.DirFS(dir)); err != nil || out.Close() != nil {
 		l.t.Fatal(err)
 	}
-	if r := l.try(archive.String(), "cp", "-", "web:/data/flat"); r.code != 0 {
+	if r := l.try(archive.String(), "cp", "-", "web:/data/flat"); r.Code != 0 {
 		l.t.Errorf("such names in an archive for the task: %+v", r)
 	}
 }
@@ -161,11 +162,9 @@ func (l laptop) manifests() {
 
 	key := l.c("users/root/.ssh/id_ed25519")
 	write(l.t, filepath.Join(filepath.Dir(key), "config"), "")
-	if out, err := exec.Command("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key).CombinedOutput(); err != nil {
-		l.t.Fatalf("%v\n%s", err, out)
-	}
+	harness.Local(l.t, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key).Must()
 	l.ctl(`bundle create -f C:\in\shop\compose.yaml --image C:\in\hello.tar -o C:\out\shop.bundle`)
-	if r := l.node.try("bundle", "verify", l.c("out/shop.bundle"), "--signers", key+".pub"); r.code != 0 {
+	if r := l.node.Try("bundle", "verify", l.c("out/shop.bundle"), "--signers", key+".pub"); r.Code != 0 {
 		l.t.Errorf("the bundle from Windows: %+v", r)
 	}
 

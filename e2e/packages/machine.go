@@ -5,6 +5,7 @@ package packages
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -14,6 +15,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"warren.io/warren/e2e/harness"
 )
 
 // patience is how long anything may take on a busy machine.
@@ -21,7 +24,7 @@ const patience = 3 * time.Minute
 
 // machine is a new Debian with systemd in a container. It has no network but its own loopback interface.
 type machine struct {
-	t    *testing.T
+	harness.Shell
 	root string
 	init string // the process ID of its systemd
 }
@@ -29,12 +32,11 @@ type machine struct {
 // newMachine installs Debian and boots it.
 func newMachine(t *testing.T) *machine {
 	t.Helper()
-	m := &machine{t: t, root: filepath.Join(t.TempDir(), "root")}
+	m := &machine{root: filepath.Join(t.TempDir(), "root")}
+	m.Shell = harness.Shell{Waiter: harness.Waiter{T: t, Limit: patience}, Exec: m.run}
 	install := exec.Command("unshare", "--mount", "mmdebstrap", "--quiet", "--variant=minbase", "--include=systemd-sysv,dbus,procps,iproute2,nftables,rpm",
 		"--include=ca-certificates,network-manager", "--dpkgopt=path-exclude=/usr/share/locale/*", "bookworm", m.root)
-	if out, err := install.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	harness.Run(t, install).Must()
 	var console bytes.Buffer
 	boot := exec.Command("systemd-nspawn", "--quiet", "--directory="+m.root, "--machine=packages", "--boot", "--register=no", "--keep-unit",
 		"--private-network", "--capability=all", "--system-call-filter=@keyring bpf")
@@ -55,7 +57,7 @@ func newMachine(t *testing.T) *machine {
 	}
 	t.Cleanup(func() {
 		if t.Failed() && m.init != "" {
-			journal, _ := m.run("journalctl --no-pager -n 100 | cut -c1-300")
+			journal := m.Try("journalctl --no-pager -n 100 | cut -c1-300").Out
 			t.Logf("end of its journal:\n%s", journal)
 		}
 		_ = boot.Process.Signal(syscall.SIGTERM) // shuts down
@@ -68,61 +70,33 @@ func newMachine(t *testing.T) *machine {
 		}
 	})
 	children := fmt.Sprintf("/proc/%d/task/%d/children", boot.Process.Pid, boot.Process.Pid)
-	m.wait("the machine has booted", func() (string, bool) {
+	m.AwaitSeeing("the machine has booted", func() (string, bool) {
 		pid, _ := os.ReadFile(children)
 		m.init = strings.TrimSpace(string(pid))
-		state, err := m.run("systemctl is-system-running")
-		return state, err == nil
+		r := m.Try("systemctl is-system-running")
+		return r.Out, r.OK()
 	})
 	// Machines have writable control groups; containers of systemd have not where it uses version 1.
-	m.sh(`for d in /sys/fs/cgroup /sys/fs/cgroup/*; do ! mountpoint -q "$d" || mount -o remount,bind,rw "$d"; done`)
+	m.Sh(`for d in /sys/fs/cgroup /sys/fs/cgroup/*; do ! mountpoint -q "$d" || mount -o remount,bind,rw "$d"; done`)
 	return m
 }
 
 // run runs a shell script on the machine. It ends at a line that fails, unless that has && or !.
-func (m *machine) run(script string) (string, error) {
-	c := exec.Command("nsenter", "--target="+m.init, "--all", "env", "-i", "HOME=/root", "DEBIAN_FRONTEND=noninteractive",
+func (m *machine) run(ctx context.Context, script string) (string, error) {
+	c := exec.CommandContext(ctx, "nsenter", "--target="+m.init, "--all", "env", "-i", "HOME=/root", "DEBIAN_FRONTEND=noninteractive",
 		"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "sh", "-euc", "cd /root\n"+script)
 	out, err := c.CombinedOutput()
 	return strings.TrimSpace(string(out)), err
 }
 
-// sh runs a script that must succeed, and returns its output.
-func (m *machine) sh(script string) string {
-	m.t.Helper()
-	out, err := m.run(script)
-	if err != nil {
-		m.t.Fatalf("%s\n%v\n%s", script, err, out)
-	}
-	return out
-}
-
-// await waits until a script succeeds.
-func (m *machine) await(script string) {
-	m.t.Helper()
-	m.wait(script, func() (string, bool) {
-		out, err := m.run(script)
-		return out, err == nil
-	})
-}
-
-func (m *machine) wait(what string, done func() (string, bool)) {
-	m.t.Helper()
-	for end := time.Now().Add(patience); ; time.Sleep(100 * time.Millisecond) {
-		said, ok := done()
-		if ok {
-			return
-		}
-		if time.Now().After(end) {
-			m.t.Fatalf("not within %s: %s\n%s", patience, what, said)
-		}
-	}
-}
-
 // bring copies a file to /root on the machine.
 func (m *machine) bring(path, name string) {
-	m.t.Helper()
-	if out, err := exec.Command("cp", path, filepath.Join(m.root, "root", name)).CombinedOutput(); err != nil {
-		m.t.Fatalf("%v\n%s", err, out)
-	}
+	m.T.Helper()
+	harness.Local(m.T, "cp", path, filepath.Join(m.root, "root", name)).Must()
+}
+
+// in returns the machine for a subtest.
+func (m machine) in(t *testing.T) *machine {
+	m.T = t
+	return &m
 }

@@ -12,10 +12,9 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/host/netif"
 )
-
-func TestMain(m *testing.M) { artifacts.Main(m) }
 
 // running succeeds when the demo stack runs and answers on its published port.
 const running = `[ "$(warrenctl get tasks | grep -c ' Running ')" = 3 ]
@@ -59,7 +58,7 @@ func TestPackage(t *testing.T) {
 		{"links", unmanagedLinks}, {"clean", clean}, {"starts", starts}, {"stopped", removedWhileStopped},
 		{"reboot", rebootWaits}, {"previous", previous}, {"rpm", rpm}, {"released", released},
 	} {
-		if !t.Run(step.name, func(t *testing.T) { step.run(&machine{t, m.root, m.init}) }) {
+		if !t.Run(step.name, func(t *testing.T) { step.run(m.in(t)) }) {
 			return
 		}
 	}
@@ -67,14 +66,14 @@ func TestPackage(t *testing.T) {
 
 // demo starts the demo stack as the help says. It does not try again: the node answers once its unit has started.
 func (m *machine) demo() {
-	m.t.Helper()
-	m.sh("warrenctl image import /usr/share/warren/hello.tar && warrenctl apply -f /usr/share/warren/hello.yaml")
-	m.await(running)
+	m.T.Helper()
+	m.Sh("warrenctl image import /usr/share/warren/hello.tar && warrenctl apply -f /usr/share/warren/hello.yaml")
+	m.AwaitSh(running)
 }
 
 // unmanagedLinks installs the package beside network managers that want every link.
 func unmanagedLinks(m *machine) {
-	m.sh(`mkdir -p /run/systemd/network
+	m.Sh(`mkdir -p /run/systemd/network
 		printf '[Match]\nName=w*\n' >/run/systemd/network/10-all.network
 		systemctl start systemd-networkd NetworkManager
 		apt-get install -y ./first.deb`)
@@ -82,15 +81,15 @@ func unmanagedLinks(m *machine) {
 	// A single node has no tunnels. The owner's link comes last, so whoever has seen it has seen the others.
 	tunnels := strings.Join(netif.TunnelPrefixes, "0a1b2c3d ") + "0a1b2c3d"
 	forEachLink := "for link in " + tunnels + " wvlan0; do "
-	m.sh(forEachLink + "ip link add $link up type bridge; done; ip address add 192.0.2.1/24 dev wvlan0")
+	m.Sh(forEachLink + "ip link add $link up type bridge; done; ip address add 192.0.2.1/24 dev wvlan0")
 	for _, list := range []string{
 		"networkctl list --no-legend | awk '{print $2, $5}'",
 		"nmcli -t -f DEVICE,STATE device | tr : ' '",
 	} {
-		m.await(list + ` | tee links
+		m.AwaitSh(list + ` | tee links
 			[ "$(awk '/^w/ && $2 != "unmanaged" {print $1}' links)" = wvlan0 ]`)
 	}
-	m.sh(forEachLink + `ip link delete $link; done
+	m.Sh(forEachLink + `ip link delete $link; done
 		systemctl stop systemd-networkd.socket systemd-networkd NetworkManager
 		rm /run/systemd/network/10-all.network
 		apt-get purge -y warren`)
@@ -99,13 +98,13 @@ func unmanagedLinks(m *machine) {
 
 // starts checks that a node with a problem holds up neither systemd nor apt, and is not killed for it.
 func starts(m *machine) {
-	m.sh("apt-get install -y ./first.deb && systemctl stop warren")
-	m.sh(`cp /etc/warren/config.yaml good.yaml
+	m.Sh("apt-get install -y ./first.deb && systemctl stop warren")
+	m.Sh(`cp /etc/warren/config.yaml good.yaml
 		echo 'log-level: loud' >>/etc/warren/config.yaml
 		if systemctl start warren; then exit 1; fi
 		cp good.yaml /etc/warren/config.yaml
 		systemctl stop warren`)
-	m.sh(`mv /var/lib/warren/etcd etcd
+	m.Sh(`mv /var/lib/warren/etcd etcd
 		touch /var/lib/warren/etcd
 		systemctl start warren
 		journalctl -u warren -o cat | grep 'has not started yet.*store'
@@ -114,53 +113,48 @@ func starts(m *machine) {
 		mv etcd /var/lib/warren/etcd
 		warren wait --timeout 3m
 		[ "$(systemctl show -P MainPID warren)" = $pid ]`)
-	m.sh("apt-get purge -y warren")
+	m.Sh("apt-get purge -y warren")
 	m.stopped()
 }
 
 // removedWhileStopped purges a node that does not run, has a mistake in its settings, and shares a disk with other files.
 func removedWhileStopped(m *machine) {
-	m.sh("mkdir -p /disk/photos /var/lib/warren && mount --bind /disk /var/lib/warren && apt-get install -y ./first.deb")
+	m.Sh("mkdir -p /disk/photos /var/lib/warren && mount --bind /disk /var/lib/warren && apt-get install -y ./first.deb")
 	m.demo()
-	m.sh("systemctl stop warren && echo 'lisen: 7070' >>/etc/warren/config.yaml && apt-get purge -y warren")
+	m.Sh("systemctl stop warren && echo 'lisen: 7070' >>/etc/warren/config.yaml && apt-get purge -y warren")
 	m.stopped()
-	if left := m.sh("umount /var/lib/warren && rmdir /var/lib/warren && ls -A /disk"); left != "photos" {
-		m.t.Errorf("the disk has %q, want only the user's files", left)
+	if left := m.Sh("umount /var/lib/warren && rmdir /var/lib/warren && ls -A /disk"); left != "photos" {
+		m.T.Errorf("the disk has %q, want only the user's files", left)
 	}
 }
 
-// previous goes from the package of 0.2 to this one and back, with edited settings. No question is asked, and no task notices.
+// previous goes from the package of the last release to this one and back, with edited settings.
+// No question is asked, and no task notices.
 func previous(m *machine) {
-	dir, err := exec.Command("../../hack/released/build", "0.2").Output()
-	if err != nil {
-		m.t.Fatal(err)
-	}
-	source := filepath.Dir(strings.TrimSpace(string(dir)))
-	if out, err := exec.Command("cp", "-r", "../../.build/hello.tar", "../../.build/nfpm", filepath.Join(source, ".build")).CombinedOutput(); err != nil {
-		m.t.Fatalf("%v\n%s", err, out)
-	}
-	m.bring(buildIn(m.t, source, "0.2.0", "deb")[0], "previous.deb")
-	m.sh("apt-get install -y ./previous.deb && echo 'log-format: json' >>/etc/warren/config.yaml")
-	m.await("warrenctl image import /usr/share/warren/hello.tar")
+	source := filepath.Dir(harness.LastRelease(m.T))
+	harness.Local(m.T, "cp", "-r", "../../.build/hello.tar", "../../.build/nfpm", filepath.Join(source, ".build")).Must()
+	m.bring(buildIn(m.T, source, meta.LastRelease, "deb")[0], "previous.deb")
+	m.Sh("apt-get install -y ./previous.deb && echo 'log-format: json' >>/etc/warren/config.yaml")
+	m.AwaitSh("warrenctl image import /usr/share/warren/hello.tar")
 	m.demo()
-	before := m.sh(processes)
+	before := m.Sh(processes)
 	for _, change := range []string{
 		"apt-get install -y ./first.deb",
 		"dpkg-deb -x previous.deb old && mv old/usr/bin/warren /usr/bin/warren && systemctl restart warren", // under the new unit
 		"apt-get install -y --allow-downgrades ./previous.deb",
 		"apt-get install -y ./second.deb",
 	} {
-		m.sh(change + " && grep '^log-format: json' /etc/warren/config.yaml && systemctl is-active warren")
-		m.await(running)
-		if now := m.sh(processes); now != before {
-			m.t.Errorf("%s: tasks have the processes %s, and had %s", change, now, before)
+		m.Sh(change + " && grep '^log-format: json' /etc/warren/config.yaml && systemctl is-active warren")
+		m.AwaitSh(running)
+		if now := m.Sh(processes); now != before {
+			m.T.Errorf("%s: tasks have the processes %s, and had %s", change, now, before)
 		}
 	}
-	m.sh("apt-get purge -y warren && [ ! -e /etc/warren ]")
+	m.Sh("apt-get purge -y warren && [ ! -e /etc/warren ]")
 	m.stopped()
 
 	// The way back from a new installation, as the help has it.
-	m.sh(`apt-get install -y ./first.deb
+	m.Sh(`apt-get install -y ./first.deb
 		echo 'log-format: json' >>/etc/warren/config.yaml
 		apt-get install -y --allow-downgrades -o Dpkg::Options::=--force-confold ./previous.deb
 		grep '^log-format: json' /etc/warren/config.yaml
@@ -172,17 +166,17 @@ func previous(m *machine) {
 
 // rpm installs, upgrades and removes the .rpm.
 func rpm(m *machine) {
-	m.bring(build(m.t, "rpm", meta.Release+"+test1"), "first.rpm")
-	m.sh("rpm -i --nodeps first.rpm && echo 'listen: 127.0.0.1:7070' >>/etc/warren/config.yaml && systemctl enable --now warren")
+	m.bring(build(m.T, "rpm", meta.Release+"+test1"), "first.rpm")
+	m.Sh("rpm -i --nodeps first.rpm && echo 'listen: 127.0.0.1:7070' >>/etc/warren/config.yaml && systemctl enable --now warren")
 	m.demo()
-	m.sh(`rpm -qR warren | grep -x ca-certificates
+	m.Sh(`rpm -qR warren | grep -x ca-certificates
 		dpkg-deb -f first.deb Depends | grep ca-certificates
 		[ "$(stat -c %a /var/backups/warren)" = 700 ]
 		rmdir /var/lib/warren-images`)
 	// rpm-ostree runs the script with a read-only /var, and without systemd.
-	m.sh(`rpm -q --queryformat '%{POSTIN}' warren >postin
+	m.Sh(`rpm -q --queryformat '%{POSTIN}' warren >postin
 		unshare --mount sh -ec 'mount -o bind,ro /var /var; mount -t tmpfs none /run; sh postin 1'`)
-	m.sh(`chmod 750 /var/backups/warren
+	m.Sh(`chmod 750 /var/backups/warren
 		rpm -U --nodeps --force first.rpm
 		[ -d /var/lib/warren-images ]
 		[ "$(stat -c %a /var/backups/warren)" = 750 ]
@@ -191,98 +185,94 @@ func rpm(m *machine) {
 		rpm -e --nodeps warren
 		[ -e /var/lib/warren/node.json ]`)
 	m.stopped()
-	m.sh("rm -rf /var/lib/warren /run/warren /etc/warren")
+	m.Sh("rm -rf /var/lib/warren /run/warren /etc/warren")
 }
 
 func clean(m *machine) {
-	m.sh("apt-get install -y ./first.deb")
+	m.Sh("apt-get install -y ./first.deb")
 	m.demo()
-	m.sh(`useradd -G warren ann
+	m.Sh(`useradd -G warren ann
 		runuser -u ann -- warrenctl get nodes
 		for dir in $(sed -nE 's/^#(manifests|images|backup-dir): //p' /etc/warren/config.yaml); do [ -d $dir ]; done
 		! journalctl -u warren -o cat | grep 'no unit for tasks'`)
-	m.sh(`warren --version && warrenctl --version
+	m.Sh(`warren --version && warrenctl --version
 		systemd-analyze verify --man=no /usr/lib/systemd/system/warren.service
 		bash -n /usr/share/bash-completion/completions/warrenctl`)
-	m.sh(`for part in Go go.etcd.io/etcd/server/v3 github.com/opencontainers/runc github.com/cyphar/filepath-securejoin glibc libseccomp; do
+	m.Sh(`for part in Go go.etcd.io/etcd/server/v3 github.com/opencontainers/runc github.com/cyphar/filepath-securejoin glibc libseccomp; do
 		grep "^$part " /usr/share/doc/warren/THIRD-PARTY-NOTICES
 	done`)
 
-	before := m.sh(processes)
-	m.sh("echo 'log-format: json' >>/etc/warren/config.yaml && apt-get install -y ./second.deb")
-	m.await(`journalctl -u warren -o cat | grep '^{.*node is up'`)
-	m.await(running)
-	if now := m.sh(processes); now != before {
-		m.t.Errorf("tasks have the processes %s after an upgrade, and had %s", now, before)
+	before := m.Sh(processes)
+	m.Sh("echo 'log-format: json' >>/etc/warren/config.yaml && apt-get install -y ./second.deb")
+	m.AwaitSh(`journalctl -u warren -o cat | grep '^{.*node is up'`)
+	m.AwaitSh(running)
+	if now := m.Sh(processes); now != before {
+		m.T.Errorf("tasks have the processes %s after an upgrade, and had %s", now, before)
 	}
-	m.sh("systemctl disable warren && apt-get install -y --reinstall ./second.deb")
-	if state := m.sh("systemctl is-enabled warren || true"); state != "disabled" {
-		m.t.Errorf("a service that was disabled is %s after an upgrade", state)
+	m.Sh("systemctl disable warren && apt-get install -y --reinstall ./second.deb")
+	if state := m.Sh("systemctl is-enabled warren || true"); state != "disabled" {
+		m.T.Errorf("a service that was disabled is %s after an upgrade", state)
 	}
 
 	m.removed()
-	m.sh("grep -q json /etc/warren/config.yaml && apt-get install -y ./second.deb && systemctl enable --now warren")
-	m.await(running)
+	m.Sh("grep -q json /etc/warren/config.yaml && apt-get install -y ./second.deb && systemctl enable --now warren")
+	m.AwaitSh(running)
 	m.purged()
 }
 
 // released starts with the released version as people set it up. No task notices that the package takes over.
 func released(m *machine) {
-	dir, err := exec.Command("../../hack/released/build", "0.1").Output()
-	if err != nil {
-		m.t.Fatal(err)
-	}
-	bin := strings.TrimSpace(string(dir))
+	bin := harness.LastRelease(m.T)
 	m.bring(filepath.Join(bin, "warren"), "warren")
 	m.bring(filepath.Join(bin, "../manifests/kiosk/warren.service"), "warren.service")
 	m.bring("../../manifests/kiosk/hello.yaml", "hello.yaml")
 	m.bring(artifacts.HelloTar, "hello.tar")
-	m.sh(`install -D -m 755 warren /usr/local/bin/warren
+	m.Sh(`install -D -m 755 warren /usr/local/bin/warren
 		ln -s warren /usr/local/bin/warrenctl
 		install -D -m 644 warren.service /etc/systemd/system/warren.service
 		install -D -m 644 hello.yaml /etc/warren/manifests/hello.yaml
 		systemctl enable --now warren`)
-	m.await("warrenctl image import hello.tar")
-	m.await(running)
-	before := m.sh(processes)
-	m.sh("apt-get install -y ./first.deb")
-	m.await(`warrenctl get nodes -o 'jsonpath={.items[0].status.version}' | grep ^` + meta.Release)
-	m.await(running)
-	if now := m.sh(processes); now != before {
-		m.t.Errorf("tasks have the processes %s after the package took over, and had %s", now, before)
+	m.AwaitSh("warrenctl image import hello.tar")
+	m.AwaitSh(running)
+	before := m.Sh(processes)
+	m.Sh("apt-get install -y ./first.deb")
+	m.AwaitSh(`warrenctl get nodes -o 'jsonpath={.items[0].status.version}' | grep ^` + meta.Release)
+	m.AwaitSh(running)
+	if now := m.Sh(processes); now != before {
+		m.T.Errorf("tasks have the processes %s after the package took over, and had %s", now, before)
 	}
-	m.sh("[ /usr/local/bin/warren -ef /usr/bin/warren ] && [ -e /usr/local/bin/warren.before-package ]")
+	m.Sh("[ /usr/local/bin/warren -ef /usr/bin/warren ] && [ -e /usr/local/bin/warren.before-package ]")
 	m.removed()
-	m.sh("[ ! -e /usr/local/bin/warren ] && [ -e /etc/warren/manifests/hello.yaml ]")
+	m.Sh("[ ! -e /usr/local/bin/warren ] && [ -e /etc/warren/manifests/hello.yaml ]")
 }
 
 // removed removes the package. Data and settings stay.
 func (m *machine) removed() {
-	m.t.Helper()
-	m.sh("apt-get remove -y warren && [ -e /var/lib/warren/node.json ]")
+	m.T.Helper()
+	m.Sh("apt-get remove -y warren && [ -e /var/lib/warren/node.json ]")
 	m.stopped()
 }
 
 // purged removes the package. The user's data stays and is named; without any, nothing is left.
 func (m *machine) purged() {
-	m.t.Helper()
-	m.sh(`apt-get remove -y warren && mkdir -p /var/lib/warren/volumes/kept/db-7/data /etc/warren/manifests
+	m.T.Helper()
+	m.Sh(`apt-get remove -y warren && mkdir -p /var/lib/warren/volumes/kept/db-7/data /etc/warren/manifests
 		files="/var/lib/warren/volumes/kept/db-7/data/rows /etc/warren/manifests/mine.yaml /etc/warren/backup-passphrase"
 		touch $files && apt-get purge -y warren >purge.log && rm $files && rm -r /var/lib/warren/volumes/kept/db-7 &&
 		grep /var/lib/warren/volumes/kept purge.log && grep /etc/warren/manifests purge.log && grep backup-passphrase purge.log`)
-	m.sh("apt-get install -y ./second.deb && systemctl enable --now warren")
-	m.await(running)
-	m.sh("apt-get purge -y warren && [ ! -e /var/lib/warren ] && [ ! -e /etc/warren ] && [ ! -e /run/warren ]")
+	m.Sh("apt-get install -y ./second.deb && systemctl enable --now warren")
+	m.AwaitSh(running)
+	m.Sh("apt-get purge -y warren && [ ! -e /var/lib/warren ] && [ ! -e /etc/warren ] && [ ! -e /run/warren ]")
 	m.stopped()
 }
 
 func (m *machine) stopped() {
-	m.t.Helper()
-	m.await("! ps -eo comm= | grep -E 'hello|shim|warren'") // the last shim ends a moment later
-	if left := m.sh("{ ip -o link; nft list tables; systemctl list-units --plain 'warren-tasks-*'; } | grep warren || true"); left != "" {
-		m.t.Errorf("left on the machine:\n%s", left)
+	m.T.Helper()
+	m.AwaitSh("! ps -eo comm= | grep -E 'hello|shim|warren'") // the last shim ends a moment later
+	if left := m.Sh("{ ip -o link; nft list tables; systemctl list-units --plain 'warren-tasks-*'; } | grep warren || true"); left != "" {
+		m.T.Errorf("left on the machine:\n%s", left)
 	}
-	if state := m.sh("systemctl is-system-running || systemctl --failed"); state != "running" {
-		m.t.Errorf("the system is %s", state)
+	if state := m.Sh("systemctl is-system-running || systemctl --failed"); state != "running" {
+		m.T.Errorf("the system is %s", state)
 	}
 }

@@ -7,12 +7,12 @@ package packages
 func rebootWaits(m *machine) {
 	const rebooted = "[ -e /run/rebooted ]"
 	waitsFor := func(what string) {
-		m.t.Helper()
-		m.await(`warrenctl why "$(warrenctl get nodes -o name)" | grep 'it waits, because.*` + what + `'`)
-		m.sh(`warrenctl node reboot "$(warrenctl get nodes -o 'jsonpath={.items[*].metadata.name}')" --dry-run 2>&1 | grep '` + what + `'
+		m.T.Helper()
+		m.AwaitSh(`warrenctl why "$(warrenctl get nodes -o name)" | grep 'it waits, because.*` + what + `'`)
+		m.Sh(`warrenctl node reboot "$(warrenctl get nodes -o 'jsonpath={.items[*].metadata.name}')" --dry-run 2>&1 | grep '` + what + `'
 			! ` + rebooted)
 	}
-	m.sh(`printf '[Unit]\nDefaultDependencies=no\nWants=rebooted.service\n' >/run/systemd/system/reboot.target
+	m.Sh(`printf '[Unit]\nDefaultDependencies=no\nWants=rebooted.service\n' >/run/systemd/system/reboot.target
 		printf '[Service]\nType=oneshot\nExecStart=touch /run/rebooted\n' >/run/systemd/system/rebooted.service
 		systemctl daemon-reload
 		apt-get install -y ./first.deb
@@ -26,15 +26,15 @@ func rebootWaits(m *machine) {
 		systemd-run dpkg --install /root/kernel.deb`)
 	waitsFor("the package manager is running (dpkg")
 
-	m.sh("systemd-run --unit=backup systemd-inhibit --what=shutdown --who=backup --why=copying sleep infinity")
-	m.await("systemd-inhibit --list | grep copying")
-	m.sh("echo >go-on")
+	m.Sh("systemd-run --unit=backup systemd-inhibit --what=shutdown --who=backup --why=copying sleep infinity")
+	m.AwaitSh("systemd-inhibit --list | grep copying")
+	m.Sh("echo >go-on")
 	waitsFor(`"backup" inhibits a shutdown`) // which logind would let root ignore
 
-	m.sh("systemctl stop backup")
-	m.await(rebooted)
-	m.await("journalctl -u systemd-logind | grep -i 'system is rebooting'")
-	m.sh(`apt-get purge -y warren kernel
+	m.Sh("systemctl stop backup")
+	m.AwaitSh(rebooted)
+	m.AwaitSh("journalctl -u systemd-logind | grep -i 'system is rebooting'")
+	m.Sh(`apt-get purge -y warren kernel
 		systemctl stop reboot.target
 		rm -f /run/systemd/system/reboot.target /run/systemd/system/rebooted.service /run/reboot-required /run/nologin
 		systemctl daemon-reload

@@ -9,11 +9,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"os/exec"
 	"runtime"
 	"slices"
 	"strings"
 	"testing"
+
+	"warren.io/warren/e2e/harness"
 )
 
 const sbomPath = "usr/share/doc/warren/sbom.cdx.json"
@@ -28,9 +29,7 @@ type component struct {
 func checkSBOM(t *testing.T, deb, rpm, tar string) {
 	root := t.TempDir()
 	const unpack = `tar -C "$0" -xzf "$1" && dpkg-deb --fsys-tarfile "$2" | tar -xO "./$3" | cmp - "$0/$3"`
-	if out, err := exec.Command("sh", "-c", unpack, root, tar, deb, sbomPath).CombinedOutput(); err != nil {
-		t.Fatalf("the .deb and the .tar.gz do not have the same SBOM: %v\n%s", err, out)
-	}
+	harness.Local(t, "sh", "-c", unpack, root, tar, deb, sbomPath).Must()
 	text := readFile(t, root+"/"+sbomPath)
 	// The header of an .rpm has the digest of each file, uncompressed.
 	if !bytes.Contains(readFile(t, rpm), []byte(digest(text))) {

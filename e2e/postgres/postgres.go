@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/testbed"
 )
 
@@ -27,9 +28,7 @@ const (
 // BuildImage builds Image, unless it is up to date.
 func BuildImage(t *testing.T) {
 	t.Helper()
-	if out, err := exec.Command("../../hack/notes-image").CombinedOutput(); err != nil {
-		t.Fatalf("hack/notes-image: %v\n%s", err, out)
-	}
+	harness.Local(t, "../../hack/notes-image").Must()
 }
 
 // UnpackImage builds and unpacks the image, for clients that run outside of tasks.
@@ -37,9 +36,7 @@ func UnpackImage(t *testing.T) (root string) {
 	t.Helper()
 	BuildImage(t)
 	root = t.TempDir()
-	if out, err := exec.Command("sh", "-c", `tar -xOf "$0" layer.tar | tar -x -C "$1"`, Image, root).CombinedOutput(); err != nil {
-		t.Fatalf("unpack the image: %v\n%s", err, out)
-	}
+	harness.Local(t, "sh", "-c", `tar -xOf "$0" layer.tar | tar -x -C "$1"`, Image, root).Must()
 	return root
 }
 

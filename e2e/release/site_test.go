@@ -23,11 +23,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/harness"
 )
-
-func TestMain(m *testing.M) { artifacts.Main(m) }
 
 // site has the machines whose directories are in testdata/RELEASE/site, always at the same addresses. The manager
 // keeps the volume db in a pool, and backs up to a directory. The standby is both a standby manager and the standby
@@ -96,9 +93,7 @@ func testRepository(t *testing.T, s *site) {
 	must(t, os.WriteFile(file, []byte(passphrase), 0o600))
 	key := "--passphrase-file=" + file
 	n.Ctl("backup", "verify", repository, key)
-	if out, err := n.Warren("recover", "--from", repository, "--lost-node", s.standby.Name, key).CombinedOutput(); err != nil {
-		t.Fatalf("recover: %v\n%s", err, out)
-	}
+	n.Warren("recover", "--from", repository, "--lost-node", s.standby.Name, key).Must()
 	n.Start("run", "--listen", n.APIAddress())
 	awaitLine(n, regexp.QuoteMeta(image), "image", "list")
 	checkVolume(n, second)
@@ -156,12 +151,10 @@ func (s *site) record() {
 	awaitLine(m, `standby +standby +yes`, "cluster", "status")
 
 	for _, n := range []*harness.Node{s.standby, m} {
-		if out, err := n.Warren("stop", "--all").CombinedOutput(); err != nil {
-			t.Fatalf("stop %s: %v\n%s", n.Name, err, out)
-		}
+		n.Warren("stop", "--all").Must()
 	}
 	must(t, s.relay.Cmd.Process.Signal(os.Interrupt))
-	must(t, <-s.relay.Exited)
+	must(t, s.relay.AwaitExit())
 	s.releasePool(m, "volume-pool")
 	s.releasePool(s.standby, "volumes/pool") // the automatic one
 	s.pack("repository", repository)
@@ -176,7 +169,7 @@ func (s *site) releasePool(n *harness.Node, dir string) {
 	if _, err := os.Stat(image); err != nil {
 		s.T.Fatalf("%s has no pool, as on XFS and Btrfs: %v", n.Name, err)
 	}
-	must(s.T, n.Reboot())
+	n.CutPower()
 	s.Await("the pool of "+n.Name+" is detached", func() bool { return output(s.T, ".", "losetup", "--associated", image) == "" })
 }
 
@@ -201,15 +194,10 @@ func (s *site) startRelay() {
 // awaitLine repeats a command until it succeeds, and prints a line that begins with a pattern.
 func awaitLine(n *harness.Node, pattern string, args ...string) {
 	n.T.Helper()
-	line, last := regexp.MustCompile("(?m)^"+pattern), ""
-	n.Await(fmt.Sprintf("%q at %s prints %q", args, n.Name, pattern), func() bool {
-		out, errs, err := n.Try(args...)
-		found := err == nil && line.MatchString(out)
-		if !found && out+errs != last {
-			last = out + errs
-			n.T.Logf("%q: %s", args, last)
-		}
-		return found
+	line := regexp.MustCompile("(?m)^" + pattern)
+	n.AwaitSeeing(fmt.Sprintf("warrenctl prints %q", pattern), func() (string, bool) {
+		r := n.Try(args...)
+		return r.String(), r.OK() && line.MatchString(r.Out)
 	})
 }
 
@@ -269,9 +257,7 @@ func importVolume(n *harness.Node, files map[string]entry) {
 		must(n.T, err)
 	}
 	must(n.T, w.Close())
-	if out, errs, err := n.Run(archive.String(), n.Binary("warrenctl"), "volume", "import", "db", "-"); err != nil {
-		n.T.Fatalf("volume import: %v\n%s%s", err, out, errs)
-	}
+	n.Feed(archive.String(), "volume", "import", "db", "-").Must()
 }
 
 // checkVolume compares all files of the volume db.

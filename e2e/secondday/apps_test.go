@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/git/gittest"
 )
 
@@ -237,7 +238,6 @@ func others(set string, mark int) string { return config(set+"-mark", mark) + co
 
 // way is how manifests reach the cluster.
 type way struct {
-	since      release // the first that has it, if it is later than 0.2
 	compose    bool
 	kubernetes bool
 	unattended bool                 // it prunes without anybody looking, and may revert changes by hand
@@ -259,7 +259,7 @@ var (
 
 func (d *day) deliver(a *app) {
 	d.note("%s: version %d, replicas %d, broken %t, absent %t", a.name, a.version, a.replicas, a.broken, a.absent)
-	d.with(max(d.client, a.oldestReader()), func() { a.way.deliver(d, a) })
+	a.way.deliver(d, a)
 }
 
 func applyFile(d *day, a *app) {
@@ -268,13 +268,13 @@ func applyFile(d *day, a *app) {
 }
 
 func applyCompose(d *day, a *app) {
-	d.must(os.MkdirAll(d.path("srv"), 0o755))
+	harness.Must(d.T, os.MkdirAll(d.path("srv"), 0o755))
 	d.ctl("apply", "-f", d.write(a.file(), a.composeFile(d.path("srv"))), "--prune", "--force")
 }
 
 func copyToKiosk(d *day, a *app) {
 	if a.absent {
-		d.must(os.Remove(d.path("kiosk/app.yaml")))
+		harness.Must(d.T, os.Remove(d.path("kiosk/app.yaml")))
 	} else {
 		d.write("kiosk/app.yaml", a.manifest())
 	}
@@ -284,8 +284,8 @@ func copyToKiosk(d *day, a *app) {
 }
 
 func (d *day) awaitMark(set string, mark int) {
-	d.await(fmt.Sprintf("delivery %d of %s is applied", mark, set), func() bool {
-		c := find[v1.Config](d.site, "configs", set+"-mark")
+	d.Await(fmt.Sprintf("delivery %d of %s is applied", mark, set), func() bool {
+		c := harness.Find[v1.Config](d.site.manager, "configs", set+"-mark")
 		return c != nil && c.Spec.Data["value"] == strconv.Itoa(mark)
 	})
 }
@@ -297,8 +297,8 @@ func (d *day) serveGit() {
 	if d.repo != nil {
 		return
 	}
-	d.repo = gittest.Serve(d.t, nil)
-	d.must(os.Rename(d.repo.Work, d.path("repo"))) // where the manager may read it
+	d.repo = gittest.Serve(d.T, nil)
+	harness.Must(d.T, os.Rename(d.repo.Work, d.path("repo"))) // where the manager may read it
 	d.repo.Work = d.path("repo")
 }
 
@@ -337,7 +337,7 @@ func (d *day) push(a *app, text string) (mark int) {
 // commit commits a text as the app's file, and returns the mark of the commit.
 func (d *day) commit(a *app, text string) (mark int) {
 	for _, source := range gitSources {
-		d.must(os.RemoveAll(d.path("repo/" + source + "/app.yaml")))
+		harness.Must(d.T, os.RemoveAll(d.path("repo/"+source+"/app.yaml")))
 	}
 	mark = d.next()
 	files := map[string]string{a.source + "/mark.yaml": others(a.source, mark)}
@@ -349,7 +349,7 @@ func (d *day) commit(a *app, text string) (mark int) {
 }
 
 func allowBundles(d *day, a *app) {
-	d.local("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "anna", "-f", d.path("key"))
+	harness.Local(d.T, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "anna", "-f", d.path("key")).Must()
 	d.applySigners(a)
 }
 
@@ -357,7 +357,7 @@ func (a *app) bundle() string { return a.name + a.bundleSuffix }
 
 func (d *day) applySigners(a *app) {
 	key, err := os.ReadFile(d.path("key.pub"))
-	d.must(err)
+	harness.Must(d.T, err)
 	text := fmt.Sprintf("apiVersion: warren.io/v1\nkind: Bundle\nmetadata: {name: %s}\nspec: {verify: [%q]}\n",
 		a.bundle(), strings.TrimSpace(string(key)))
 	d.ctl("apply", "-f", d.write("signers.yaml", text))

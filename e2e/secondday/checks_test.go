@@ -29,10 +29,10 @@ func versionOf(t v1.Task) int {
 
 // settle waits until an app runs as its manifest says, with all of its rows, where its data is.
 func (d *day) settle(a *app) {
-	d.t.Helper()
+	d.T.Helper()
 	var tasks []v1.Task
-	d.await(fmt.Sprintf("%d tasks of %s answer with version %d", a.replicas, a.service(), a.version), func() bool {
-		s := find[v1.Service](d.site, "services", a.service())
+	d.Await(fmt.Sprintf("%d tasks of %s answer with version %d", a.replicas, a.service(), a.version), func() bool {
+		s := harness.Find[v1.Service](d.site.manager, "services", a.service())
 		tasks = d.tasks(a)
 		good := 0
 		for _, t := range tasks {
@@ -50,7 +50,7 @@ func (d *day) settle(a *app) {
 			a.slots[s.number] = s
 		}
 		if s.node != "" && s.node != t.Spec.Node {
-			d.t.Fatalf("%s runs on %s, but its data belongs on %s", t.Metadata.Name, t.Spec.Node, s.node)
+			d.T.Fatalf("%s runs on %s, but its data belongs on %s", t.Metadata.Name, t.Spec.Node, s.node)
 		}
 		s.node = t.Spec.Node
 		for volume := range t.Spec.Volumes() {
@@ -61,7 +61,7 @@ func (d *day) settle(a *app) {
 
 // checkRows reports whether a task answers, and fails the test if its rows are wrong or have had a second writer.
 func (d *day) checkRows(a *app, t v1.Task) (answers bool) {
-	d.t.Helper()
+	d.T.Helper()
 	if !t.Status.Ready {
 		return false
 	}
@@ -79,19 +79,19 @@ func (d *day) checkRows(a *app, t v1.Task) (answers bool) {
 		return false
 	}
 	if got.Refused != "" {
-		d.t.Fatalf("two writers: %s started while another task of %s was writing", got.Refused, a.service())
+		d.T.Fatalf("two writers: %s started while another task of %s was writing", got.Refused, a.service())
 	}
 	if err := want.compare(got.Keys); err != nil {
-		d.t.Fatalf("%s on %s %v\n%s", t.Metadata.Name, t.Spec.Node, err, d.why(a))
+		d.T.Fatalf("%s on %s %v\n%s", t.Metadata.Name, t.Spec.Node, err, d.why(a))
 	}
 	return true
 }
 
 // awaitNewRow waits until the published port has acknowledged another row.
 func (d *day) awaitNewRow(a *app) {
-	d.t.Helper()
+	d.T.Helper()
 	next, _ := a.rows.progress()
-	d.await(a.service()+" acknowledges a row", func() bool {
+	d.Await(a.service()+" acknowledges a row", func() bool {
 		_, newest := a.rows.progress()
 		return newest >= next
 	})
@@ -99,8 +99,8 @@ func (d *day) awaitNewRow(a *app) {
 
 // awaitReplaced waits until none of these tasks is left.
 func (d *day) awaitReplaced(a *app, old []v1.Task) {
-	d.t.Helper()
-	d.await("the tasks of "+a.service()+" are replaced", func() bool { return !d.anyLeft(a, old) })
+	d.T.Helper()
+	d.Await("the tasks of "+a.service()+" are replaced", func() bool { return !d.anyLeft(a, old) })
 }
 
 func (d *day) anyLeft(a *app, old []v1.Task) bool {
@@ -112,12 +112,12 @@ func (d *day) anyLeft(a *app, old []v1.Task) bool {
 
 // awaitGone waits until the service and the volumes of an app are deleted. Those of a Compose project may stay, as in Docker.
 func (d *day) awaitGone(a *app) {
-	d.t.Helper()
-	d.await(a.service()+" and its volumes are gone", func() bool { return d.isGone(a) })
+	d.T.Helper()
+	d.Await(a.service()+" and its volumes are gone", func() bool { return d.isGone(a) })
 }
 
 func (d *day) isGone(a *app) bool {
-	return find[v1.Service](d.site, "services", a.service()) == nil && len(d.tasks(a)) == 0 &&
+	return harness.Find[v1.Service](d.site.manager, "services", a.service()) == nil && len(d.tasks(a)) == 0 &&
 		!slices.ContainsFunc(harness.Items[v1.Volume](d.manager, "volumes"), func(v v1.Volume) bool {
 			return !a.way.compose && strings.HasPrefix(v.Metadata.Name+"-", a.name+"-")
 		})
@@ -125,16 +125,16 @@ func (d *day) isGone(a *app) bool {
 
 // checkUpdated fails the test unless the update that a command has just reported as complete is.
 func (d *day) checkUpdated(a *app) {
-	d.t.Helper()
+	d.T.Helper()
 	tasks := slices.DeleteFunc(d.tasks(a), func(t v1.Task) bool { return !t.Metadata.Deleted.IsZero() })
 	if len(tasks) != a.replicas || slices.ContainsFunc(tasks, func(t v1.Task) bool { return !t.Status.Ready || versionOf(t) != a.version }) {
-		d.t.Fatalf("exit code 0, but not %d ready tasks of version %d:\n%s", a.replicas, a.version, d.manager.Ctl("get", "tasks"))
+		d.T.Fatalf("exit code 0, but not %d ready tasks of version %d:\n%s", a.replicas, a.version, d.manager.Ctl("get", "tasks"))
 	}
 }
 
 func (d *day) why(a *app) string {
-	out, errs, _ := d.manager.Try("why", a.ref()) // a failure is an answer, too
-	return out + errs
+	r := d.manager.Try("why", a.ref()) // a failure is an answer, too
+	return r.Text()
 }
 
 func healthy(why string) bool {
@@ -144,16 +144,16 @@ func healthy(why string) bool {
 
 // checkWhy fails the test if why keeps calling a service healthy whose requests fail. Both take a moment to follow a change.
 func (d *day) checkWhy(a *app) {
-	d.t.Helper()
+	d.T.Helper()
 	tries := 0
-	d.await("why agrees with the requests to "+a.service(), func() bool {
+	d.Await("why agrees with the requests to "+a.service(), func() bool {
 		why := d.why(a)
 		if !healthy(why) {
 			return true
 		}
-		err := a.rows.write(d.t.Context())
+		err := a.rows.write(d.T.Context())
 		if tries++; err != nil && tries == 20 {
-			d.t.Fatalf("requests fail: %v\n%s", err, why)
+			d.T.Fatalf("requests fail: %v\n%s", err, why)
 		}
 		return err == nil
 	})
@@ -161,12 +161,9 @@ func (d *day) checkWhy(a *app) {
 
 // awaitWhy waits until why says that an app is not healthy, in words that include these. Meanwhile no task may start without its rows.
 func (d *day) awaitWhy(a *app, words ...string) {
-	d.t.Helper()
-	if d.release < current {
-		words = nil // so that the step goes on to worse faults
-	}
+	d.T.Helper()
 	var last string
-	d.await(fmt.Sprintf("why %s names a problem, with %q", a.ref(), words), func() bool {
+	d.Await(fmt.Sprintf("why %s names a problem, with %q", a.ref(), words), func() bool {
 		for _, t := range d.tasks(a) {
 			d.checkRows(a, t)
 		}

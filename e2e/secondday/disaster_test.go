@@ -12,7 +12,6 @@ import (
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/postgres"
 )
@@ -60,28 +59,25 @@ func TestDisasterSteps(t *testing.T) {
 		typeLine(old, desk, line)
 	}
 	late.Stop()
-	if err := errors.Join(old.Reboot(), old.Cut(), os.RemoveAll(old.DataDir)); err != nil {
-		t.Fatal(err)
-	}
+	old.CutPower()
+	harness.Must(t, old.Cut())
+	harness.Must(t, os.RemoveAll(old.DataDir))
 
 	c.Nodes = []*harness.Node{next} // whose state a timeout shows
 	for _, line := range after {
 		if args, ok := strings.CutPrefix(line, "warren run"); ok {
 			next.Start(append([]string{"run"}, strings.Fields(args)...)...)
 			importDatabase(next)
-			c.Await("why names the restore", func() bool {
-				why, _, _ := next.Try("why", "service/db")
-				return strings.Contains(why, "warrenctl volume restore")
-			})
+			next.AwaitOutput("warrenctl volume restore", "why", "service/db")
 			continue
 		}
 		typeLine(next, desk, line)
 	}
 	early.CheckRows(t, func(query string) (answer string) {
 		c.Await("the database answers", func() bool {
-			out, _, err := next.Try("exec", "db", "--", "psql", "-At", "-c", query)
-			answer = strings.TrimSpace(out)
-			return err == nil
+			r := next.Try("exec", "db", "--", "psql", "-At", "-c", query)
+			answer = strings.TrimSpace(r.Out)
+			return r.OK()
 		})
 		return answer
 	})
@@ -111,7 +107,7 @@ func typeLine(n *harness.Node, dir, line string) {
 	n.T.Helper()
 	cmd := n.Program("sh", "-c", line)
 	cmd.Dir = dir
-	cmd.Env = append(cmd.Env, "PATH="+filepath.Dir(artifacts.Warren)+":"+os.Getenv("PATH"))
+	cmd.Env = append(cmd.Env, "PATH="+filepath.Dir(n.Binary("warren"))+":"+os.Getenv("PATH"))
 	out, err := cmd.CombinedOutput()
 	if n.T.Logf("%s$ %s\n%s", n.Name, line, out); err != nil {
 		n.T.Fatal(err)
@@ -121,6 +117,6 @@ func typeLine(n *harness.Node, dir, line string) {
 // importDatabase stands in for the registry that a site would pull from.
 func importDatabase(n *harness.Node) {
 	n.T.Helper()
-	n.Await("warren answers on "+n.Name, func() bool { code, _ := n.Get("/v1/nodes"); return code == http.StatusOK })
-	n.Await("the image is on "+n.Name, func() bool { _, _, err := n.Try("image", "import", postgres.Image); return err == nil })
+	n.Await("warren answers on "+n.Name, func() bool { code := n.Get("/v1/nodes").Code; return code == http.StatusOK })
+	n.AwaitCtl("image", "import", postgres.Image)
 }

@@ -1,5 +1,5 @@
-// Package secondday tests an operator's second day: random sequences of ordinary steps on real nodes, through warrenctl and its released
-// versions, while clients write rows. A model says what must hold after each step:
+// Package secondday tests an operator's second day: random sequences of ordinary steps on real nodes, through warrenctl and that of
+// the last release, while clients write rows. A model says what must hold after each step:
 //
 //   - Every acknowledged row is there, unless the step has discarded it, and discarded rows are gone.
 //   - No directory has had two writers.
@@ -20,7 +20,7 @@
 //	SEED=7 STEPS=40 make test-e2e RUN='TestSecondDay$'
 //	ONLY='^move/git/' STEPS=3 make test-e2e RUN='TestSecondDay$'   # only what matches STEP/APP/CLIENT
 //
-// The seed decides the steps, not their timing or where the scheduler puts a task. WARREN_BIN may name the warren of 0.2, which fails.
+// The seed decides the steps, not their timing or where the scheduler puts a task.
 //
 // To add a verb, add a row to steps, or to longSteps, which only TestLongSecondDay takes. To add a way in or a kind of
 // storage, add one to newApps.

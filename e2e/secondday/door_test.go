@@ -5,6 +5,7 @@ package secondday
 import (
 	"fmt"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -26,9 +27,6 @@ var cronJobs = map[string]string{"by-leader": "", "by-node": "m"}
 func (a *app) host() string { return a.name + ".shop.test" }
 
 func (d *day) openDoor() {
-	if d.release < current {
-		return
-	}
 	last := d.manager.Address.Masked().Addr().As4()
 	last[3] = 250
 	d.door = &door{address: netip.AddrFrom4(last), runs: map[string]int64{}}
@@ -42,9 +40,6 @@ func (d *day) openDoor() {
 
 // route gives an app its Ingress. From then on some of its rows go through that.
 func (d *day) route(a *app) {
-	if d.door == nil {
-		return
-	}
 	port := 8080
 	if a.way.kubernetes {
 		port = a.port
@@ -55,15 +50,12 @@ func (d *day) route(a *app) {
 
 // checkDoor waits until the app takes a row at the floating address, and the CronJobs have succeeded since a step began.
 func (d *day) checkDoor(a *app, began time.Time) {
-	if d.door == nil {
-		return
-	}
 	d.ctl("wait", "floatingaddress/door", "ingress/"+a.name, "--for", "condition=Ready")
-	d.await(a.host()+" acknowledges a row", func() bool { return a.rows.writeTo(d.t.Context(), a.rows.door.Load()) == nil })
-	d.await("the CronJobs run", func() bool {
+	d.Await(a.host()+" acknowledges a row", func() bool { return a.rows.writeTo(d.T.Context(), a.rows.door.Load()) == nil })
+	d.Await("the CronJobs run", func() bool {
 		for _, j := range harness.Items[v1.Job](d.manager, "jobs") {
 			if uid, seen := d.door.runs[j.Metadata.Name]; seen && uid != j.Metadata.UID && strings.HasPrefix(j.Metadata.Name, "by-") {
-				d.t.Fatalf("%s has started twice", j.Metadata.Name)
+				d.T.Fatalf("%s has started twice", j.Metadata.Name)
 			}
 			d.door.runs[j.Metadata.Name] = j.Metadata.UID
 		}
@@ -77,26 +69,23 @@ func runJob(d *day, a *app) {
 	name := fmt.Sprint("job-", d.number)
 	file := d.write(name+".yaml", fmt.Sprintf("apiVersion: warren.io/v1\nkind: Job\nmetadata: {name: %s}\nspec: {image: %q, backoffLimit: 0, "+
 		"args: [-rows, /data/rows, -fail-after, 2s], mounts: [{path: /data, volume: %s}]}\n", name, helloImage, a.slots[1].volume))
-	status := func() v1.JobStatus { return find[v1.Job](d.site, "jobs", name).Status }
+	status := func() v1.JobStatus { return harness.Find[v1.Job](d.site.manager, "jobs", name).Status }
 	d.ctl("apply", "-f", file)
-	d.await("why says what the job waits for", func() bool {
-		why, _, _ := d.manager.Try("why", "job/"+name)
-		return strings.Contains(why, a.slots[1].volume)
-	})
+	d.manager.AwaitOutput(regexp.QuoteMeta(a.slots[1].volume), "why", "job/"+name)
 	d.awaitNewRow(a)
 	d.ctl("scale", a.ref(), "--replicas", "0")
-	d.await("the job runs", func() bool {
+	d.Await("the job runs", func() bool {
 		return status().Failed > 0 || slices.ContainsFunc(harness.Items[v1.Task](d.manager, "tasks"), func(t v1.Task) bool {
 			return t.Metadata.Owner.Name == name && t.Status.Phase == v1.TaskRunning
 		})
 	})
 	d.ctl("scale", a.ref(), "--replicas", "1")
 	if _, all, code := d.try("wait", "job/"+name, "--for", "condition=Complete"); code == 0 {
-		d.t.Fatalf("exit code 0, but the job has failed:\n%s", all)
+		d.T.Fatalf("exit code 0, but the job has failed:\n%s", all)
 	}
 	d.settle(a)
 	if d.ctl("apply", "-f", file); status().Failed != 1 || status().Active != 0 {
-		d.t.Fatalf("the job has not run exactly once: %+v", status())
+		d.T.Fatalf("the job has not run exactly once: %+v", status())
 	}
 	d.ctl("delete", "-f", file, "--wait")
 }

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 )
 
 const sign = `apiVersion: warren.io/v1
@@ -21,7 +22,7 @@ spec: {image: "` + helloImage + `", replicas: 2, readiness: {tcp: {port: 8080}}}
 
 // withoutRestarts fails the test if a fault restarts a task of the app, or of a service that could move.
 func (d *day) withoutRestarts(a *app, fault func()) {
-	d.t.Helper()
+	d.T.Helper()
 	file := d.write("sign.yaml", sign)
 	d.ctl("apply", "-f", file, "--wait")
 	check := d.rememberProcesses(a, &app{name: "sign", way: &byFile})
@@ -43,9 +44,9 @@ func (d *day) rememberProcesses(apps ...*app) (check func()) {
 	}
 	before := processes()
 	return func() {
-		d.t.Helper()
+		d.T.Helper()
 		if after := processes(); !slices.Equal(after, before) {
-			d.t.Fatalf("processes = %v, want %v:\n%s", after, before, d.manager.Ctl("get", "tasks"))
+			d.T.Fatalf("processes = %v, want %v:\n%s", after, before, d.manager.Ctl("get", "tasks"))
 		}
 	}
 }
@@ -53,8 +54,8 @@ func (d *day) rememberProcesses(apps ...*app) (check func()) {
 // awaitOverdue waits until the worker would be Down but for a reason.
 func (d *day) awaitOverdue(reason string) {
 	d.impatiently(func() {
-		d.await("w is "+reason, func() bool {
-			return find[v1.Node](d.site, "nodes", "w").Status.Conditions.Find(v1.ConditionReady).Reason == reason
+		d.Await("w is "+reason, func() bool {
+			return harness.Find[v1.Node](d.site.manager, "nodes", "w").Status.Conditions.Find(v1.ConditionReady).Reason == reason
 		})
 	})
 }
@@ -62,17 +63,17 @@ func (d *day) awaitOverdue(reason string) {
 func managerUnplugged(d *day, a *app) {
 	d.withoutRestarts(a, func() {
 		d.note("m is unplugged")
-		d.must(d.manager.Cut())
+		harness.Must(d.T, d.manager.Cut())
 		d.awaitOverdue(v1.ReasonIsolated)
-		d.must(d.manager.Heal())
+		harness.Must(d.T, d.manager.Heal())
 	})
 }
 
 func plannedStop(d *day, a *app) {
 	d.withoutRestarts(a, func() {
 		d.note("warren stop on w")
-		d.must(d.worker.Warren("stop").Run())
-		<-d.worker.Exited
+		d.worker.Warren("stop").Must()
+		d.worker.AwaitExit()
 		d.awaitOverdue(v1.ReasonStopped)
 		d.awaitNewRow(a)
 		d.start(d.worker)
@@ -104,9 +105,9 @@ func readOnlyDisk(d *day, a *app) {
 		}
 		// An abort also loses the latest writes, which is the subject of the tests of power cuts.
 		dir, err := os.Open(d.worker.DataDir)
-		d.must(err)
+		harness.Must(d.T, err)
 		defer dir.Close()
-		d.must(unix.Syncfs(int(dir.Fd())))
+		harness.Must(d.T, unix.Syncfs(int(dir.Fd())))
 		return d.disk.Abort()
 	}
 	repair := func() error {
@@ -114,7 +115,7 @@ func readOnlyDisk(d *day, a *app) {
 		if err := d.disk.Repair(); err != nil {
 			return err
 		}
-		<-d.worker.Exited
+		d.worker.AwaitExit()
 		d.start(d.worker)
 		d.awaitNodes()
 		return nil
@@ -126,17 +127,19 @@ func readOnlyDisk(d *day, a *app) {
 func (d *day) updateOnFaultyDisk(a *app, reason v1.DiskFaultReason, fail, heal func() error) {
 	d.moveToWorker(a)
 	hasFault := func(want v1.DiskFaultReason) func() bool {
-		return func() bool { return find[v1.Node](d.site, "nodes", "w").Status.DiskFault.Reason == want }
+		return func() bool {
+			return harness.Find[v1.Node](d.site.manager, "nodes", "w").Status.DiskFault.Reason == want
+		}
 	}
 	d.note("the disk of w: %s", reason)
-	d.must(fail())
-	d.await("w reports its disk", hasFault(reason))
+	harness.Must(d.T, fail())
+	d.Await("w reports its disk", hasFault(reason))
 	a.version = d.next() + 1
 	d.deliver(a)
 	d.awaitWhy(a, "cannot write to its disk")
 	d.note("the disk of w works again")
-	d.must(heal())
-	d.await("w is well", hasFault(""))
+	harness.Must(d.T, heal())
+	d.Await("w is well", hasFault(""))
 }
 
 // bootWithoutDisk starts the worker before its disk is mounted. It writes nothing meanwhile, and goes on by itself.
@@ -144,10 +147,9 @@ func bootWithoutDisk(d *day, a *app) {
 	d.moveToWorker(a)
 	d.powerOff(d.worker)
 	d.note("warren starts on w without its disk")
-	d.worker.Start(append([]string{"run"}, d.worker.Flags...)...)
-	d.await("w waits for its disk", func() bool {
-		_, body := d.worker.Get("/readyz")
-		return strings.Contains(body, "waits for its disk")
+	d.worker.StartAgain()
+	d.Await("w waits for its disk", func() bool {
+		return strings.Contains(d.worker.Get("/readyz").Body, "waits for its disk")
 	})
 	d.awaitWorkerDown()
 	d.awaitWhy(a, "node w")
@@ -155,10 +157,10 @@ func bootWithoutDisk(d *day, a *app) {
 		d.awaitOutage(a)
 	}
 	if found, err := os.ReadDir(d.worker.DataDir); err != nil || len(found) > 0 {
-		d.t.Fatalf("the mount point has %v, %v; want nothing", found, err)
+		d.T.Fatalf("the mount point has %v, %v; want nothing", found, err)
 	}
 	d.note("the disk of w is mounted")
-	d.must(d.disk.Mount())
+	harness.Must(d.T, d.disk.Mount())
 	d.diskUnmounted = false
 	d.awaitNodes()
 }
@@ -178,17 +180,17 @@ func flappingLink(d *day, a *app) {
 	check := d.rememberProcesses(append(d.installed(), stateless)...)
 	for range 3 {
 		d.note("w is cut off")
-		d.must(d.worker.Cut())
+		harness.Must(d.T, d.worker.Cut())
 		d.manager.AwaitNodes(v1.NodeDown, "w")
-		d.await("a stand-in waits", func() bool { return len(d.tasks(stateless)) == 3 })
+		d.Await("a stand-in waits", func() bool { return len(d.tasks(stateless)) == 3 })
 		d.note("w is back")
-		d.must(d.worker.Heal())
+		harness.Must(d.T, d.worker.Heal())
 		d.awaitNodes()
-		d.await("there are two tills again", func() bool { return len(d.tasks(stateless)) == 2 })
+		d.Await("there are two tills again", func() bool { return len(d.tasks(stateless)) == 2 })
 		for _, b := range d.installed() {
 			d.settle(b)
 			// A client that writes once a second may miss the time between two cuts, and take them for one outage.
-			d.await(b.service()+" serves again", func() bool { return b.rows.write(d.t.Context()) == nil })
+			d.Await(b.service()+" serves again", func() bool { return b.rows.write(d.T.Context()) == nil })
 		}
 		d.awaitNewRow(a)
 		check()
@@ -199,23 +201,23 @@ func flappingLink(d *day, a *app) {
 // changeRanges moves the cluster to other address ranges, where it stays. All tasks restart, with their rows.
 func changeRanges(d *day, _ *app) {
 	tasks, services := "10.80.", "10.81."
-	if strings.HasPrefix(find[v1.Cluster](d.site, "clusters", v1.ClusterName).Spec.TaskNetwork, tasks) {
+	if strings.HasPrefix(harness.Find[v1.Cluster](d.site.manager, "clusters", v1.ClusterName).Spec.TaskNetwork, tasks) {
 		tasks, services = "10.82.", "10.83."
 	}
 	for _, a := range d.installed() {
 		a.rows.expectGap()
 	}
 	patch := fmt.Sprintf(`{"spec": {"taskNetwork": "%s0.0/16", "serviceNetwork": "%s0.0/16"}}`, tasks, services)
-	d.await("no run of a CronJob is in the way", func() bool {
-		_, errs, err := d.manager.Try("patch", "cluster/"+v1.ClusterName, "-p", patch)
-		if err != nil && !strings.Contains(errs, "would interrupt") {
-			d.t.Fatalf("patch: %v: %s", err, errs)
+	d.Await("no run of a CronJob is in the way", func() bool {
+		r := d.manager.Try("patch", "cluster/"+v1.ClusterName, "-p", patch)
+		if !r.OK() && !strings.Contains(r.Stderr, "would interrupt") {
+			d.T.Fatalf("patch: %v", r)
 		}
-		return err == nil
+		return r.OK()
 	})
 	isBehind := func(t v1.Task) bool { return !strings.HasPrefix(t.Status.Address, tasks) }
 	for _, a := range d.installed() {
-		d.await(a.service()+" is in the new range", func() bool { return !slices.ContainsFunc(d.tasks(a), isBehind) })
+		d.Await(a.service()+" is in the new range", func() bool { return !slices.ContainsFunc(d.tasks(a), isBehind) })
 		d.awaitNewRow(a)
 	}
 }

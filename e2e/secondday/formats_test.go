@@ -8,12 +8,13 @@ import (
 	"slices"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/sops/sopstest"
 )
 
 var (
-	byKubernetes = way{since: current, kubernetes: true, deliver: applyKubernetes}
-	byGitCompose = way{since: current, compose: true, unattended: true, prepare: followProject, deliver: pushProject}
+	byKubernetes = way{kubernetes: true, deliver: applyKubernetes}
+	byGitCompose = way{compose: true, unattended: true, prepare: followProject, deliver: pushProject}
 )
 
 // kubernetesFiles returns the app as people write it for Kubernetes, in a namespace and in several files.
@@ -45,27 +46,25 @@ func (a *app) kubernetesFiles() map[string]string {
 }
 
 func applyKubernetes(d *day, a *app) {
-	d.must(os.RemoveAll(d.path(a.file())))
-	d.must(os.Mkdir(d.path(a.file()), 0o755))
+	harness.Must(d.T, os.RemoveAll(d.path(a.file())))
+	harness.Must(d.T, os.Mkdir(d.path(a.file()), 0o755))
 	if !a.absent {
 		for name, text := range a.kubernetesFiles() {
 			d.write(a.file()+"/"+name, text)
 		}
 	}
 	rest := d.write(a.name+"-rest.yaml", others(a.name, 0))
-	d.with(current, func() { // 0.2 reads no such directory
-		d.ctl("apply", "-f", d.path(a.file()), "-f", rest, "--set", a.name, "--prune", "--force")
-	})
+	d.ctl("apply", "-f", d.path(a.file()), "-f", rest, "--set", a.name, "--prune", "--force")
 }
 
 // followProject follows a site whose base is a Compose project, with an encrypted password and a directory that fills its volume.
 func followProject(d *day, a *app) {
 	d.serveGit()
-	key := sopstest.NewKey(d.t)
+	key := sopstest.NewKey(d.T)
 	d.ctl("create", "secret", "site-key", "--from-file", d.write("site.agekey", key.Private))
 	d.repo.Commit(map[string]string{
 		"base/data/README":             "The rows are here.\n",
-		"base/password":                key.Encrypt(d.t, "password", "correct horse\n"),
+		"base/password":                key.Encrypt(d.T, "password", "correct horse\n"),
 		a.name + "/site.env":           "IMAGE=" + helloImage + "\n",
 		a.name + "/kustomization.yaml": "resources: [../base, mark.yaml]\nvalues: [site.env]\n",
 	})
@@ -104,7 +103,7 @@ func syncAndWait(d *day, a *app) {
 func deleteSet(d *day, a *app) {
 	d.ctl("delete", "--set", a.name, "--wait")
 	if slices.ContainsFunc(d.tasks(a), func(t v1.Task) bool { return t.Metadata.Deleted.IsZero() }) {
-		d.t.Fatal("exit code 0, but tasks are still there")
+		d.T.Fatal("exit code 0, but tasks are still there")
 	}
 	d.bringBack(a)
 }

@@ -76,13 +76,13 @@ func settled(run func(*day, *app)) func(*pair) {
 }
 
 func pairSteps() (all []step) {
-	isPlain := func(a *app, _ release) bool { return a.way == &byFile && a.storage == oneVolume }
+	isPlain := func(a *app) bool { return a.way == &byFile && a.storage == oneVolume }
 	add := func(actions ...action) {
 		var names []string
 		for _, x := range actions {
 			names = append(names, x.name)
 		}
-		all = append(all, step{strings.Join(names, ","), current, isPlain, func(d *day, a *app) { d.takePair(a, actions) }})
+		all = append(all, step{strings.Join(names, ","), isPlain, func(d *day, a *app) { d.takePair(a, actions) }})
 	}
 	for _, first := range operations {
 		for _, second := range operations {
@@ -167,7 +167,7 @@ func (p *pair) prepare() {
 	p.rereads = nil
 	p.awaitNewRow(p.app)
 	written := time.Now()
-	p.await("the standby has newer rows than the backups", func() bool { return p.copyTime(p.slot).After(written) })
+	p.Await("the standby has newer rows than the backups", func() bool { return p.copyTime(p.slot).After(written) })
 	p.awaitStandbys(p.app)
 }
 
@@ -200,7 +200,7 @@ func (p *pair) backUpToTarget() {
 	})
 	newest := regexp.MustCompile(`volume/\S+ +(\w+)`).FindStringSubmatch(list)
 	if newest == nil {
-		p.t.Fatalf("exit code 0, but the target has no backup:\n%s", list)
+		p.T.Fatalf("exit code 0, but the target has no backup:\n%s", list)
 	}
 	p.atTarget = saved{newest[1], rows}
 	p.rereads = append(p.rereads, p.restoreFromTarget)
@@ -223,9 +223,9 @@ func (p *pair) importArchive() {
 }
 
 func (p *pair) convert() {
-	p.t.Log(strings.TrimSpace(p.ctl("volume", "convert", p.slot.volume)))
+	p.T.Log(strings.TrimSpace(p.ctl("volume", "convert", p.slot.volume)))
 	if st := p.volume(p.slot.volume).Status; st.Storage() == v1.StoragePlain {
-		p.t.Fatalf("exit code 0, but volume %s is on plain storage", p.slot.volume)
+		p.T.Fatalf("exit code 0, but volume %s is on plain storage", p.slot.volume)
 	}
 }
 
@@ -281,9 +281,9 @@ func (p *pair) promote() bool {
 	p.awaitWorkerDown()
 	_, all, code := p.try("volume", "promote", p.slot.volume)
 	if code == 0 {
-		p.t.Fatalf("exit code 0, want a question or a refusal\n%s", all)
+		p.T.Fatalf("exit code 0, want a question or a refusal\n%s", all)
 	}
-	p.t.Log(strings.TrimSpace(all))
+	p.T.Log(strings.TrimSpace(all))
 	if !strings.Contains(all, "loses what was written after") || strings.Contains(all, "may undo the last restore") {
 		return false
 	}
@@ -294,13 +294,13 @@ func (p *pair) promote() bool {
 // awaitFailover waits until the standby has taken over, or the volume says why it will not. After a switchover it must.
 func (p *pair) awaitFailover() (done bool) {
 	p.awaitWorkerDown()
-	p.await(p.slot.volume+" fails over, or says why not", func() bool {
+	p.Await(p.slot.volume+" fails over, or says why not", func() bool {
 		st := p.volume(p.slot.volume).Status
 		done = st.Node == "m"
 		_, hasCopy := st.Standby.CopyTime(time.Now())
 		canTakeOver := p.previous.moves || hasCopy && st.Standby.Fenceable()
 		return done || st.Move.To == "" && !canTakeOver
 	})
-	p.t.Logf("%s has failed over: %t", p.slot.volume, done)
+	p.T.Logf("%s has failed over: %t", p.slot.volume, done)
 	return done
 }

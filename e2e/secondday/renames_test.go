@@ -9,12 +9,13 @@ import (
 	"strings"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 )
 
 const renamedSuffix = "x"
 
 // canRenameService excludes the volumes of an image, whose names follow that of their service.
-func canRenameService(a *app, _ release) bool { return !a.way.kubernetes && a.storage != imageVolume }
+func canRenameService(a *app) bool { return !a.way.kubernetes && a.storage != imageVolume }
 
 // renameService renames a service that is slow to stop, and renames it back. It keeps its rows and its node.
 func renameService(d *day, a *app) {
@@ -25,9 +26,9 @@ func renameService(d *day, a *app) {
 		a.renamed.Store(renamed)
 		a.slowToStop = renamed
 		if a.storage == hostPath {
-			_, errs, err := d.manager.Try("apply", "-f", d.write(a.file(), a.composeFile(d.path("srv"))))
-			if err == nil || !strings.Contains(errs, "add --prune") {
-				d.t.Fatalf("a rename without --prune = %v, want a refusal\n%s", err, errs)
+			r := d.manager.Try("apply", "-f", d.write(a.file(), a.composeFile(d.path("srv"))))
+			if r.OK() || !strings.Contains(r.Stderr, "add --prune") {
+				d.T.Fatalf("a rename without --prune = %v, want a refusal\n%s", r.Err, r.Stderr)
 			}
 		}
 		d.deliver(a)
@@ -36,7 +37,7 @@ func renameService(d *day, a *app) {
 	}
 }
 
-func canRenameVolume(a *app, _ release) bool {
+func canRenameVolume(a *app) bool {
 	return a.way == &byFile || a.way == &byKiosk || a.way == &byGit
 }
 
@@ -54,9 +55,9 @@ func renameVolume(d *day, a *app) {
 	default:
 		ask = []string{"diff", "-f", d.write("renamed.yaml", text), "--set", a.name}
 	}
-	d.await("the data is said to be left behind", func() bool {
-		out, errs, _ := d.manager.Try(ask...) // a difference has an exit code
-		return strings.Contains(out+errs, "leaves the data in volume "+a.name+" behind")
+	d.Await("the data is said to be left behind", func() bool {
+		r := d.manager.Try(ask...) // a difference has an exit code
+		return strings.Contains(r.Text(), "leaves the data in volume "+a.name+" behind")
 	})
 }
 
@@ -88,8 +89,8 @@ func renameBundle(d *day, a *app) {
 
 // awaitOwner waits until a set has taken an app over.
 func (d *day) awaitOwner(a *app, set string) {
-	d.await(a.ref()+" belongs to "+set, func() bool {
-		return find[v1.Service](d.site, "services", a.service()).Metadata.Labels[v1.SetLabel] == set
+	d.Await(a.ref()+" belongs to "+set, func() bool {
+		return harness.Find[v1.Service](d.site.manager, "services", a.service()).Metadata.Labels[v1.SetLabel] == set
 	})
 	d.awaitHealthySet(a)
 }
@@ -130,9 +131,9 @@ func renameOthers(d *day, a *app) {
 		d.ctl("apply", "-f", d.write("annex.yaml", text), "--set", "annex", "--prune", "--force")
 		d.ctl("wait", "job/"+name, "--for", "condition=Complete")
 		d.ctl("wait", "floatingaddress/"+name, "ingress/"+name, "--for", "condition=Ready")
-		d.await(door.host+" acknowledges a row", func() bool { return a.rows.writeTo(d.t.Context(), door) == nil })
-		d.await("the CronJob runs", func() bool {
-			return !find[v1.CronJob](d.site, "cronjobs", name).Status.LastSuccessfulTime.IsZero()
+		d.Await(door.host+" acknowledges a row", func() bool { return a.rows.writeTo(d.T.Context(), door) == nil })
+		d.Await("the CronJob runs", func() bool {
+			return !harness.Find[v1.CronJob](d.site.manager, "cronjobs", name).Status.LastSuccessfulTime.IsZero()
 		})
 	}
 	d.ctl("delete", "--set", "annex", "--wait")
@@ -144,7 +145,7 @@ func renameSet(d *day, a *app) {
 	rename := func(from, to string) {
 		apply := []string{"apply", "-f", file, "--set", to, "--prune"}
 		if _, all, code := d.try(apply...); code == 0 || !strings.Contains(all, "belongs to another set") {
-			d.t.Fatalf("exit code %d, want a refusal while the set %s exists\n%s", code, from, all)
+			d.T.Fatalf("exit code %d, want a refusal while the set %s exists\n%s", code, from, all)
 		}
 		d.awaitNewRow(a)
 		d.deleteFile(a) // delete --set would leave the volume in the old set
@@ -166,7 +167,7 @@ func renameProject(d *day, a *app) {
 	rename := func(from, to *app) {
 		file := d.write(to.file(), to.composeFile(d.path("srv")))
 		if _, all, code := d.try("apply", "-f", file, "--prune"); code == 0 || !strings.Contains(all, "delete "+from.ref()) {
-			d.t.Fatalf("exit code %d, want a refusal while %s exists\n%s", code, from.ref(), all)
+			d.T.Fatalf("exit code %d, want a refusal while %s exists\n%s", code, from.ref(), all)
 		}
 		d.ctl("delete", from.ref())
 		d.deliver(to)
@@ -186,9 +187,9 @@ func renameKubernetes(d *day, a *app) {
 		d.awaitNewRow(a)
 		check()
 		alias := "db" + renamedSuffix + "." + a.name
-		aliases := find[v1.Service](d.site, "services", a.service()).Spec.Aliases
+		aliases := harness.Find[v1.Service](d.site.manager, "services", a.service()).Spec.Aliases
 		if want := a.kubeSuffix != ""; slices.Contains(aliases, alias) != want {
-			d.t.Fatalf("aliases = %q; want %s among them: %t", aliases, alias, want)
+			d.T.Fatalf("aliases = %q; want %s among them: %t", aliases, alias, want)
 		}
 	}
 	renameService(d, a)
@@ -201,12 +202,12 @@ func renameSettings(d *day, a *app) {
 		a.settings = name
 		d.deliver(a)
 		d.settle(a)
-		d.await(fmt.Sprintf("%s has the settings %q", a.service(), name), func() bool {
+		d.Await(fmt.Sprintf("%s has the settings %q", a.service(), name), func() bool {
 			env := d.environment(a)
 			return len(env) > 0 && env["SECRET"] == name && env["CONFIG"] == name
 		})
-		d.await("the old Secret and Config are gone", func() bool {
-			return find[v1.Secret](d.site, "secrets", old) == nil && find[v1.Config](d.site, "configs", old) == nil
+		d.Await("the old Secret and Config are gone", func() bool {
+			return harness.Find[v1.Secret](d.site.manager, "secrets", old) == nil && harness.Find[v1.Config](d.site.manager, "configs", old) == nil
 		})
 		d.awaitNewRow(a)
 	}
@@ -249,7 +250,7 @@ func renameUser(d *day, a *app) {
 		d.awaitReplaced(a, old)
 		d.settle(a)
 		if _, all, code := d.try(as(user, "get", a.ref())...); code == 0 {
-			d.t.Fatalf("exit code 0, but %s was removed:\n%s", user, all)
+			d.T.Fatalf("exit code 0, but %s was removed:\n%s", user, all)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -13,10 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
 )
-
-func TestMain(m *testing.M) { artifacts.Main(m) }
 
 // TestSecondDay runs two short days, which together have each step but the longSteps.
 func TestSecondDay(t *testing.T) {
@@ -39,8 +38,8 @@ func TestLongSecondDay(t *testing.T) {
 
 // TestLostNodeHadKeptSlot loses a node with the kept data of a slot that is not in use. That slot later starts empty.
 func TestLostNodeHadKeptSlot(t *testing.T) {
-	hasSlots := func(a *app, _ release) bool { return a.storage == slotVolumes && a.way == &byFile }
-	runDay(t, []step{{"lose-kept-slot", current, hasSlots, func(d *day, a *app) {
+	hasSlots := func(a *app) bool { return a.storage == slotVolumes && a.way == &byFile }
+	runDay(t, []step{{"lose-kept-slot", hasSlots, func(d *day, a *app) {
 		scaleTo := func(replicas int) {
 			a.replicas = replicas
 			d.deliver(a)
@@ -54,7 +53,7 @@ func TestLostNodeHadKeptSlot(t *testing.T) {
 		d.prune(a)
 		d.bringBack(a)
 		d.settle(a)
-		d.await("only the first slot has a volume", func() bool { return len(d.slotsWithVolume(a)) == 1 })
+		d.Await("only the first slot has a volume", func() bool { return len(d.slotsWithVolume(a)) == 1 })
 		loseNode(d, a)
 		scaleTo(2)
 	}}}, 0, 1)
@@ -88,7 +87,7 @@ func runDay(t *testing.T, steps []step, seed, count int) {
 	})
 	turns := d.plan(steps, seed, count, only)
 	if slices.ContainsFunc(turns, func(x turn) bool { return x.client != current }) {
-		d.buildReleasedClients()
+		d.clients[last] = filepath.Join(harness.LastRelease(t), "warrenctl")
 	}
 	d.open()
 	d.openDoor()
@@ -105,7 +104,7 @@ func runDay(t *testing.T, steps []step, seed, count int) {
 type day struct {
 	*site
 	apps   []*app
-	door   *door      // nil with the warren of 0.2
+	door   *door
 	rand   *rand.Rand // for choices within steps
 	number int        // of the current step
 }
@@ -141,7 +140,7 @@ func (d *day) plan(steps []step, seed, count int, only *regexp.Regexp) (turns []
 			turns = append(turns, x)
 		}
 		if len(turns) == before {
-			d.t.Fatalf("no step matches %s", only)
+			d.T.Fatalf("no step matches %s", only)
 		}
 	}
 	return turns[:count]
@@ -149,16 +148,10 @@ func (d *day) plan(steps []step, seed, count int, only *regexp.Regexp) (turns []
 
 // turnsOf returns the ways to take a step.
 func (d *day) turnsOf(s *step, only *regexp.Regexp) (all []turn) {
-	if s.since > d.release {
-		return nil
-	}
 	for _, a := range d.apps {
-		if a.way.since > d.release {
-			continue
-		}
-		for _, client := range []release{current, current, v02, v01} {
+		for _, client := range []release{current, current, last} {
 			x := turn{s, a, client}
-			if client >= s.since && (s.fits == nil || s.fits(a, client)) && only.MatchString(x.String()) {
+			if (s.fits == nil || s.fits(a)) && only.MatchString(x.String()) {
 				all = append(all, x)
 			}
 		}
@@ -195,7 +188,7 @@ func (d *day) take(x turn) {
 
 // install runs an app for the first time.
 func (d *day) install(a *app) {
-	a.rows = startClient(d.t, d.manager.Host, a)
+	a.rows = startClient(d.T, d.manager.Host, a)
 	if a.way.prepare != nil {
 		a.way.prepare(d, a)
 	}
@@ -203,7 +196,7 @@ func (d *day) install(a *app) {
 	d.settle(a)
 	d.route(a)
 	d.startWitness(a)
-	d.await("why calls "+a.service()+" healthy", func() bool { return healthy(d.why(a)) }) // or checkWhy would check nothing
+	d.Await("why calls "+a.service()+" healthy", func() bool { return healthy(d.why(a)) }) // or checkWhy would check nothing
 }
 
 func (d *day) installed() []*app {

@@ -3,11 +3,9 @@
 package secondday
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -16,7 +14,6 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 
-	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/harness"
@@ -24,16 +21,13 @@ import (
 	"warren.io/warren/runtime/git/gittest"
 )
 
-// release is a version of warren and warrenctl.
-type release int
+// release is a version of warrenctl.
+type release string
 
 const (
-	v01 release = iota
-	v02
-	current
+	current release = "current"
+	last    release = "last"
 )
-
-func (r release) String() string { return [...]string{"0.1", "0.2", "current"}[r] }
 
 const (
 	helloImage = "warren.io/hello:1"
@@ -43,8 +37,7 @@ const (
 
 // site is a manager and a worker, and the desk of their operator.
 type site struct {
-	t               *testing.T
-	cluster         *harness.Cluster
+	*harness.Cluster
 	manager, worker *harness.Node
 	dir             string          // has all of the operator's files; both nodes may use it
 	repo            *gittest.Server // nil until an app comes from git
@@ -52,7 +45,6 @@ type site struct {
 	disk            *testbed.Disk // of the worker
 	diskUnmounted   bool
 	clients         map[release]string // paths of warrenctl
-	release         release            // whose verbs the build under test has
 	client          release            // whose warrenctl runs the next command
 	journal         []string           // what was done so far
 	serial          int
@@ -60,18 +52,9 @@ type site struct {
 
 func newSite(t *testing.T) *site {
 	c := harness.New(t)
-	s := &site{t: t, cluster: c, manager: c.Add("m"), worker: c.Add("w"), dir: t.TempDir(), release: current, client: current}
-	s.clients = map[release]string{current: artifacts.Warrenctl}
-	if !strings.Contains(s.local(artifacts.Warrenctl, "volume", "--help"), "export") {
-		s.release = v02
-	}
+	s := &site{Cluster: c, manager: c.Add("m"), worker: c.Add("w"), dir: t.TempDir(), client: current}
+	s.clients = map[release]string{current: s.manager.Binary("warrenctl")}
 	return s
-}
-
-func (s *site) buildReleasedClients() {
-	for _, r := range []release{v01, v02} {
-		s.clients[r] = filepath.Join(s.local("../../hack/released/build", r.String()), "warrenctl")
-	}
 }
 
 // open starts the nodes.
@@ -90,21 +73,21 @@ func (s *site) open() {
 func (s *site) start(n *harness.Node) {
 	s.note("warren starts on %s", n.Name)
 	if n == s.manager {
-		s.must(s.office.listen(s.t, n.Host))
+		harness.Must(s.T, s.office.listen(s.T, n.Host))
 		n.StartManager("--allow-host-path", s.dir, "--manifests", s.path("kiosk"))
 	} else {
 		if s.diskUnmounted {
-			s.must(s.disk.Mount())
+			harness.Must(s.T, s.disk.Mount())
 			s.diskUnmounted = false
 		}
-		n.Start(append([]string{"run"}, n.Flags...)...)
+		n.StartAgain()
 	}
 }
 
 func (s *site) join() {
 	s.note("w joins")
 	disk, err := s.worker.AddDisk()
-	s.must(err)
+	harness.Must(s.T, err)
 	s.disk, s.diskUnmounted = disk, false
 	s.worker.Join(s.manager)
 	s.manager.AwaitNodes(v1.NodeReady, "w")
@@ -117,15 +100,15 @@ func (s *site) importImages(n *harness.Node) {
 }
 
 func (s *site) writeVolumeImage() {
-	img := artifacts.HelloImage(s.t)
+	img := artifacts.HelloImage(s.T)
 	file, err := img.ConfigFile()
-	s.must(err)
+	harness.Must(s.T, err)
 	file.Config.Volumes = map[string]struct{}{"/data": {}}
 	img, err = mutate.Config(img, file.Config)
-	s.must(err)
+	harness.Must(s.T, err)
 	tag, err := name.NewTag(volumeImage)
-	s.must(err)
-	s.must(tarball.WriteToFile(s.path("volume-image.tar"), tag, img))
+	harness.Must(s.T, err)
+	harness.Must(s.T, tarball.WriteToFile(s.path("volume-image.tar"), tag, img))
 }
 
 func (s *site) node(name string) *harness.Node {
@@ -145,79 +128,39 @@ func (s *site) otherNode(name string) string {
 // powerOff ends all that runs on a node.
 func (s *site) powerOff(n *harness.Node) {
 	s.note("%s loses power", n.Name)
-	s.must(n.Reboot())
-	<-n.Exited
+	n.CutPower()
 	s.diskUnmounted = s.diskUnmounted || n == s.worker
 }
 
 // try runs warrenctl on the manager. It returns the standard output, both outputs, and the exit code.
 func (s *site) try(args ...string) (out, all string, code int) {
-	s.t.Helper()
-	out, errs, err := s.manager.Run("", s.clients[s.client], args...)
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
-		code = exit.ExitCode()
-	} else {
-		s.must(err)
-	}
+	s.T.Helper()
+	r := s.manager.Run("", s.clients[s.client], args...)
 	line := "warrenctl"
 	if s.client != current {
-		line += "-" + s.client.String()
+		line += "-" + string(s.client)
 	}
 	line += " " + strings.ReplaceAll(strings.Join(args, " "), s.dir+"/", "")
-	if code != 0 {
-		line += fmt.Sprintf("   # exit code %d", code)
+	if !r.OK() {
+		line += fmt.Sprintf("   # exit code %d", r.Code)
 	}
 	s.journal = append(s.journal, line)
-	return out, out + errs, code
+	return r.Out, r.Text(), r.Code
 }
 
 // ctl runs warrenctl, which must succeed, and returns its standard output.
 func (s *site) ctl(args ...string) string {
-	s.t.Helper()
+	s.T.Helper()
 	out, all, code := s.try(args...)
 	if code != 0 {
-		s.t.Fatalf("%s\n%s", s.journal[len(s.journal)-1], all)
+		s.T.Fatalf("%s\n%s", s.journal[len(s.journal)-1], all)
 	}
 	return out
-}
-
-// with takes a part of a step with another warrenctl.
-func (s *site) with(client release, f func()) {
-	was := s.client
-	s.client = client
-	f()
-	s.client = was
-}
-
-// local runs a program outside of the nodes.
-func (s *site) local(program string, args ...string) string {
-	s.t.Helper()
-	var errs bytes.Buffer
-	cmd := exec.Command(program, args...)
-	cmd.Stderr = &errs
-	out, err := cmd.Output()
-	if err != nil {
-		s.t.Fatalf("%s %q: %v\n%s", program, args, err, &errs)
-	}
-	return strings.TrimSpace(string(out))
 }
 
 // note adds something other than a command to the journal.
 func (s *site) note(format string, args ...any) {
 	s.journal = append(s.journal, "# "+fmt.Sprintf(format, args...))
-}
-
-func (s *site) must(err error) {
-	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
-	}
-}
-
-func (s *site) await(what string, ok func() bool) {
-	s.t.Helper()
-	s.cluster.Await(what, ok)
 }
 
 func (s *site) path(file string) string { return filepath.Join(s.dir, file) }
@@ -231,38 +174,24 @@ func (s *site) next() int {
 // newDir makes an empty directory on the desk.
 func (s *site) newDir(prefix string) string {
 	dir := s.path(fmt.Sprintf("%s-%d", prefix, s.next()))
-	s.must(os.Mkdir(dir, 0o755))
+	harness.Must(s.T, os.Mkdir(dir, 0o755))
 	return dir
 }
 
 // write replaces a file on the desk at once, and returns its path.
 func (s *site) write(file, text string) string {
-	s.t.Helper()
+	s.T.Helper()
 	tmp, to := s.path(".new"), s.path(file)
-	s.must(errors.Join(os.MkdirAll(filepath.Dir(to), 0o755), os.WriteFile(tmp, []byte(text), 0o700), os.Rename(tmp, to)))
+	harness.Must(s.T, errors.Join(os.MkdirAll(filepath.Dir(to), 0o755), os.WriteFile(tmp, []byte(text), 0o700), os.Rename(tmp, to)))
 	return to
-}
-
-// find returns a resource as the manager has it, or nil.
-func find[T any, P interface {
-	*T
-	meta.Object
-}](s *site, kind, name string) P {
-	all := harness.Items[T](s.manager, kind)
-	for i := range all {
-		if o := P(&all[i]); o.Meta().Name == name {
-			return o
-		}
-	}
-	return nil
 }
 
 // volume returns a volume that must exist.
 func (s *site) volume(name string) *v1.Volume {
-	s.t.Helper()
-	v := find[v1.Volume](s, "volumes", name)
+	s.T.Helper()
+	v := harness.Find[v1.Volume](s.manager, "volumes", name)
 	if v == nil {
-		s.t.Fatalf("there is no volume %q", name)
+		s.T.Fatalf("there is no volume %q", name)
 	}
 	return v
 }

@@ -26,21 +26,20 @@ const (
 
 // standbySteps leave the app with a standby, which later steps meet.
 var standbySteps = []step{
-	{"switchover", v01, canHaveStandby, switchover},
-	{"promote", current, canHaveStandby, promote},
-	{"failover-death", current, canHaveStandby, func(d *day, a *app) { d.failOver(a, d.killWorker) }},
-	{"failover-cut", current, canHaveStandby, func(d *day, a *app) { d.failOver(a, d.cutWorker) }},
+	{"switchover", canHaveStandby, switchover},
+	{"promote", canHaveStandby, promote},
+	{"failover-death", canHaveStandby, func(d *day, a *app) { d.failOver(a, d.killWorker) }},
+	{"failover-cut", canHaveStandby, func(d *day, a *app) { d.failOver(a, d.cutWorker) }},
 }
 
 // withStandby returns steps like the named ones that give the app a standby first, and take it away afterwards.
 func withStandby(names ...string) (all []step) {
 	for _, name := range names {
 		plain := steps[slices.IndexFunc(steps, func(s step) bool { return s.name == name })]
-		fits := func(a *app, c release) bool { return canHaveStandby(a, c) && (plain.fits == nil || plain.fits(a, c)) }
-		all = append(all, step{"standby-" + name, plain.since, fits, func(d *day, a *app) {
+		fits := func(a *app) bool { return canHaveStandby(a) && (plain.fits == nil || plain.fits(a)) }
+		all = append(all, step{"standby-" + name, fits, func(d *day, a *app) {
 			d.setStandby(a, manualStandby)
 			plain.run(d, a)
-			d.client = current
 			d.settle(a)
 			d.awaitStandbys(a)
 			d.swapNodes(a) // which shows what the copies have
@@ -50,15 +49,7 @@ func withStandby(names ...string) (all []step) {
 	return all
 }
 
-func canHaveStandby(a *app, _ release) bool { return !a.way.converted() || a.storage == sharedVolume }
-
-// oldestReader returns the first release whose warrenctl can read the app's manifest.
-func (a *app) oldestReader() release {
-	if a.standby != "" {
-		return current
-	}
-	return v02 // 0.1 knows no volumes
-}
+func canHaveStandby(a *app) bool { return !a.way.converted() || a.storage == sharedVolume }
 
 // remedy returns the command that why recommends when the app's data is lost.
 func (a *app) remedy() string {
@@ -71,7 +62,7 @@ func (a *app) remedy() string {
 // slotsWithVolume includes the slots that have no task now.
 func (d *day) slotsWithVolume(a *app) (all []*slot) {
 	for _, number := range slices.Sorted(maps.Keys(a.slots)) {
-		if s := a.slots[number]; find[v1.Volume](d.site, "volumes", s.volume) != nil {
+		if s := a.slots[number]; harness.Find[v1.Volume](d.site.manager, "volumes", s.volume) != nil {
 			all = append(all, s)
 		}
 	}
@@ -90,9 +81,9 @@ func (d *day) setStandby(a *app, standby string) {
 	}
 	for _, s := range d.slotsWithVolume(a) {
 		id := v1.DataID(s.volume, d.volume(s.volume).Metadata.UID)
-		d.await("the copy of "+s.volume+" is kept", func() bool { return slices.Contains(d.kept(s.volume), id) })
+		d.Await("the copy of "+s.volume+" is kept", func() bool { return slices.Contains(d.kept(s.volume), id) })
 		d.ctl("volume", "rm", "--kept", id)
-		d.await("the copy of "+s.volume+" is removed", func() bool {
+		d.Await("the copy of "+s.volume+" is removed", func() bool {
 			_, err := os.Stat(volumes.DataPath(d.node(d.otherNode(s.node)).DataDir, ".coming-"+id))
 			return os.IsNotExist(err) && d.volume(s.volume).Status.Standby.Node == ""
 		})
@@ -101,13 +92,13 @@ func (d *day) setStandby(a *app, standby string) {
 
 // awaitStandbys waits until the other node could take over each volume of an app as its manifest asks.
 func (d *day) awaitStandbys(a *app) {
-	d.t.Helper()
+	d.T.Helper()
 	if a.standby == "" {
 		return
 	}
 	for _, s := range d.slotsWithVolume(a) {
 		var last string
-		d.await(fmt.Sprintf("%s is ready to take over %s", d.otherNode(s.node), s.volume), func() bool {
+		d.Await(fmt.Sprintf("%s is ready to take over %s", d.otherNode(s.node), s.volume), func() bool {
 			st := d.volume(s.volume).Status.Standby
 			if problem := st.Obstacle + st.Copy.Message; problem != "" && problem != last {
 				d.note("the standby of %s: %s", s.volume, problem)
@@ -134,10 +125,10 @@ func switchover(d *day, a *app) {
 	d.setStandby(a, manualStandby)
 	node := d.anySlot(a).node
 	if _, all, code := d.try("node", "drain", node, "--timeout", "10s"); code != 0 && code != 4 {
-		d.t.Fatalf("exit code %d, want 0 or 4\n%s", code, all)
+		d.T.Fatalf("exit code %d, want 0 or 4\n%s", code, all)
 	}
 	for _, s := range d.slotsWithVolume(a) {
-		d.await(s.volume+" leaves "+node, func() bool { return d.volume(s.volume).Status.Node != node })
+		d.Await(s.volume+" leaves "+node, func() bool { return d.volume(s.volume).Status.Node != node })
 		if s.node == node {
 			s.node, s.snapshots = d.otherNode(node), nil
 		}
@@ -156,8 +147,8 @@ func (d *day) uncordon(node string) {
 				continue
 			}
 			var v *v1.Volume
-			d.await(s.volume+" is not moving", func() bool {
-				v = find[v1.Volume](d.site, "volumes", s.volume)
+			d.Await(s.volume+" is not moving", func() bool {
+				v = harness.Find[v1.Volume](d.site.manager, "volumes", s.volume)
 				return v == nil || v.Status.Move.To == ""
 			})
 			if v != nil && v.Status.Node != node {
@@ -177,10 +168,10 @@ func (d *day) killWorker() (end func()) {
 
 func (d *day) cutWorker() (end func()) {
 	d.note("w is cut off")
-	d.must(d.worker.Cut())
+	harness.Must(d.T, d.worker.Cut())
 	return func() {
 		d.note("w is back")
-		d.must(d.worker.Heal())
+		harness.Must(d.T, d.worker.Heal())
 	}
 }
 
@@ -193,7 +184,7 @@ func promote(d *day, a *app) {
 		for _, s := range d.slotsWithVolume(a) {
 			_, all, code := d.try("volume", "promote", s.volume)
 			if code == 0 || !strings.Contains(all, "loses what was written after") {
-				d.t.Fatalf("exit code %d, want a refusal that names the loss\n%s", code, all)
+				d.T.Fatalf("exit code %d, want a refusal that names the loss\n%s", code, all)
 			}
 			d.ctl("volume", "promote", s.volume, "--yes")
 		}
@@ -206,16 +197,16 @@ func (d *day) failOver(a *app, fail fault) {
 	d.setStandby(a, automaticStandby)
 	outage := d.losePrimary(a, fail, func(writers []v1.Task) {
 		for _, s := range d.slotsWithVolume(a) {
-			d.await(s.volume+" fails over", func() bool { return d.volume(s.volume).Status.Node == "m" })
+			d.Await(s.volume+" fails over", func() bool { return d.volume(s.volume).Status.Node == "m" })
 			for _, t := range writers {
 				if t.Spec.Slot == s.number && syscall.Kill(t.Status.PID, 0) == nil {
-					d.t.Fatalf("two writers: %s has failed over while %s still runs", s.volume, t.Metadata.Name)
+					d.T.Fatalf("two writers: %s has failed over while %s still runs", s.volume, t.Metadata.Name)
 				}
 			}
 		}
 	})
 	if outage > failoverTime {
-		d.t.Errorf("%s served again after %s, want at most %s", a.service(), outage, failoverTime)
+		d.T.Errorf("%s served again after %s, want at most %s", a.service(), outage, failoverTime)
 	}
 	d.setStandby(a, manualStandby)
 	for _, n := range witnesses {
@@ -227,17 +218,17 @@ func (d *day) failOver(a *app, fail fault) {
 func (d *day) removeWitnessNode(n *harness.Node) {
 	d.ctl("node", "cordon", n.Name) // as a worker it would get tasks
 	d.ctl("node", "demote", n.Name)
-	d.await(n.Name+" is a worker", func() bool {
-		node := find[v1.Node](d.site, "nodes", n.Name)
+	d.Await(n.Name+" is a worker", func() bool {
+		node := harness.Find[v1.Node](d.site.manager, "nodes", n.Name)
 		return node != nil && node.Status.Role == v1.RoleWorker
 	})
 	d.ctl("node", "rm", n.Name, "--force")
 	d.powerOff(n)
-	d.await(n.Name+" is gone", func() bool { return find[v1.Node](d.site, "nodes", n.Name) == nil })
+	d.Await(n.Name+" is gone", func() bool { return harness.Find[v1.Node](d.site.manager, "nodes", n.Name) == nil })
 }
 
 func (d *day) addWitnessNode() *harness.Node {
-	n := d.cluster.Add(fmt.Sprint("x", d.next()))
+	n := d.Add(fmt.Sprint("x", d.next()))
 	token := strings.TrimSpace(d.ctl("token", "create", "--role", "witness"))
 	d.note("%s joins", n.Name)
 	n.Start("join", d.manager.APIAddress(), "--token", token, "--node-name", n.Name, "--listen", n.APIAddress())
@@ -257,7 +248,7 @@ func (d *day) losePrimary(a *app, fail fault, takeOver func(writers []v1.Task)) 
 	d.awaitNewRow(a)
 	written := time.Now()
 	for _, s := range slots {
-		d.await("the copy of "+s.volume+" has rows from w", func() bool { return d.copyTime(s).After(written) })
+		d.Await("the copy of "+s.volume+" has rows from w", func() bool { return d.copyTime(s).After(written) })
 	}
 	d.awaitStandbys(a)
 
@@ -279,7 +270,7 @@ func (d *day) losePrimary(a *app, fail fault, takeOver func(writers []v1.Task)) 
 	}
 	d.awaitNewRow(a)
 	outage = time.Since(failed)
-	d.t.Logf("%s serves again after %.1fs", a.service(), outage.Seconds())
+	d.T.Logf("%s serves again after %.1fs", a.service(), outage.Seconds())
 
 	d.awaitServing(a, "m")
 	change(d, a) // which must not wait for the old tasks
@@ -296,8 +287,8 @@ func (d *day) losePrimary(a *app, fail fault, takeOver func(writers []v1.Task)) 
 
 // awaitServing waits until all replicas answer on a node. Unlike settle, it allows for old tasks on a dead node.
 func (d *day) awaitServing(a *app, node string) {
-	d.t.Helper()
-	d.await(fmt.Sprintf("%s answers on %s with version %d", a.service(), node, a.version), func() bool {
+	d.T.Helper()
+	d.Await(fmt.Sprintf("%s answers on %s with version %d", a.service(), node, a.version), func() bool {
 		isOther := func(t v1.Task) bool {
 			return t.Spec.Node != node || !d.checkRows(a, t) || versionOf(t) != a.version
 		}
@@ -310,9 +301,9 @@ func (d *day) awaitServing(a *app, node string) {
 func (d *day) restoreByName(s *slot, file string) {
 	before := d.kept(s.volume + "-diverged")
 	d.ctl(d.sealed("volume", "restore", s.volume, "--from", file)...)
-	d.must(os.Remove(file))
+	harness.Must(d.T, os.Remove(file))
 	if after := d.kept(s.volume + "-diverged"); len(after) != len(before)+1 {
-		d.t.Fatalf("kept copies of %s = %q, want one more than %q", s.volume, after, before)
+		d.T.Fatalf("kept copies of %s = %q, want one more than %q", s.volume, after, before)
 	}
 }
 
@@ -326,12 +317,12 @@ func (d *day) copyTime(s *slot) time.Time {
 // checkDiverged fails the test unless the worker has kept its data from before a failover, and then removes that.
 func (d *day) checkDiverged(s *slot, want ledger) {
 	id := v1.DataID(s.volume+"-diverged", d.volume(s.volume).Status.Standby.Failover.Turn)
-	d.await("volume kept lists "+id, func() bool {
-		out, _, _ := d.manager.Try("volume", "kept") // the node may not answer yet
+	d.Await("volume kept lists "+id, func() bool {
+		out := d.manager.Try("volume", "kept").Out // the node may not answer yet
 		return strings.Contains(out, id)
 	})
 	if err := want.compare(d.keptRows(id)); err != nil {
-		d.t.Fatalf("%s %v", id, err)
+		d.T.Fatalf("%s %v", id, err)
 	}
 	d.ctl("volume", "rm", "--kept", id)
 }
@@ -342,7 +333,7 @@ func (d *day) keptRows(id string) (keys []string) {
 	if os.IsNotExist(err) { // no task has started since a reset
 		return nil
 	}
-	d.must(err)
+	harness.Must(d.T, err)
 	for line := range strings.Lines(string(text)) {
 		if words := strings.Fields(line); len(words) == 3 { // row NUMBER KEY
 			keys = append(keys, words[2])

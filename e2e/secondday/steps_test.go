@@ -17,93 +17,84 @@ import (
 // step is something that an operator does, or that happens to the site. It changes the model along with the cluster, checks what only it
 // can know, and leaves the app so that it runs again by itself.
 type step struct {
-	name  string
-	since release                           // the first whose warrenctl can take it
-	fits  func(a *app, client release) bool // nil: all do
-	run   func(d *day, a *app)
+	name string
+	fits func(a *app) bool // nil: all do
+	run  func(d *day, a *app)
 }
 
 var steps = []step{
-	{"change", v02, nil, change},
-	{"bad-change", v02, nil, badChange},
-	{"undo", v02, nil, undo},
-	{"scale", v01, func(a *app, c release) bool { return byHand(a, c) || a.storage == slotVolumes }, scale},
-	{"restart", v01, byHand, restart},
-	{"label", v01, byHand, label},
-	{"edit", v01, func(a *app, _ release) bool { return a.way == &byFile }, edit},
-	{"update-by-hand", current, func(a *app, _ release) bool { return a.way == &byFile }, updateByHand},
-	{"job", current, func(a *app, _ release) bool { return a.way == &byFile && a.storage == oneVolume }, runJob},
-	{"delete", v02, byHand, func(d *day, a *app) { d.remove(a); d.bringBack(a) }},
-	{"delete-set", current, byHand, deleteSet},
-	{"prune", v02, nil, func(d *day, a *app) { d.prune(a); d.bringBack(a) }},
-	{"git-mv", v02, inGit, moveBetweenSources},
-	{"crashes-later", current, func(a *app, _ release) bool { return !a.way.converted() }, crashesLater},
-	{"hangs-later", current, isCheckedSingle, hangsLater},
-	{"outage-in-probation", current, isCheckedSingle, outageInProbation},
-	{"sync-wait", current, func(a *app, c release) bool { return inGit(a, c) || a.way == &byGitCompose }, syncAndWait},
-	{"git-rollback", v02, inGit, badCommit},
-	{"rename", current, canRenameService, renameService},
-	{"rename-host-writer", current, func(a *app, _ release) bool { return a.storage == hostPath }, renameService},
-	{"rename-volume", current, canRenameVolume, renameVolume},
-	{"rename-git-source", current, inGit, renameGitSource},
-	{"rename-bundle", current, func(a *app, _ release) bool { return a.way == &byBundle }, renameBundle},
-	{"rename-others", current, isCheckedSingle, renameOthers},
+	{"change", nil, change},
+	{"bad-change", nil, badChange},
+	{"undo", nil, undo},
+	{"scale", func(a *app) bool { return byHand(a) || a.storage == slotVolumes }, scale},
+	{"restart", byHand, restart},
+	{"label", byHand, label},
+	{"edit", func(a *app) bool { return a.way == &byFile }, edit},
+	{"update-by-hand", func(a *app) bool { return a.way == &byFile }, updateByHand},
+	{"job", func(a *app) bool { return a.way == &byFile && a.storage == oneVolume }, runJob},
+	{"delete", byHand, func(d *day, a *app) { d.remove(a); d.bringBack(a) }},
+	{"delete-set", byHand, deleteSet},
+	{"prune", nil, func(d *day, a *app) { d.prune(a); d.bringBack(a) }},
+	{"git-mv", inGit, moveBetweenSources},
+	{"crashes-later", func(a *app) bool { return !a.way.converted() }, crashesLater},
+	{"hangs-later", isCheckedSingle, hangsLater},
+	{"outage-in-probation", isCheckedSingle, outageInProbation},
+	{"sync-wait", func(a *app) bool { return inGit(a) || a.way == &byGitCompose }, syncAndWait},
+	{"git-rollback", inGit, badCommit},
+	{"rename", canRenameService, renameService},
+	{"rename-host-writer", func(a *app) bool { return a.storage == hostPath }, renameService},
+	{"rename-volume", canRenameVolume, renameVolume},
+	{"rename-git-source", inGit, renameGitSource},
+	{"rename-bundle", func(a *app) bool { return a.way == &byBundle }, renameBundle},
+	{"rename-others", isCheckedSingle, renameOthers},
 
-	{"snapshot", v02, hasVolume, func(d *day, a *app) { d.snapshot(a, d.anySlot(a)) }},
-	{"restore-snapshot", v02, hasVolume, restoreSnapshot},
-	{"backup", v02, hasVolume, func(d *day, a *app) { d.backup(a, d.anySlot(a)) }},
-	{"scheduled-backup", v02, func(a *app, _ release) bool { return a.storage == oneVolume && !a.way.converted() }, scheduledBackup},
-	{"restore", v02, hasVolume, restore},
-	{"restore-deleted", v02, restoresAhead, restoreDeleted},
-	{"lose-directory", v02, needsNewRestore, loseDirectory},
-	{"lose-node", v02, needsNewRestore, loseNode},
-	{"move", v02, func(a *app, c release) bool { return hasVolume(a, c) && (c == current || !reverts(a)) }, move}, // 0.2 writes the spec
-	{"export-import", current, hasVolume, exportImport},
-	{"reset", current, hasVolume, reset},
-	{"remove-kept", current, hasVolume, removeKept},
+	{"snapshot", hasVolume, func(d *day, a *app) { d.snapshot(a, d.anySlot(a)) }},
+	{"restore-snapshot", hasVolume, restoreSnapshot},
+	{"backup", hasVolume, func(d *day, a *app) { d.backup(a, d.anySlot(a)) }},
+	{"scheduled-backup", func(a *app) bool { return a.storage == oneVolume && !a.way.converted() }, scheduledBackup},
+	{"restore", hasVolume, restore},
+	{"restore-deleted", hasVolume, restoreDeleted},
+	{"lose-directory", hasVolume, loseDirectory},
+	{"lose-node", hasVolume, loseNode},
+	{"move", hasVolume, move},
+	{"export-import", hasVolume, exportImport},
+	{"reset", hasVolume, reset},
+	{"remove-kept", hasVolume, removeKept},
 
-	{"crash", v02, noClient, crash},
-	{"kill-warren", v02, noClient, killWarren},
-	{"reboot", v02, noClient, reboot},
-	{"drain", v01, nil, drain},
-	{"node-away", v02, noClient, nodeAway},
-	{"apply-while-away", v02, hasVolume, applyWhileAway},
-	{"manager-unplugged", current, nil, managerUnplugged},
-	{"planned-stop", current, nil, plannedStop},
-	{"sick-disk", current, isCheckedSingle, sickDisk},
+	{"crash", nil, crash},
+	{"kill-warren", nil, killWarren},
+	{"reboot", nil, reboot},
+	{"drain", nil, drain},
+	{"node-away", nil, nodeAway},
+	{"apply-while-away", hasVolume, applyWhileAway},
+	{"manager-unplugged", nil, managerUnplugged},
+	{"planned-stop", nil, plannedStop},
+	{"sick-disk", isCheckedSingle, sickDisk},
 }
 
 // longSteps are those for which the short days have no time.
 var longSteps = slices.Concat([]step{
-	{"read-only-disk", current, isCheckedSingle, readOnlyDisk},
-	{"boot-without-disk", current, hasVolume, bootWithoutDisk},
-	{"flapping-link", current, hasVolume, flappingLink},
-	{"change-ranges", current, nil, changeRanges},
-	{"rename-set", current, func(a *app, _ release) bool { return a.way == &byFile }, renameSet},
-	{"rename-project", current, func(a *app, _ release) bool { return a.storage == hostPath }, renameProject},
-	{"rename-kubernetes", current, func(a *app, _ release) bool { return a.way.kubernetes }, renameKubernetes},
-	{"rename-settings", current, isCheckedSingle, renameSettings},
-	{"rename-user", current, byHand, renameUser},
-	{"restore-from-target", current, hasVolume, restoreFromTarget},
+	{"read-only-disk", isCheckedSingle, readOnlyDisk},
+	{"boot-without-disk", hasVolume, bootWithoutDisk},
+	{"flapping-link", hasVolume, flappingLink},
+	{"change-ranges", nil, changeRanges},
+	{"rename-set", func(a *app) bool { return a.way == &byFile }, renameSet},
+	{"rename-project", func(a *app) bool { return a.storage == hostPath }, renameProject},
+	{"rename-kubernetes", func(a *app) bool { return a.way.kubernetes }, renameKubernetes},
+	{"rename-settings", isCheckedSingle, renameSettings},
+	{"rename-user", byHand, renameUser},
+	{"restore-from-target", hasVolume, restoreFromTarget},
 }, standbySteps, withStandby("restore", "reset", "rename", "delete", "prune", "move", "lose-node", "lose-directory"))
 
-func byHand(a *app, _ release) bool          { return !a.way.unattended }
-func inGit(a *app, _ release) bool           { return a.source != "" }
-func reverts(a *app) bool                    { return a.way == &byGit || a.way == &byGitCompose }
-func hasVolume(a *app, _ release) bool       { return a.storage != hostPath }
-func needsNewRestore(a *app, c release) bool { return hasVolume(a, c) && c == current }
-func noClient(_ *app, c release) bool        { return c == current }
-
-// restoresAhead reports whether a client can restore a volume before its manifest is applied. 0.2 does not know the volumes of slots then.
-func restoresAhead(a *app, c release) bool {
-	return hasVolume(a, c) && (c == current || a.storage != slotVolumes)
-}
+func byHand(a *app) bool    { return !a.way.unattended }
+func inGit(a *app) bool     { return a.source != "" }
+func hasVolume(a *app) bool { return a.storage != hostPath }
 
 func (d *day) anySlot(a *app) *slot { return a.slots[1+d.rand.IntN(a.replicas)] }
 
 // update runs a command that updates an app. Converted tasks have to run for ten seconds before --wait returns, so it is left out.
 func (d *day) update(a *app, args ...string) {
-	d.t.Helper()
+	d.T.Helper()
 	if a.way.converted() {
 		d.ctl(args...)
 		return
@@ -119,7 +110,7 @@ func change(d *day, a *app) {
 		return
 	}
 	file := d.write(a.file(), a.manifest())
-	d.with(max(d.client, a.oldestReader()), func() { d.update(a, "apply", "-f", file, "--set", a.name) })
+	d.update(a, "apply", "-f", file, "--set", a.name)
 }
 
 // badChange delivers a version that cannot start, and then the one before it.
@@ -128,7 +119,7 @@ func badChange(d *day, a *app) {
 	good := a.version
 	a.version, a.broken = d.next()+1, true
 	d.deliver(a)
-	d.await("the new version fails", func() bool {
+	d.Await("the new version fails", func() bool {
 		if a.way.converted() { // without a check only a source rolls back
 			return a.way.unattended && d.isRolledBack(a) ||
 				slices.ContainsFunc(d.tasks(a), func(t v1.Task) bool { return versionOf(t) == a.version && t.Status.Failures > 0 })
@@ -173,7 +164,7 @@ func restart(d *day, a *app) {
 	old := d.tasks(a)
 	d.update(a, "restart", a.ref())
 	if !a.way.converted() && d.anyLeft(a, old) {
-		d.t.Fatal("exit code 0, but a task was not replaced")
+		d.T.Fatal("exit code 0, but a task was not replaced")
 	}
 	d.awaitReplaced(a, old)
 }
@@ -185,7 +176,7 @@ func label(d *day, a *app) {
 		d.ctl("annotate", a.ref(), value+"=yes")
 	})
 	if s.Metadata.Labels[value] != "yes" || s.Metadata.Annotations[value] != "yes" {
-		d.t.Fatalf("exit code 0, but the service has %+v", s.Metadata)
+		d.T.Fatalf("exit code 0, but the service has %+v", s.Metadata)
 	}
 }
 
@@ -195,18 +186,18 @@ func edit(d *day, a *app) {
 	s := d.keepingSpec(a, func() { d.ctl("edit", a.ref()) })
 	d.manager.Env = nil
 	if s.Metadata.Labels["edited"] != value {
-		d.t.Fatalf("exit code 0, but the service has the labels %v", s.Metadata.Labels)
+		d.T.Fatalf("exit code 0, but the service has the labels %v", s.Metadata.Labels)
 	}
 }
 
 // keepingSpec returns the app's service after f, which must not change its spec.
 func (d *day) keepingSpec(a *app, f func()) *v1.Service {
-	d.t.Helper()
-	before := find[v1.Service](d.site, "services", a.service())
+	d.T.Helper()
+	before := harness.Find[v1.Service](d.site.manager, "services", a.service())
 	f()
-	after := find[v1.Service](d.site, "services", a.service())
+	after := harness.Find[v1.Service](d.site.manager, "services", a.service())
 	if after.Metadata.Generation != before.Metadata.Generation {
-		d.t.Fatalf("the spec has changed from\n%+v\nto\n%+v", before.Spec, after.Spec)
+		d.T.Fatalf("the spec has changed from\n%+v\nto\n%+v", before.Spec, after.Spec)
 	}
 	return after
 }
@@ -224,13 +215,9 @@ func (d *day) remove(a *app) {
 }
 
 func (d *day) deleteFile(a *app) {
-	client := max(d.client, a.oldestReader())
-	if a.way.kubernetes {
-		client = current
-	}
-	d.with(client, func() { d.ctl("delete", "-f", d.path(a.file()), "--wait") })
-	if find[v1.Service](d.site, "services", a.service()) != nil {
-		d.t.Fatal("exit code 0, but the service is still there")
+	d.ctl("delete", "-f", d.path(a.file()), "--wait")
+	if harness.Find[v1.Service](d.site.manager, "services", a.service()) != nil {
+		d.T.Fatal("exit code 0, but the service is still there")
 	}
 	d.awaitGone(a)
 }
@@ -246,10 +233,6 @@ func (d *day) prune(a *app) {
 func (d *day) bringBack(a *app) {
 	a.absent = false
 	a.forgetDeleted()
-	if a.storage == imageVolume { // 0.2 does not mark a service as Compose's, so one that it creates gets no volumes of its image
-		d.with(current, func() { d.deliver(a) })
-		return
-	}
 	d.deliver(a)
 }
 
@@ -269,19 +252,23 @@ func moveBetweenSources(d *day, a *app) {
 	d.ctl("gitops", "sync", from)
 	d.awaitMark(a.source, mark)
 	head := d.repo.Git(d.repo.Work, "rev-parse", "HEAD")
-	d.await(from+" has applied the commit", func() bool { return find[v1.GitSource](d.site, "gitsources", from).Status.Applied == head })
+	d.Await(from+" has applied the commit", func() bool {
+		return harness.Find[v1.GitSource](d.site.manager, "gitsources", from).Status.Applied == head
+	})
 }
 
 // badCommit replaces the app by a service that cannot start, and waits for the GitSource to roll that back.
 func badCommit(d *day, a *app) {
-	status := func() v1.GitSourceStatus { return find[v1.GitSource](d.site, "gitsources", a.source).Status }
+	status := func() v1.GitSourceStatus {
+		return harness.Find[v1.GitSource](d.site.manager, "gitsources", a.source).Status
+	}
 	head := d.repo.Git(d.repo.Work, "rev-parse", "HEAD")
-	d.await("the last commit has proved healthy", func() bool { s := status(); return s.Applied == head && s.Healthy == s.Revision })
+	d.Await("the last commit has proved healthy", func() bool { s := status(); return s.Applied == head && s.Healthy == s.Revision })
 	d.applyGitSources("3s")
 	d.push(a, "apiVersion: warren.io/v1\nkind: Service\nmetadata: {name: successor}\n"+
 		"spec: {image: '"+helloImage+"', placement: {constraints: [node.labels.none exists]}}\n")
 	bad := d.repo.Git(d.repo.Work, "rev-parse", "HEAD")
-	d.await("the commit is rolled back", func() bool {
+	d.Await("the commit is rolled back", func() bool {
 		s := status()
 		return s.Applied == head && len(s.Failed) > 0 && strings.Contains(s.Failed[0].Revision, bad)
 	})
@@ -292,11 +279,11 @@ func badCommit(d *day, a *app) {
 func crash(d *day, a *app) {
 	t := d.tasks(a)[0]
 	if t.Status.PID <= 1 {
-		d.t.Fatalf("%s has no process", t.Metadata.Name)
+		d.T.Fatalf("%s has no process", t.Metadata.Name)
 	}
 	d.note("%s crashes", t.Metadata.Name)
-	d.must(syscall.Kill(t.Status.PID, syscall.SIGKILL))
-	d.await("the crash is noticed", func() bool {
+	harness.Must(d.T, syscall.Kill(t.Status.PID, syscall.SIGKILL))
+	d.Await("the crash is noticed", func() bool {
 		return !slices.ContainsFunc(d.tasks(a), func(now v1.Task) bool { return now.Status.PID == t.Status.PID && now.Status.Ready })
 	})
 }
@@ -322,10 +309,7 @@ func reboot(d *day, a *app) {
 // awaitNodes waits until both nodes answer. For some seconds after a restart, their state is still the one from before.
 func (d *day) awaitNodes() {
 	for _, n := range []*harness.Node{d.manager, d.worker} {
-		d.await(n.Name+" is connected", func() bool {
-			_, _, err := d.manager.Try("image", "list", "--node", n.Name)
-			return err == nil
-		})
+		d.manager.AwaitCtl("image", "list", "--node", n.Name)
 	}
 	d.manager.AwaitNodes(v1.NodeReady, "m", "w")
 }
@@ -340,7 +324,7 @@ func drain(d *day, a *app) {
 	_, all, code := d.try(args...)
 	running := slices.ContainsFunc(harness.Items[v1.Task](d.manager, "tasks"), func(t v1.Task) bool { return t.Spec.Node == node && t.Status.Ready })
 	if code == 0 && running || code != 0 && (code != 4 || slices.Contains(args, "--force")) {
-		d.t.Fatalf("exit code %d, and tasks run on the node: %t\n%s", code, running, all)
+		d.T.Fatalf("exit code %d, and tasks run on the node: %t\n%s", code, running, all)
 	}
 	d.checkWhy(a)
 	d.uncordon(node)
@@ -365,7 +349,7 @@ func nodeAway(d *day, a *app) {
 		d.moveTo(a, s, "w")
 	}
 	d.note("w is cut off")
-	d.must(d.worker.Cut())
+	harness.Must(d.T, d.worker.Cut())
 	d.awaitWorkerDown()
 	d.checkWhy(a)
 	a.version = d.next() + 1
@@ -374,7 +358,7 @@ func nodeAway(d *day, a *app) {
 		d.awaitWhy(a)
 	}
 	d.note("w is back")
-	d.must(d.worker.Heal())
+	harness.Must(d.T, d.worker.Heal())
 	d.awaitNodes()
 }
 

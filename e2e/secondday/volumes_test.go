@@ -12,7 +12,6 @@ import (
 	"strings"
 	"syscall"
 
-	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
 )
 
@@ -29,7 +28,7 @@ func (d *day) snapshot(a *app, s *slot) {
 	name := fmt.Sprint("snapshot-", d.next())
 	s.snapshots = append(s.snapshots, saved{name, a.rows.copied(s.number, func() { d.ctl("volume", "snapshot", s.volume, name) })})
 	if all := d.snapshots(s); !slices.Contains(all, name) {
-		d.t.Fatalf("exit code 0, but the snapshots are %q", all)
+		d.T.Fatalf("exit code 0, but the snapshots are %q", all)
 	}
 }
 
@@ -51,7 +50,7 @@ func (d *day) replaceData(a *app, s *slot, with contents, args ...string) {
 		return slices.Contains(before, name) || strings.HasPrefix(name, "backup-") // a scheduled one may still run
 	})
 	if len(added) != 1 {
-		d.t.Fatalf("the previous data should be in one new snapshot; new are %q", added)
+		d.T.Fatalf("the previous data should be in one new snapshot; new are %q", added)
 	}
 	s.snapshots = append(s.snapshots, saved{added[0], old})
 }
@@ -62,9 +61,7 @@ func (d *day) backup(a *app, s *slot) {
 	args := []string{"volume", "backup", s.volume, "-o", file}
 	switch d.rand.IntN(3) {
 	case 0:
-		if min(d.client, d.release) == current {
-			args = append(args, "--stop-tasks")
-		}
+		args = append(args, "--stop-tasks")
 	case 1:
 		if s.node != "m" {
 			args, file = []string{"volume", "backup", s.volume, "--to-node", "m"}, ""
@@ -83,7 +80,7 @@ func (d *day) location(out, node string) string {
 	words := strings.Fields(out)
 	i := slices.IndexFunc(words, func(w string) bool { return strings.HasPrefix(w, node+":/") })
 	if i < 0 {
-		d.t.Fatalf("no file on %s in %q", node, out)
+		d.T.Fatalf("no file on %s in %q", node, out)
 	}
 	return strings.TrimRight(words[i], ",:;")
 }
@@ -108,7 +105,7 @@ func scheduledBackup(d *day, a *app) {
 		a.schedule = dir
 		d.deliver(a)
 		first := ""
-		d.await("the schedule has replaced a backup", func() bool {
+		d.Await("the schedule has replaced a backup", func() bool {
 			last := d.volume(s.volume).Status.Backup.File
 			if first == "" && strings.HasPrefix(last, dir) {
 				first = last
@@ -119,7 +116,7 @@ func scheduledBackup(d *day, a *app) {
 		d.deliver(a)
 	})
 	if _, err := os.Stat(strings.TrimPrefix(byHand, s.node+":")); err != nil {
-		d.t.Errorf("the backup made by hand: %v", err)
+		d.T.Errorf("the backup made by hand: %v", err)
 	}
 	s.backups = append(s.backups, saved{file, c})
 	d.awaitNewRow(a)
@@ -145,16 +142,11 @@ func restoreDeleted(d *day, a *app) {
 	d.remove(a)
 	d.restoreMissing(a, s, from)
 	d.bringBack(a)
-	if d.release < current {
-		return
-	}
 	// With the old data still there, the next deletion would leave two candidates, and the tasks would rightly wait.
 	d.settle(a)
-	d.with(current, func() {
-		if ids := d.kept(s.volume); len(ids) > 0 {
-			d.ctl(append([]string{"volume", "rm", "--kept"}, ids...)...)
-		}
-	})
+	if ids := d.kept(s.volume); len(ids) > 0 {
+		d.ctl(append([]string{"volume", "rm", "--kept"}, ids...)...)
+	}
 }
 
 func loseDirectory(d *day, a *app) {
@@ -162,13 +154,13 @@ func loseDirectory(d *day, a *app) {
 	from := d.anyBackup(a, s)
 	dir := filepath.Dir(d.volume(s.volume).Status.Path)
 	if !strings.HasPrefix(dir, d.node(s.node).DataDir+"/") {
-		d.t.Fatalf("volume %s is in %s", s.volume, dir)
+		d.T.Fatalf("volume %s is in %s", s.volume, dir)
 	}
 	d.note("the directory of %s is lost, and its task crashes", s.volume)
-	d.must(os.RemoveAll(dir))
+	harness.Must(d.T, os.RemoveAll(dir))
 	for _, t := range d.tasks(a) {
 		if t.Spec.Slot == s.number && t.Status.PID > 1 {
-			d.must(syscall.Kill(t.Status.PID, syscall.SIGKILL))
+			harness.Must(d.T, syscall.Kill(t.Status.PID, syscall.SIGKILL))
 		}
 	}
 	d.awaitWhy(a, a.remedy())
@@ -185,14 +177,9 @@ func loseNode(d *day, a *app) {
 	dir := d.newDir("backups")
 	restore := func() {
 		left, err := os.ReadDir(dir)
-		d.must(err)
+		harness.Must(d.T, err)
 		if len(left) > 0 {
 			d.ctl(d.sealed("volume", "restore", "--from", dir)...)
-		}
-	}
-	if d.release < current {
-		restore = func() {
-			d.ctl(d.sealed("volume", "restore", first.volume, "--from", filepath.Join(dir, first.volume))...)
 		}
 	}
 	var tied []*app // to the worker by a host path
@@ -223,10 +210,10 @@ func loseNode(d *day, a *app) {
 	}
 	d.awaitNewRow(a)
 	d.powerOff(d.worker)
-	d.must(d.disk.Discard())
+	harness.Must(d.T, d.disk.Discard())
 	d.awaitWorkerDown()
 	if _, all, code := d.try(d.sealed("volume", "restore", first.volume, "--from", filepath.Join(dir, first.volume), "--node", "m")...); code == 0 {
-		d.t.Fatalf("a volume was restored while its node may still write it:\n%s", all)
+		d.T.Fatalf("a volume was restored while its node may still write it:\n%s", all)
 	}
 	d.ctl("node", "rm", "w", "--yes-lose-volumes")
 	d.awaitWhy(a, a.remedy())
@@ -235,24 +222,8 @@ func loseNode(d *day, a *app) {
 		d.bringBack(b)
 	}
 	d.join()
-	d.awaitPinned("w")
-	if d.release == current && strings.Contains(d.worker.Log(), "a copy of its disk") {
-		d.t.Error("the new w logs that its disk was copied")
-	}
-}
-
-// awaitPinned waits until the volumes whose spec.node names a node are there. warrenctl 0.2 moves a volume by that field, and no
-// manifest takes it from the volume of a slot.
-func (d *day) awaitPinned(node string) {
-	for _, v := range harness.Items[v1.Volume](d.manager, "volumes") {
-		for _, a := range d.installed() {
-			for _, s := range a.slots {
-				if s.volume == v.Metadata.Name && v.Spec.Node == node && v.Status.Standby.Left != node {
-					d.await(s.volume+" moves to "+node, func() bool { return d.volume(s.volume).Status.Node == node })
-					s.node = node
-				}
-			}
-		}
+	if strings.Contains(d.worker.Log(), "a copy of its disk") {
+		d.T.Error("the new w logs that its disk was copied")
 	}
 }
 
@@ -262,13 +233,9 @@ func move(d *day, a *app) {
 }
 
 func (d *day) moveTo(a *app, s *slot, node string) {
-	if reverts(a) {
-		defer func(was release) { d.client = was }(d.client)
-		d.client = current // git reverts what 0.2 writes into the spec
-	}
 	d.ctl("volume", "move", s.volume, "--to", node, "--timeout", "80s")
 	if at := d.volume(s.volume).Status.Node; at != node {
-		d.t.Fatalf("exit code 0, but volume %s is on %s", s.volume, at)
+		d.T.Fatalf("exit code 0, but volume %s is on %s", s.volume, at)
 	}
 	s.node, s.snapshots = node, nil
 	d.settle(a)
@@ -281,7 +248,7 @@ func exportImport(d *day, a *app) {
 	d.awaitNewRow(a)
 	if d.rand.IntN(2) == 0 {
 		dir := d.newDir("unpacked")
-		d.local("tar", "-xf", file, "-C", dir)
+		harness.Local(d.T, "tar", "-xf", file, "-C", dir).Must()
 		file = dir
 	}
 	d.replaceData(a, s, c, "volume", "import", s.volume, file)
@@ -295,7 +262,7 @@ func reset(d *day, a *app) {
 // kept returns the IDs of the kept data of a volume.
 func (d *day) kept(volume string) (ids []string) {
 	var all []struct{ ID, Volume string }
-	d.must(json.Unmarshal([]byte(d.ctl("volume", "kept", "-o", "json")), &all))
+	harness.Must(d.T, json.Unmarshal([]byte(d.ctl("volume", "kept", "-o", "json")), &all))
 	for _, k := range all {
 		if k.Volume == volume {
 			ids = append(ids, k.ID)
@@ -310,13 +277,13 @@ func removeKept(d *day, a *app) {
 	d.remove(a)
 	ids := d.kept(s.volume)
 	if len(ids) == 0 {
-		d.t.Fatalf("volume kept does not list the data of %s", s.volume)
+		d.T.Fatalf("volume kept does not list the data of %s", s.volume)
 	}
 	a.rows.replaced(s.number, contents{}, func() {
 		d.ctl(append([]string{"volume", "rm", "--kept"}, ids...)...)
 	})
 	if left := d.kept(s.volume); len(left) > 0 {
-		d.t.Fatalf("exit code 0, but %q are still kept", left)
+		d.T.Fatalf("exit code 0, but %q are still kept", left)
 	}
 	s.node = ""
 	d.bringBack(a)

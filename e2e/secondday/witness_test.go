@@ -15,6 +15,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/testbed"
 )
 
@@ -103,9 +104,6 @@ func (o *office) latest(service string) (last receivedAlert, damping time.Durati
 }
 
 func (d *day) openOffice() {
-	if d.release < current {
-		return
-	}
 	d.ctl("apply", "-f", d.write("office.yaml", fmt.Sprintf(`apiVersion: warren.io/v1
 kind: Notification
 metadata: {name: office}
@@ -115,16 +113,13 @@ spec: {site: shop, url: "http://%s/", delay: %s}
 
 // startWitness checks an app each second for the rest of the day, whichever step is being taken.
 func (d *day) startWitness(a *app) {
-	if d.release < current {
-		return
-	}
 	var running sync.WaitGroup
 	running.Go(func() {
 		if err := d.witness(a); err != nil {
-			d.t.Errorf("witness: %s %v", a.service(), err)
+			d.T.Errorf("witness: %s %v", a.service(), err)
 		}
 	})
-	d.t.Cleanup(running.Wait)
+	d.T.Cleanup(running.Wait)
 }
 
 func (d *day) witness(a *app) error {
@@ -133,7 +128,7 @@ func (d *day) witness(a *app) error {
 	disagreements, wantedSince := 0, time.Now()
 	for tick := time.Tick(time.Second); ; {
 		select {
-		case <-d.t.Context().Done():
+		case <-d.T.Context().Done():
 			return nil
 		case <-tick:
 		}
@@ -162,7 +157,7 @@ func (d *day) witness(a *app) error {
 
 // isWanted reports whether the manager answers, and has a spec that asks for tasks of an app.
 func (d *day) isWanted(a *app) bool {
-	s := find[v1.Service](d.site, "services", a.service())
+	s := harness.Find[v1.Service](d.site.manager, "services", a.service())
 	return s != nil && s.Metadata.Deleted.IsZero() && *s.Spec.Replicas > 0
 }
 
@@ -184,14 +179,14 @@ func (d *day) checkReportedDown(a *app) error {
 	if why := d.why(a); healthy(why) {
 		return fmt.Errorf("does not serve, but why says: %s", why)
 	}
-	s := find[v1.Service](d.site, "services", a.service())
+	s := harness.Find[v1.Service](d.site.manager, "services", a.service())
 	if s == nil {
 		return errors.New("cannot be read")
 	}
 	if s.Status.Conditions.Find(v1.ConditionAvailable).Status == meta.True {
 		return errors.New("does not serve, but is Available")
 	}
-	set := find[v1.Set](d.site, "sets", s.Metadata.Labels["warren.io/set"])
+	set := harness.Find[v1.Set](d.site.manager, "sets", s.Metadata.Labels["warren.io/set"])
 	if set != nil && set.Status.Conditions.Find(v1.ConditionHealthy).Status == meta.True {
 		return fmt.Errorf("does not serve, but %s is Healthy", set.Key())
 	}
@@ -200,15 +195,15 @@ func (d *day) checkReportedDown(a *app) error {
 
 // awaitOutage waits until an app's requests fail and all reports say so, which spares a step the witness's minute.
 func (d *day) awaitOutage(a *app) {
-	d.t.Helper()
-	d.await(a.service()+" is down, posted, and called healthy nowhere", func() bool {
+	d.T.Helper()
+	d.Await(a.service()+" is down, posted, and called healthy nowhere", func() bool {
 		serves, _ := a.rows.availability()
 		return !serves && d.checkReportedDown(a) == nil
 	})
 }
 
 // isCheckedSingle reports whether an app has a readiness check and a single replica.
-func isCheckedSingle(a *app, _ release) bool { return !a.way.converted() && a.storage == oneVolume }
+func isCheckedSingle(a *app) bool { return !a.way.converted() && a.storage == oneVolume }
 
 // hangsLater delivers a version that passes its update and then hangs. The one before serves again by itself.
 func hangsLater(d *day, a *app) {
@@ -242,7 +237,7 @@ func outageInProbation(d *day, a *app) {
 
 	d.ctl("scale", "service/bank", "--replicas", "0")
 	d.awaitOutage(a)
-	d.await(a.service()+" keeps failing", func() bool {
+	d.Await(a.service()+" keeps failing", func() bool {
 		return slices.ContainsFunc(d.tasks(a), func(t v1.Task) bool { return t.Status.Failures > 5 })
 	})
 	d.ctl("scale", "service/bank", "--replicas", "1")

@@ -14,7 +14,6 @@ import (
 	"strings"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/testbed"
 )
 
@@ -66,9 +65,9 @@ func usesSecret(tasks []v1.Task, node, task string) bool {
 // the number of such places.
 func (c *cluster) checkLeaks(when string, tasks []v1.Task) (rightly int) {
 	c.T.Helper()
-	for _, m := range c.machines {
+	for _, m := range c.Nodes {
 		memory := filepath.Join(m.RunDir, "secrets") + "/"
-		for _, file := range c.filesWith(c.canary, m.DataDir, m.RunDir, m.tmp, m.LogFile) {
+		for _, file := range c.filesWith(c.canary, m.DataDir, m.RunDir, c.tmp, m.LogFile) {
 			task, _, _ := strings.Cut(strings.TrimPrefix(file, memory), "/")
 			if strings.HasPrefix(file, memory) && usesSecret(tasks, m.Name, task) {
 				rightly++
@@ -99,7 +98,7 @@ func (c *cluster) checkLeaks(when string, tasks []v1.Task) (rightly int) {
 // checkOutput searches what users are shown, and what they take away, for the canary.
 func (c *cluster) checkOutput() {
 	c.T.Helper()
-	m, dir := c.machines[0], c.T.TempDir()
+	m, dir := c.Nodes[0], c.T.TempDir()
 	clean := func(what string, data []byte) {
 		if c.T.Helper(); len(data) == 0 || containsText(data, c.canary) {
 			c.T.Errorf("%s: %d bytes, with a secret: %v", what, len(data), len(data) > 0)
@@ -108,9 +107,9 @@ func (c *cluster) checkOutput() {
 	for _, args := range []string{"get all -o yaml", "get secrets,deliveries,events -o yaml", "describe secret/db", "describe service/web", "audit", "why service/web", "explain secret"} {
 		clean(args, []byte(m.Ctl(strings.Fields(args)...)))
 	}
-	out, _, _ := m.Run(strings.ReplaceAll(c.withCanary(vault), "-one", "-changed"), artifacts.Warrenctl, "diff", "-f", "-")
+	out := m.Feed(strings.ReplaceAll(c.withCanary(vault), "-one", "-changed"), "diff", "-f", "-").Out
 	clean("diff", []byte(out))
-	for _, x := range c.machines {
+	for _, x := range c.Nodes {
 		bundle := filepath.Join(dir, x.Name+".tar.gz")
 		x.Ctl("debug", "bundle", "-o", bundle)
 		text, _ := exec.Command("tar", "xzOf", bundle).Output()
@@ -121,10 +120,7 @@ func (c *cluster) checkOutput() {
 		c.T.Fatal(err)
 	}
 	m.Ctl("backup", "create", "-o", backup, "--passphrase-file", pass)
-	rehearsal := m.Warren("recover", "--rehearse", "--from", backup, "--passphrase-file", pass, "--data-dir", data, "--run-dir", run)
-	if out, err := rehearsal.CombinedOutput(); err != nil {
-		c.T.Fatalf("recover: %v\n%s", err, out)
-	}
+	m.Warren("recover", "--rehearse", "--from", backup, "--passphrase-file", pass, "--data-dir", data, "--run-dir", run).Must()
 	if found := c.filesWith(c.canary, dir); len(found) > 0 {
 		c.T.Errorf("a backup, or what it becomes, has a secret: %v", found)
 	}

@@ -11,59 +11,39 @@ import (
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/e2e/testbed"
 )
 
-func TestMain(m *testing.M) { artifacts.Main(m) }
-
-// cluster has machines, of which the first is the manager.
+// cluster has nodes, of which the first is the manager.
 type cluster struct {
 	*harness.Cluster
-	machines []*machine
-	canary   string // is in every secret value, and in nothing else
-}
-
-type machine struct {
-	*harness.Node
-	c   *cluster
-	tmp string // for temporary files of its programs
+	canary string // is in every secret value, and in nothing else
+	tmp    string // for the temporary files of all programs
 }
 
 // start makes a manager and workers, and waits until all can run tasks.
 func start(t *testing.T, names ...string) *cluster {
 	t.Helper()
-	c := &cluster{Cluster: harness.New(t), canary: "c4nary" + strings.ToLower(rand.Text()[:12])}
+	c := &cluster{Cluster: harness.New(t), canary: "c4nary" + strings.ToLower(rand.Text()[:12]), tmp: t.TempDir()}
 	for _, name := range names {
-		m := &machine{Node: c.Add(name), c: c, tmp: t.TempDir()}
-		m.Env = []string{"TMPDIR=" + m.tmp}
-		c.machines = append(c.machines, m)
-		if len(c.machines) == 1 {
-			m.StartManager()
-			m.AwaitNodes(v1.NodeReady, name)
-		} else {
-			m.Join(c.machines[0])
-		}
+		c.Add(name).Env = []string{"TMPDIR=" + c.tmp}
 	}
-	c.machines[0].AwaitNodes(v1.NodeReady, names...)
-	for _, m := range c.machines {
-		m.ImportImage(c.machines[0])
+	c.Nodes[0].StartCluster(c.Nodes[1:]...)
+	for _, m := range c.Nodes {
+		m.ImportImage(c.Nodes[0])
 	}
 	return c
 }
 
 // crashAndStart kills warren and starts it again.
-func (m *machine) crashAndStart() {
+func crashAndStart(m *harness.Node) {
 	m.T.Helper()
-	if err := m.Kill(testbed.Warren); err != nil {
-		m.T.Fatal(err)
-	}
+	m.KillWarren()
 	m.Start("run")
 }
 
 // awaitTasks waits until a service has exactly count tasks, all ready and none being stopped, and returns them ordered by node.
-func (m *machine) awaitTasks(service string, count int) (tasks []v1.Task) {
+func awaitTasks(m *harness.Node, service string, count int) (tasks []v1.Task) {
 	m.T.Helper()
 	m.Await("tasks of "+service+" run", func() bool {
 		tasks = slices.DeleteFunc(harness.Items[v1.Task](m, "tasks"), func(t v1.Task) bool { return t.Spec.Service != service })
@@ -80,10 +60,10 @@ func isAlive(t v1.Task) bool {
 }
 
 // awaitReplaced waits until all of these tasks are gone and as many others run.
-func (m *machine) awaitReplaced(before []v1.Task) (now []v1.Task) {
+func awaitReplaced(m *harness.Node, before []v1.Task) (now []v1.Task) {
 	m.T.Helper()
 	m.Await("tasks of "+before[0].Spec.Service+" are replaced", func() bool {
-		now = m.awaitTasks(before[0].Spec.Service, len(before))
+		now = awaitTasks(m, before[0].Spec.Service, len(before))
 		return !slices.ContainsFunc(now, func(t v1.Task) bool {
 			return slices.ContainsFunc(before, func(b v1.Task) bool { return b.Metadata.UID == t.Metadata.UID })
 		})

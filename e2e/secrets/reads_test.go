@@ -12,6 +12,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/pki"
@@ -35,12 +36,12 @@ spec:
 
 // workerCredentials is a worker's certificate in the hands of somebody else.
 type workerCredentials struct {
-	*machine
+	*harness.Node
 	api *client.Store
 	key *encryption.NodeKey
 }
 
-func (m *machine) credentials(manager *machine) workerCredentials {
+func credentials(m, manager *harness.Node) workerCredentials {
 	m.T.Helper()
 	keys := filepath.Join(m.DataDir, "keys")
 	id, err := pki.OpenNode(keys)
@@ -93,13 +94,13 @@ func (x workerCredentials) sources() (delivered, used []meta.Key) {
 func compareKeys(a, b meta.Key) int { return strings.Compare(a.String(), b.String()) }
 
 // testDeliveryAccess checks that a worker's certificate reads only the deliveries of its own tasks, also while a task moves between nodes.
-func (c *cluster) testDeliveryAccess(m, a, b *machine) {
+func (c *cluster) testDeliveryAccess(m, a, b *harness.Node) {
 	c.T.Helper()
-	from, to := a.credentials(m), b.credentials(m)
+	from, to := credentials(a, m), credentials(b, m)
 	roam := meta.Key{Kind: "Secret", Name: "roam"}
 	m.Ctl("label", "node/a", "zone=roof")
 	m.Apply(c.withCanary(roamer))
-	m.awaitTasks("roamer", 1)
+	awaitTasks(m, "roamer", 1)
 	for range 2 {
 		m.Ctl("label", "node/"+to.Name, "zone=roof")
 		m.Ctl("label", "node/"+from.Name, "zone-")

@@ -20,9 +20,9 @@ const (
 func TestARevokedSecretStaysAsItWas(t *testing.T) {
 	t.Parallel()
 	c := start(t, "m", "a")
-	m := c.machines[0]
+	m := c.Nodes[0]
 	has := func(service, password string) bool {
-		return readInTask(m.awaitTasks(service, 1)[0], "/run/secrets/smtp/password") == password
+		return readInTask(awaitTasks(m, service, 1)[0], "/run/secrets/smtp/password") == password
 	}
 	m.Apply(fmt.Sprintf(shopGrants, "smtp") + "\n---\n" + fmt.Sprintf(smtp, "one"))
 	m.Apply(strings.Join([]string{fmt.Sprintf(mailer, "shop", "follows", "None"), fmt.Sprintf(mailer, "shop", "restarts", "Restart"),
@@ -36,16 +36,16 @@ func TestARevokedSecretStaysAsItWas(t *testing.T) {
 		if !has(service, "one") {
 			t.Errorf("%s has not kept its password", service)
 		}
-		if out, _, _ := m.Try("why", "service/"+service); !strings.Contains(out, wayOn) {
+		if out := m.Try("why", "service/"+service).Out; !strings.Contains(out, wayOn) {
 			t.Errorf("why does not name the grant:\n%s", out)
 		}
 	}
-	if out, errs, err := m.Try("restart", "service/shop-restarts", "--wait", "--timeout", "3s"); err == nil || !strings.Contains(out+errs, wayOn) {
-		t.Errorf("the wait for a restart: %v\n%s%s", err, out, errs)
+	if r := m.Try("restart", "service/shop-restarts", "--wait", "--timeout", "3s"); r.OK() || !strings.Contains(r.Text(), wayOn) {
+		t.Errorf("the wait for a restart: %v", r)
 	}
 	another := fmt.Sprintf(mailer, "shop", "another", "None")
-	if _, errs, err := m.Run(another, m.Binary("warrenctl"), "apply", "-f", "-"); err == nil || !strings.Contains(errs, wayOn) {
-		t.Errorf("an admin's service without the grant: %v\n%s", err, errs)
+	if r := m.Feed(another, "apply", "-f", "-"); r.OK() || !strings.Contains(r.Stderr, wayOn) {
+		t.Errorf("an admin's service without the grant: %v", r)
 	}
 
 	m.Apply(fmt.Sprintf(shopGrants, "smtp"))

@@ -11,8 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"warren.io/warren/e2e/artifacts"
-	"warren.io/warren/e2e/testbed"
+	"warren.io/warren/e2e/harness"
 )
 
 // TestRotateKeyCutOff kills warren while it encrypts many secrets again. The next start continues, and every secret can be opened at any
@@ -26,7 +25,7 @@ func TestRotateKeyCutOff(t *testing.T) {
 	t.Logf("SEED=%d", seed)
 	random := rand.New(rand.NewPCG(seed, 0))
 	c := start(t, "m")
-	m := c.machines[0]
+	m := c.Nodes[0]
 	const many = 100
 	var all strings.Builder
 	for i := range many {
@@ -34,27 +33,25 @@ func TestRotateKeyCutOff(t *testing.T) {
 	}
 	m.Apply(all.String())
 	open := func() bool {
-		out, errs, err := m.Run(all.String(), artifacts.Warrenctl, "diff", "-f", "-")
-		return err == nil && out+errs == ""
+		r := m.Feed(all.String(), "diff", "-f", "-")
+		return r.OK() && r.Text() == ""
 	}
 	c.Await("all secrets open", open)
 	for range 6 {
-		cmd := m.Program(artifacts.Warrenctl, "cluster", "rotate-key")
+		cmd := m.Program(m.Binary("warrenctl"), "cluster", "rotate-key")
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
 		pause := time.Duration(150+random.IntN(600)) * time.Millisecond
 		time.Sleep(pause) // the moment is the subject of the test
-		if err := m.Kill(testbed.Warren); err != nil {
-			t.Fatal(err)
-		}
+		m.KillWarren()
 		_ = cmd.Process.Kill() // the command would wait for the node
 		_ = cmd.Wait()
 		m.Start("run")
 		c.Await("all secrets open after a kill", open)
-		wish, done := m.dataKey()
+		wish, done := dataKey(m)
 		t.Logf("killed after %s: key %s of %s", pause, done, wish)
-		c.Await("all is sealed anew", func() bool { wish, done := m.dataKey(); return wish != "" && wish == done })
+		c.Await("all is sealed anew", func() bool { wish, done := dataKey(m); return wish != "" && wish == done })
 		if !open() {
 			t.Errorf("killed after %s, not all secrets open when they are sealed anew", pause)
 		}
@@ -66,8 +63,8 @@ func TestRotateKeyCutOff(t *testing.T) {
 }
 
 // dataKey returns the number of the requested data key, and that of the key with which everything is encrypted.
-func (m *machine) dataKey() (wish, done string) {
-	out, _, _ := m.Try("get", "cluster/warren", "-o", "jsonpath={.spec.dataKey} {.status.dataKey}")
+func dataKey(m *harness.Node) (wish, done string) {
+	out := m.Try("get", "cluster/warren", "-o", "jsonpath={.spec.dataKey} {.status.dataKey}").Out
 	wish, done, _ = strings.Cut(strings.TrimSpace(out), " ")
 	return wish, done
 }

@@ -84,11 +84,11 @@ spec:
 func TestSecrets(t *testing.T) {
 	t.Parallel()
 	c := start(t, "m", "a", "b")
-	m := c.machines[0]
+	m := c.Nodes[0]
 	cluster := m.Ctl("get", "cluster", "warren", "-o", "yaml")
 	m.Apply(strings.Replace(cluster, "downAfter: 12s", "downAfter: 5m", 1)) // or tasks would be replaced when a busy machine is slow to connect again
 	m.Apply(c.withCanary(stack + "---\n" + followers))
-	web, follower := m.awaitTasks("web", 3), m.awaitTasks("follower", 3)
+	web, follower := awaitTasks(m, "web", 3), awaitTasks(m, "follower", 3)
 	for _, x := range web {
 		c.checkSecrets(x, c.canary+"-one")
 	}
@@ -99,33 +99,33 @@ func TestSecrets(t *testing.T) {
 	}
 	c.checkOutput()
 	c.testDeleteInUse(m)
-	c.testDeliveryAccess(m, c.machines[1], c.machines[2])
+	c.testDeliveryAccess(m, c.Nodes[1], c.Nodes[2])
 	c.testSilentUpdate(m, follower)
 	web = c.testReplacingUpdate(m, web)
-	c.testNoManager(m, c.machines[1], web, follower)
+	c.testNoManager(m, c.Nodes[1], web, follower)
 	m.Ctl("delete", "service/web", "service/follower", "secret/db", "secret/tls", "secret/calm", "config/app", "config/live")
 	c.Await("no delivery is left, and no memory that held one", func() bool {
 		left := len(harness.Items[v1.Delivery](m, "deliveries"))
-		for _, x := range c.machines {
-			left += len(x.tmpfsDirs())
+		for _, x := range c.Nodes {
+			left += len(tmpfsDirs(x))
 		}
 		return left == 0
 	})
 	c.Await("workers have forgotten them, also on their disks", func() bool {
-		return !slices.ContainsFunc(c.machines[1:], func(x *machine) bool { return strings.Contains(x.cacheFile(), "Delivery/") })
+		return !slices.ContainsFunc(c.Nodes[1:], func(x *harness.Node) bool { return strings.Contains(cacheFile(x), "Delivery/") })
 	})
 	if found := c.checkLeaks("after all is deleted", nil); found > 0 {
 		t.Errorf("the canary is still at %d places", found)
 	}
 }
 
-func (m *machine) cacheFile() string {
+func cacheFile(m *harness.Node) string {
 	data, _ := os.ReadFile(filepath.Join(m.DataDir, "journal", cachestore.Name))
 	return string(data)
 }
 
 // tmpfsDirs returns the places in memory with secrets of tasks, and the mounted ones.
-func (m *machine) tmpfsDirs() []string {
+func tmpfsDirs(m *harness.Node) []string {
 	dir := filepath.Join(m.RunDir, "secrets")
 	found, _ := filepath.Glob(dir + "/*")
 	mounts, _ := os.ReadFile("/proc/self/mounts")
@@ -138,18 +138,18 @@ func (m *machine) tmpfsDirs() []string {
 }
 
 // testDeleteInUse tries to delete what services use.
-func (c *cluster) testDeleteInUse(m *machine) {
+func (c *cluster) testDeleteInUse(m *harness.Node) {
 	c.T.Helper()
 	for what, users := range map[string]string{"secret/db": "service/web", "config/live": "service/follower"} {
-		if _, errs, err := m.Try("delete", what); err == nil || !strings.Contains(errs, "it is used by "+users) {
-			c.T.Errorf("delete %s: %v %s", what, err, errs)
+		if r := m.Try("delete", what); r.OK() || !strings.Contains(r.Stderr, "it is used by "+users) {
+			c.T.Errorf("delete %s: %v", what, r)
 		}
 	}
 }
 
 // testSilentUpdate changes what tasks follow: they stay and get the new files, and only those that asked for a signal get one. A node that
 // is cut off meanwhile gets them when it is back.
-func (c *cluster) testSilentUpdate(m *machine, before []v1.Task) {
+func (c *cluster) testSilentUpdate(m *harness.Node, before []v1.Task) {
 	c.T.Helper()
 	has := func(path, text string) {
 		c.T.Helper()
@@ -164,7 +164,7 @@ func (c *cluster) testSilentUpdate(m *machine, before []v1.Task) {
 			c.T.Errorf("a change of which %s is not told: %s", t.Metadata.Name, out)
 		}
 	}
-	b := c.machines[2]
+	b := c.Nodes[2]
 	if err := b.Cut(); err != nil {
 		c.T.Fatal(err)
 	}
@@ -172,7 +172,7 @@ func (c *cluster) testSilentUpdate(m *machine, before []v1.Task) {
 	c.Await("those who hear the manager have the change", func() bool {
 		return !slices.ContainsFunc(before, func(t v1.Task) bool { return t.Spec.Node != b.Name && readInTask(t, "/etc/live/text") != "live-late" })
 	})
-	if got := readInTask(tasksOn(before, b.Name)[0], "/etc/live/text"); got != "live-one" {
+	if got := readInTask(harness.TasksOn(before, b.Name)[0], "/etc/live/text"); got != "live-one" {
 		c.T.Errorf("on a node that is cut off: %q", got)
 	}
 	if err := b.Heal(); err != nil {
@@ -186,27 +186,17 @@ func (c *cluster) testSilentUpdate(m *machine, before []v1.Task) {
 			return strings.Count(m.Ctl("logs", t.Metadata.Name), `/etc/live/text has "live-two"`) == 1
 		})
 	}
-	c.checkUntouched("files were replaced", before, m.awaitTasks("follower", len(before)))
+	c.CheckUntouched("files were replaced", before, awaitTasks(m, "follower", len(before)))
 	c.Await("each node has the present versions only", func() bool { return len(deliveries(m, "calm")) == 3 && len(deliveries(m, "live")) == 3 })
 }
 
-func deliveries(m *machine, source string) []v1.Delivery {
+func deliveries(m *harness.Node, source string) []v1.Delivery {
 	return slices.DeleteFunc(harness.Items[v1.Delivery](m, "deliveries"), func(d v1.Delivery) bool { return d.Spec.Source.Name != source })
-}
-
-// checkUntouched reports tasks that were restarted or replaced.
-func (c *cluster) checkUntouched(when string, before, after []v1.Task) {
-	c.T.Helper()
-	for i, b := range before {
-		if a := after[i]; a.Metadata.UID != b.Metadata.UID || a.Status.PID != b.Status.PID || a.Status.Restarts != b.Status.Restarts {
-			c.T.Errorf("%s: %s on %s was touched", when, b.Metadata.Name, b.Spec.Node)
-		}
-	}
 }
 
 // testReplacingUpdate changes a secret whose tasks are replaced one by one. A node keeps the old version until the last task made for it is
 // gone.
-func (c *cluster) testReplacingUpdate(m *machine, before []v1.Task) []v1.Task {
+func (c *cluster) testReplacingUpdate(m *harness.Node, before []v1.Task) []v1.Task {
 	c.T.Helper()
 	s, err := client.Dial("unix://"+filepath.Join(m.RunDir, "warren.sock"), client.Options{})
 	if err != nil {
@@ -224,7 +214,7 @@ func (c *cluster) testReplacingUpdate(m *machine, before []v1.Task) []v1.Task {
 		both = both || versions == 2
 		return versions == 1 && both
 	})
-	now := m.awaitReplaced(before)
+	now := awaitReplaced(m, before)
 	for _, t := range now {
 		c.checkSecrets(t, c.canary+"-two")
 	}
@@ -265,7 +255,7 @@ func (c *cluster) countVersions(all []meta.Object) int {
 
 // testNoManager checks that a worker without a manager starts tasks with all that they need, after crashes of a task and of warren and
 // after a reboot.
-func (c *cluster) testNoManager(m, a *machine, web, follower []v1.Task) {
+func (c *cluster) testNoManager(m, a *harness.Node, web, follower []v1.Task) {
 	c.T.Helper()
 	own := func() (all []v1.Task) {
 		all = harness.Items[v1.Task](a, "tasks")
@@ -273,14 +263,12 @@ func (c *cluster) testNoManager(m, a *machine, web, follower []v1.Task) {
 		return all
 	}
 	c.Await("the worker has all on its disk", func() bool {
-		text := a.cacheFile()
+		text := cacheFile(a)
 		return !slices.ContainsFunc(deliveries(m, "db"), func(d v1.Delivery) bool {
 			return d.Spec.Node == a.Name && !strings.Contains(text, "Delivery/"+d.Metadata.Name)
 		})
 	})
-	if err := m.Kill(testbed.Warren); err != nil {
-		c.T.Fatal(err)
-	}
+	m.KillWarren()
 	before := own()
 	starts := func(after string) {
 		c.T.Helper()
@@ -305,24 +293,18 @@ func (c *cluster) testNoManager(m, a *machine, web, follower []v1.Task) {
 	}
 	kill()
 	starts("a crash")
-	a.crashAndStart()
+	crashAndStart(a)
 	kill()
 	starts("kill -9 of warren")
-	if err := a.Reboot(); err != nil {
-		c.T.Fatal(err)
-	}
+	a.CutPower()
 	a.Start("run")
 	starts("a reboot")
 	c.checkLeaks("alone", slices.Concat(web, follower))
 	m.Start("run")
 	m.AwaitNodes(v1.NodeReady, "m", "a", "b")
 	c.Await("the manager hears what runs, and leaves it", func() bool {
-		now := tasksOn(m.awaitTasks("web", 3), a.Name)
+		now := harness.TasksOn(awaitTasks(m, "web", 3), a.Name)
 		return len(now) == 1 && now[0].Metadata.UID == before[1].Metadata.UID && now[0].Status.PID == before[1].Status.PID
 	})
-	m.awaitTasks("follower", 3)
-}
-
-func tasksOn(tasks []v1.Task, node string) []v1.Task {
-	return slices.DeleteFunc(slices.Clone(tasks), func(t v1.Task) bool { return t.Spec.Node != node })
+	awaitTasks(m, "follower", 3)
 }

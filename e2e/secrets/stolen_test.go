@@ -14,16 +14,14 @@ import (
 func TestSecretsOfALostWorker(t *testing.T) {
 	t.Parallel()
 	c := start(t, "m", "a")
-	m, a := c.machines[0], c.machines[1]
+	m, a := c.Nodes[0], c.Nodes[1]
 	m.Ctl("create", "secret", "db", "--from-literal", "password=one")
 	m.Ctl("create", "secret", "unused", "--from-literal", "password=one")
 	m.Ctl("node", "cordon", "m")
 	m.Apply(`{apiVersion: warren.io/v1, kind: Service, metadata: {name: web},
   spec: {image: "warren.io/hello:1", mounts: [{secret: db}]}}`, "--wait")
 	m.Ctl("node", "uncordon", "m")
-	if err := a.Reboot(); err != nil {
-		t.Fatal(err)
-	}
+	a.CutPower()
 	m.AwaitNodes(v1.NodeDown, "a")
 	c.Await("the task has moved", func() bool { return len(harness.Items[v1.Delivery](m, "deliveries")) == 2 })
 	m.Ctl("node", "rm", "a")
@@ -42,7 +40,7 @@ func TestSecretsOfALostWorker(t *testing.T) {
 
 func TestLockedManagerMakesNoBackups(t *testing.T) {
 	t.Parallel()
-	m := start(t, "m").machines[0]
+	m := start(t, "m").Nodes[0]
 	m.Ctl("create", "secret", "offsite", "--from-literal", "passphrase=a long passphrase")
 	m.Apply(`{apiVersion: warren.io/v1, kind: BackupTarget, metadata: {name: offsite},
   spec: {url: "node://m", passphrase: {secret: offsite, key: passphrase}}}`)
@@ -51,14 +49,9 @@ func TestLockedManagerMakesNoBackups(t *testing.T) {
 	m.KillWarren()
 	m.StartManager()
 	m.Await("backups fail because of the lock", func() bool {
-		_, errs, err := m.Try("backup", "run", "offsite")
-		return err != nil && strings.Contains(errs, "lock")
+		r := m.Try("backup", "run", "offsite")
+		return !r.OK() && strings.Contains(r.Stderr, "lock")
 	})
-	if _, errs, err := m.Run(key, m.Binary("warrenctl"), "cluster", "unlock"); err != nil {
-		t.Fatal(err, errs)
-	}
-	m.Await("backups continue", func() bool {
-		_, _, err := m.Try("backup", "run", "offsite")
-		return err == nil
-	})
+	m.Feed(key, "cluster", "unlock").Must()
+	m.AwaitCtl("backup", "run", "offsite")
 }

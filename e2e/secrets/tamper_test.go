@@ -16,7 +16,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/e2e/testbed"
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/store/cachestore"
 )
 
@@ -51,14 +51,16 @@ spec: {image: "warren.io/hello:1", placement: {constraints: [node.role == worker
 var sealedText = regexp.MustCompile(`"sealed":"([^"]+)"`)
 
 // database returns the path of a manager's database.
-func (m *machine) database() string { return filepath.Join(m.DataDir, "etcd", "member", "snap", "db") }
+func database(m *harness.Node) string {
+	return filepath.Join(m.DataDir, "etcd", "member", "snap", "db")
+}
 
 // TestTampered changes the store of a manager and the cache of a worker, as an attacker or a worn card would. The damage is reported, no
 // task ever gets it, and what can be recreated is.
 func TestTampered(t *testing.T) {
 	t.Parallel()
 	c := start(t, "m", "a")
-	m, a := c.machines[0], c.machines[1]
+	m, a := c.Nodes[0], c.Nodes[1]
 	m.Apply(c.withCanary(twins))
 	c.checkBoth(m)
 	c.testCacheSwapped(m, a)
@@ -68,10 +70,10 @@ func TestTampered(t *testing.T) {
 }
 
 // checkBoth waits until both services run, and checks their files.
-func (c *cluster) checkBoth(at *machine) {
+func (c *cluster) checkBoth(at *harness.Node) {
 	c.T.Helper()
 	for _, name := range []string{"left", "rite"} {
-		t := at.awaitTasks(name, 1)[0]
+		t := awaitTasks(at, name, 1)[0]
 		if name == "left" {
 			c.checkFile(t, "/etc/note/text", "as it was", "0:0 0444")
 		}
@@ -105,11 +107,11 @@ func swapFrames(data []byte, one, other string) []byte {
 }
 
 // testCacheSwapped gives each task the other's secret. Neither can be opened, and both are fetched again from the manager.
-func (c *cluster) testCacheSwapped(m, a *machine) {
+func (c *cluster) testCacheSwapped(m, a *harness.Node) {
 	c.T.Helper()
-	c.Await("the worker has both on its disk", func() bool { return strings.Count(a.cacheFile(), `"sealed":"`) >= 2 })
+	c.Await("the worker has both on its disk", func() bool { return strings.Count(cacheFile(a), `"sealed":"`) >= 2 })
 	c.powerOff(m, a)
-	all := splitFrames([]byte(a.cacheFile()))
+	all := splitFrames([]byte(cacheFile(a)))
 	last := map[string]string{}
 	for _, text := range all {
 		var note struct {
@@ -130,10 +132,10 @@ func (c *cluster) testCacheSwapped(m, a *machine) {
 	for i := range all {
 		all[i] = swapFrames(all[i], last["left"], last["rite"])
 	}
-	a.writeCache(joinFrames(all))
+	writeCache(a, joinFrames(all))
 	a.Start("run")
 	c.Await("what does not open is named", func() bool {
-		out, _, _ := a.Try("get", "tasks", "-o", "yaml")
+		out := a.Try("get", "tasks", "-o", "yaml").Out
 		return strings.Contains(out, "open Secret/left: is damaged") && strings.Contains(out, "open Secret/rite: is damaged")
 	})
 	m.Start("run")
@@ -142,17 +144,13 @@ func (c *cluster) testCacheSwapped(m, a *machine) {
 }
 
 // powerOff ends warren everywhere and all tasks of the worker, as a power cut does.
-func (c *cluster) powerOff(m, a *machine) {
+func (c *cluster) powerOff(m, a *harness.Node) {
 	c.T.Helper()
-	if err := m.Kill(testbed.Warren); err != nil {
-		c.T.Fatal(err)
-	}
-	if err := a.Reboot(); err != nil {
-		c.T.Fatal(err)
-	}
+	m.KillWarren()
+	a.CutPower()
 }
 
-func (m *machine) writeCache(data []byte) {
+func writeCache(m *harness.Node, data []byte) {
 	m.T.Helper()
 	if err := os.WriteFile(filepath.Join(m.DataDir, "journal", cachestore.Name), data, 0o600); err != nil {
 		m.T.Fatal(err)
@@ -160,17 +158,17 @@ func (m *machine) writeCache(data []byte) {
 }
 
 // testCacheBitFlips flips bits of the cache. The worker reports the damage, and no task gets anything wrong.
-func (c *cluster) testCacheBitFlips(m, a *machine) {
+func (c *cluster) testCacheBitFlips(m, a *harness.Node) {
 	c.T.Helper()
 	seed := uint64(time.Now().UnixNano())
 	random := rand.New(rand.NewPCG(seed, 0))
 	for range 3 {
 		c.powerOff(m, a)
-		data := []byte(a.cacheFile())
+		data := []byte(cacheFile(a))
 		bit := random.IntN(len(data) * 8)
 		c.T.Logf("seed %d: bit %d of %d", seed, bit, len(data)*8)
 		data[bit/8] ^= 1 << (bit % 8)
-		a.writeCache(data)
+		writeCache(a, data)
 		was := strings.Count(a.Log(), "journal is damaged")
 		a.Start("run")
 		c.Await("the damage is named", func() bool { return strings.Count(a.Log(), "journal is damaged") > was })
@@ -182,10 +180,10 @@ func (c *cluster) testCacheBitFlips(m, a *machine) {
 
 // testStoreTampered changes what is encrypted for the cluster and for the node in the manager's database. Tasks keep what they have,
 // deliveries are recreated, and users are told which values to write again.
-func (c *cluster) testStoreTampered(m, a *machine) {
+func (c *cluster) testStoreTampered(m, a *harness.Node) {
 	c.T.Helper()
 	c.powerOff(m, a)
-	data, err := os.ReadFile(m.database())
+	data, err := os.ReadFile(database(m))
 	if err != nil {
 		c.T.Fatal(err)
 	}
@@ -195,14 +193,14 @@ func (c *cluster) testStoreTampered(m, a *machine) {
 	}
 	flipped := []byte(note)
 	flipped[len(flipped)/2] ^= 1
-	if err := os.WriteFile(m.database(), bytes.ReplaceAll(swapFrames(data, left, rite), []byte(note), flipped), 0o600); err != nil {
+	if err := os.WriteFile(database(m), bytes.ReplaceAll(swapFrames(data, left, rite), []byte(note), flipped), 0o600); err != nil {
 		c.T.Fatal(err)
 	}
 	m.Start("run")
 	a.Start("run")
 	m.AwaitNodes(v1.NodeReady, "m", "a")
 	c.Await("what was changed is named", func() bool {
-		out, _, _ := m.Try("get", "events", "-o", "yaml")
+		out := m.Try("get", "events", "-o", "yaml").Out
 		for _, want := range []string{"the delivered copy of Config/note was damaged", "name: left", "name: rite", "cannot be read: is damaged"} {
 			if !strings.Contains(out, want) {
 				return false
@@ -211,9 +209,9 @@ func (c *cluster) testStoreTampered(m, a *machine) {
 		return true
 	})
 	c.checkBoth(m)
-	before := m.awaitTasks("left", 1)
+	before := awaitTasks(m, "left", 1)
 	m.Apply(c.withCanary(twins))
-	m.awaitReplaced(before)
+	awaitReplaced(m, before)
 	c.checkBoth(m)
 }
 
@@ -229,17 +227,14 @@ func findSealed(data []byte, kind, name string) string {
 }
 
 // testKeyLost damages a worker's key. It reports that it cannot open its secrets, and gets all of them again for a new key.
-func (c *cluster) testKeyLost(m, a *machine) {
+func (c *cluster) testKeyLost(m, a *harness.Node) {
 	c.T.Helper()
 	c.powerOff(m, a)
 	if err := os.WriteFile(filepath.Join(a.DataDir, "keys", "secrets.key"), make([]byte, 45), 0o600); err != nil {
 		c.T.Fatal(err)
 	}
 	a.Start("run")
-	c.Await("a worker that is alone says that its key is another one", func() bool {
-		out, _, _ := a.Try("get", "tasks", "-o", "yaml")
-		return strings.Contains(out, "open Secret/left: it is sealed for another key; the managers will deliver it again")
-	})
+	a.AwaitOutput("open Secret/left: it is sealed for another key; the managers will deliver it again", "get", "tasks", "-o", "yaml")
 	m.Start("run")
 	m.AwaitNodes(v1.NodeReady, "m", "a")
 	c.checkBoth(m)

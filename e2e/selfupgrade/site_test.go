@@ -3,15 +3,11 @@
 package selfupgrade
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"maps"
-	"net"
 	"net/http"
-	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -20,13 +16,10 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/load"
 	"warren.io/warren/e2e/testrelease"
 )
-
-func TestMain(m *testing.M) { artifacts.Main(m) }
 
 const (
 	web = `apiVersion: warren.io/v1
@@ -70,12 +63,9 @@ func newSiteOf(t *testing.T, binDir string, names ...string) *site {
 		switch {
 		case s.m == nil:
 			s.m = n
-			n.StartManager(n.Flags...)
-			n.AwaitNodes(v1.NodeReady, name)
+			n.StartCluster()
 		case name[0] == 'm':
-			token := strings.TrimSpace(s.m.Ctl("token", "create", "--role", "manager"))
-			join := []string{"join", s.m.APIAddress(), "--token", token, "--node-name", name, "--listen", n.APIAddress()}
-			n.Start(append(join, n.Flags...)...)
+			n.JoinAs("manager", s.m, "--listen", n.APIAddress())
 		default:
 			n.Join(s.m)
 		}
@@ -92,20 +82,11 @@ func newSiteOf(t *testing.T, binDir string, names ...string) *site {
 	return s
 }
 
-func (s *site) must(err error) {
-	s.T.Helper()
-	if err != nil {
-		s.T.Fatal(err)
-	}
-}
-
 func (s *site) write(name, text string) (path string) {
 	path = filepath.Join(s.dir, name)
-	s.must(os.WriteFile(path, []byte(text), 0o600))
+	harness.Must(s.T, os.WriteFile(path, []byte(text), 0o600))
 	return path
 }
-
-func start(n *harness.Node) { n.Start(append([]string{"run"}, n.Flags...)...) }
 
 // listenForPosts listens on the loopback of a node, since any manager may lead.
 func (s *site) listenForPosts(n *harness.Node) {
@@ -115,13 +96,7 @@ func (s *site) listenForPosts(n *harness.Node) {
 		defer s.mu.Unlock()
 		s.posts = append(s.posts, string(body))
 	}
-	server := &httptest.Server{Config: &http.Server{Handler: http.HandlerFunc(record), ReadHeaderTimeout: harness.Timeout}}
-	s.must(n.Do(func() (err error) {
-		server.Listener, err = net.Listen("tcp4", officeAddress)
-		return err
-	}))
-	server.Start()
-	s.T.Cleanup(server.Close)
+	n.Serve(officeAddress, http.HandlerFunc(record))
 }
 
 func (s *site) posted() string {
@@ -140,19 +115,12 @@ func (s *site) upgrade(wantCode int, args ...string) string {
 	s.T.Helper()
 	began := time.Now()
 	line := append([]string{"cluster", "upgrade", "--timeout", "6m"}, args...)
-	out, err := s.m.Program(s.m.Binary("warrenctl"), line...).CombinedOutput()
-	s.T.Logf("%q took %s:\n%s", args, time.Since(began).Round(time.Second), out)
-	code := 0
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		code = exit.ExitCode()
-	} else {
-		s.must(err)
+	r := harness.Run(s.T, s.m.Program(s.m.Binary("warrenctl"), line...))
+	s.T.Logf("%q took %s:\n%s", args, time.Since(began).Round(time.Second), r.Text())
+	if r.Code != wantCode {
+		s.T.Fatalf("exit code = %d, want %d\n%s", r.Code, wantCode, s.m.Try("cluster", "upgrade").Out)
 	}
-	if code != wantCode {
-		state, _, _ := s.m.Try("cluster", "upgrade")
-		s.T.Fatalf("exit code = %d, want %d\n%s", code, wantCode, state)
-	}
-	return string(out)
+	return r.Text()
 }
 
 func (s *site) awaitStatus(what string, ok func(v1.UpgradeStatus) bool) (status v1.UpgradeStatus) {
@@ -213,7 +181,7 @@ func (s *site) serveCustomers() (check func()) {
 	s.m.Apply(office)
 	before := s.processes()
 	customer, err := s.Network.AddHost("customer")
-	s.must(err)
+	harness.Must(s.T, err)
 	loads := map[string]*load.Generator{}
 	for _, n := range s.Nodes {
 		address := n.Address.Addr().String() + ":8000"

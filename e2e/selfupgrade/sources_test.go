@@ -5,12 +5,12 @@ package selfupgrade
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/testrelease"
 	"warren.io/warren/runtime/git/gittest"
 )
@@ -31,13 +31,10 @@ func TestFromGit(t *testing.T) {
 	s.m.ImportImage(s.m)
 	s.m.Ctl("image", "import", good.File, bad.File)
 	repo := gittest.Serve(t, nil)
-	s.must(os.Rename(repo.Work, filepath.Join(s.dir, "repo")))
+	harness.Must(s.T, os.Rename(repo.Work, filepath.Join(s.dir, "repo")))
 	repo.Work = filepath.Join(s.dir, "repo")
 	sync := func() { // the manager may restart meanwhile
-		s.Await("the commit is healthy", func() bool {
-			_, _, err := s.m.Try("gitops", "sync", "site", "--wait")
-			return err == nil
-		})
+		s.m.AwaitCtl("gitops", "sync", "site", "--wait")
 	}
 	repo.Commit(map[string]string{"web.yaml": web})
 	s.m.Apply(manifest("GitSource", "site", "url: 'file://%s/.git', interval: 5s, prune: true", repo.Work))
@@ -55,12 +52,12 @@ func TestFromGit(t *testing.T) {
 
 	// The rollback of a failed application leaves the release of the same commit.
 	repo.Commit(map[string]string{"upgrade.yaml": upgradeTo(good.Version), "web.yaml": web + "  args: [-exit, '3']\n"})
-	if _, _, err := s.m.Try("gitops", "sync", "site", "--wait"); err == nil {
+	if s.m.Try("gitops", "sync", "site", "--wait").OK() {
 		t.Fatal("the broken commit counts as healthy")
 	}
 	s.Await("the application is rolled back", func() bool {
-		out, _, err := s.m.Try("get", "service/web", "-o", "jsonpath={.spec.args}")
-		return err == nil && !strings.Contains(out, "exit")
+		r := s.m.Try("get", "service/web", "-o", "jsonpath={.spec.args}")
+		return r.OK() && !strings.Contains(r.Out, "exit")
 	})
 	s.awaitPhase(good.Version, v1.UpgradeUnconfirmed)
 
@@ -83,9 +80,9 @@ func TestFromBundle(t *testing.T) {
 	s := newSite(t, "m1", "w1")
 	s.m.ImportImage(s.m)
 	key, file := filepath.Join(s.dir, "key"), filepath.Join(s.dir, "site.bundle")
-	s.must(exec.Command("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key).Run())
+	harness.Local(t, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key).Must()
 	public, err := os.ReadFile(key + ".pub")
-	s.must(err)
+	harness.Must(s.T, err)
 	s.m.Apply(manifest("Bundle", "site", "verify: [%q]", strings.TrimSpace(string(public))))
 	declared := s.write("upgrade.yaml",
 		manifest("Upgrade", "warren", "version: %q, probation: 1s, confirmAfter: 1s", good.Version))

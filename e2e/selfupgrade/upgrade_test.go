@@ -4,8 +4,6 @@ package selfupgrade
 
 import (
 	"fmt"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -26,13 +24,7 @@ func TestUpgradeAndRollbackUnderLoad(t *testing.T) {
 // TestUpgradeFromLastRelease has the real program of the last release lead, guard and follow an upgrade to this source.
 func TestUpgradeFromLastRelease(t *testing.T) {
 	t.Parallel()
-	build := exec.Command("../../hack/released/build", release.Last)
-	build.Stderr = os.Stderr
-	binDir, err := build.Output()
-	if err != nil {
-		t.Fatalf("build release %s: %v", release.Last, err)
-	}
-	s := newSiteOf(t, strings.TrimSpace(string(binDir)), "m1", "m2", "m3", "w1")
+	s := newSiteOf(t, harness.LastRelease(t), "m1", "m2", "m3", "w1")
 	if got := meta.ReleaseOf(s.old); got != release.Last {
 		t.Fatalf("the nodes run release %s, want %s", got, release.Last)
 	}
@@ -128,7 +120,7 @@ func TestAbsentNodeFollows(t *testing.T) {
 	s.m.ImportImage(s.m)
 	s.m.Apply(web, "--wait")
 	away := s.Nodes[1]
-	s.must(away.Reboot())
+	away.CutPower()
 	s.m.AwaitNodes(v1.NodeDown, away.Name)
 
 	s.upgrade(0, good.File, "--probation", "1s", "--window", "0 0 29 2 *", "--window-duration", "1s", "--no-wait")
@@ -138,10 +130,9 @@ func TestAbsentNodeFollows(t *testing.T) {
 	s.upgrade(1, "--rollback")
 	want := fmt.Sprintf(`warren_upgrade_nodes{phase="Confirmed",upgraded="false",version=%q} 1`, good.Version)
 	s.Await("the metrics count the absent node", func() bool {
-		_, metrics := s.m.Get("/metrics")
-		return strings.Contains(metrics, want)
+		return strings.Contains(s.m.Get("/metrics").Body, want)
 	})
-	start(away)
+	away.StartAgain()
 	s.awaitVersion(good.Version, "")
 
 	// The confirmed program guards the next one.
@@ -166,7 +157,7 @@ func TestLockedManagers(t *testing.T) {
 		return len(found) == 0
 	})
 	s.m.KillWarren()
-	start(s.m)
+	s.m.StartAgain()
 	s.Await("the manager is locked", isLocked)
 	s.m.ImportImage(s.m)
 	s.upgrade(0, good.File, "--probation", "1s", "--no-wait")
@@ -201,11 +192,8 @@ func TestRestoreDuringUpgrade(t *testing.T) {
 	s.upgrade(0, "--rollback")
 
 	s.m.KillWarren()
-	out, err := s.m.Warren("recover", "--from", backup, "--passphrase-file", passphrase, "--force").CombinedOutput()
-	if err != nil {
-		t.Fatalf("recover: %v\n%s", err, out)
-	}
-	start(s.m)
+	s.m.Warren("recover", "--from", backup, "--passphrase-file", passphrase, "--force").Must()
+	s.m.StartAgain()
 	s.awaitStatus("the nodes wait for new turns", func(st v1.UpgradeStatus) bool {
 		return st.Waiting.Reason == v1.UpgradeWaitPaused && st.Upgraded == 0
 	})

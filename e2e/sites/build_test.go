@@ -13,7 +13,7 @@ func TestBuildThroughTheRelay(t *testing.T) {
 	o, app := newOffice(t), buildapp.New(t)
 	o.shop("north")[0].Start("run", "--node-name", "n1", "--relay-token", o.anna.token("site", "add", "north"))
 	o.shop("south")[0].Start("run", "--node-name", "n1", "--relay-token", o.anna.token("site", "add", "south"))
-	o.anna.awaits(`( Healthy .*\n.*){2}`, "site", "ls")
+	o.anna.AwaitSaying(`( Healthy .*\n.*){2}`, "site", "ls")
 	anna := laptop{app.On(o.anna.Node, "WARREN_BUILDER=buildah")}
 	app.Describe("build: ., deploy: {update_config: {monitor: 1s}}")
 	anna.at("north").Ctl("compose", "-f", app.File(), "up", "-d", "--build")

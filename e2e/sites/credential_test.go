@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/pki"
 )
 
@@ -18,7 +19,7 @@ func TestCredentialThroughTheRelay(t *testing.T) {
 	anna, job := o.anna, o.laptop("job")
 	o.shop("till")[0].Start("run", "--node-name", "till", "--relay-token", anna.token("site", "add", "shop"))
 	anna.Ctl("site", "add", "other")
-	anna.at("shop").awaits(`^till +Ready`, "get", "nodes")
+	anna.at("shop").AwaitSaying(`^till +Ready`, "get", "nodes")
 	credential := anna.at("shop").token("token", "create", "--role", "operator", "--program", "ci")
 	job.Env = append(job.Env, "WARREN_CREDENTIAL="+credential)
 	job.prints(`^till +Ready`, "get", "nodes")
@@ -28,16 +29,16 @@ func TestCredentialThroughTheRelay(t *testing.T) {
 	anna.prints(`^token-ci-shop-\w+ +no .* shop$`, "site", "users")
 	job.fails("no site other", "site", "forward", "other", "0")
 
-	job.sees("-> site/shop", job.begin("site", "forward", "shop", "7071").String)
-	out, errs, err := job.Run(job.Ctl("cluster", "ca"), "curl", "-fsS", "--noproxy", "*", "--cacert", "/dev/stdin",
+	job.AwaitText("-> site/shop", job.Begin("site", "forward", "shop", "7071").String)
+	r := job.Run(job.Ctl("cluster", "ca"), "curl", "-fsS", "--noproxy", "*", "--cacert", "/dev/stdin",
 		"-H", "Authorization: Bearer "+credential, "https://127.0.0.1:7071/metrics")
-	if err != nil || !strings.Contains(out, "warren_") {
-		t.Errorf("curl: %v\n%s%s", err, out, errs)
+	if !r.OK() || !strings.Contains(r.Out, "warren_") {
+		t.Errorf("curl: %v", r)
 	}
 	token, err := pki.ParseProgramToken(credential)
-	must(t, err)
+	harness.Must(t, err)
 	registry, err := os.ReadFile(filepath.Join(o.relay.DataDir, "registry.json"))
-	must(t, err)
+	harness.Must(t, err)
 	if strings.Contains(string(registry)+o.relay.Log(), token.Secret) {
 		t.Error("the relay knows the secret")
 	}
@@ -51,7 +52,7 @@ func TestCredentialThroughTheRelay(t *testing.T) {
 
 	anna.at("shop").Ctl("token", "revoke", "ci")
 	job.fails("revoked at the relay", "get", "nodes")
-	if out, errs, _ := anna.Try("site", "users"); strings.Contains(out+errs, "token-ci") {
-		t.Errorf("the relay still has the credential:\n%s%s", out, errs)
+	if r := anna.Try("site", "users"); strings.Contains(r.Text(), "token-ci") {
+		t.Errorf("the relay still has the credential:\n%s%s", r.Out, r.Stderr)
 	}
 }

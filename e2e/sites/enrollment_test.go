@@ -56,7 +56,7 @@ func (b *box) screen() string {
 
 // cutPower kills the box, and boots it again.
 func (b *box) cutPower() {
-	must(b.T, b.Reboot())
+	b.CutPower()
 	b.boot()
 }
 
@@ -70,7 +70,7 @@ func (b *box) awaitFinished() {
 func (o *office) restartRelay() {
 	o.relay.KillWarren()
 	o.startRelay()
-	o.anna.awaits("^anna ", "site", "users")
+	o.anna.AwaitSaying("^anna ", "site", "users")
 }
 
 // lacks fails if a file below a directory, or the log of its machine, has one of some texts.
@@ -84,7 +84,7 @@ func lacks(n *harness.Node, dir string, texts ...string) {
 		}
 	}
 	check("the log of "+n.Name, n.Log())
-	must(n.T, filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+	harness.Must(n.T, filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.Type().IsRegular() {
 			data, _ := os.ReadFile(path) // it may be gone
 			check(path, string(data))
@@ -132,7 +132,7 @@ func TestEnrollment(t *testing.T) {
 	one.cutPower()
 	one.readScreen() // the test bed gives it another MAC address
 	o.restartRelay()
-	bob.awaits("^"+code+" +Waiting .* "+one.mac+" .* -$", "site", "ls")
+	bob.AwaitSaying("^"+code+" +Waiting .* "+one.mac+" .* -$", "site", "ls")
 	anna.prints(`"code": "`+one.code, "site", "ls", "-o", "json")
 
 	t.Log("only administrators decide")
@@ -146,14 +146,14 @@ func TestEnrollment(t *testing.T) {
 	anna.fails(`site.yaml:\d+: .*TOWN`, "site", "approve", one.code, "shop", "--file", files, "--recursive")
 
 	t.Log("an approval waits for a box that is off, and can be canceled")
-	must(t, one.Reboot())
+	one.CutPower()
 	anna.fails("goes on by itself", "site", "approve", one.mac, "typo", "--timeout", "2s")
 	anna.fails("site cancel "+one.code, approve...)
 	anna.fails("has dropped the approval .* is not connected", "site", "cancel", one.code)
 	command := anna.Program(anna.Binary("warrenctl"), approve...)
-	must(t, command.Start())
-	anna.awaits("^"+one.code+" +Approved .* shop ", "site", "ls")
-	must(t, command.Process.Signal(syscall.SIGKILL))
+	harness.Must(t, command.Start())
+	anna.AwaitSaying("^"+one.code+" +Approved .* shop ", "site", "ls")
+	harness.Must(t, command.Process.Signal(syscall.SIGKILL))
 	_ = command.Wait()
 	anna.Ctl("site", "token", "--revoke", "first")
 	o.restartRelay()
@@ -176,9 +176,7 @@ func TestEnrollment(t *testing.T) {
 	late.boot()
 	late.Await("the old token is refused", func() bool { return strings.Contains(late.screen(), "it was revoked") })
 	late.KillWarren()
-	if out, err := late.Warren("reset", "--yes").CombinedOutput(); err != nil {
-		t.Fatalf("reset: %v\n%s", err, out)
-	}
+	late.Warren("reset", "--yes").Must()
 	token = anna.token("site", "token", "second")
 	anna.prints(`\ANAME.*\nsecond .* anna .* 0\n\nTOKEN.*\nfirst \(revoked\) +`+one.code+` .* shop .*\n\z`, "site", "tokens")
 	anna.prints(`"name": "second"`, "site", "tokens", "-o", "json")
@@ -190,11 +188,11 @@ func TestEnrollment(t *testing.T) {
 		"--list", writeFile(t, "boxes.csv", "serial,site,TOWN\nS4X81937,depot,\n"))
 	list := writeFile(t, "boxes.csv", "serial;site;role;node\n"+
 		two.mac+";shop;worker;till\n"+three.code+";shop;manager;office\nS4X81937;depot;;\n")
-	if _, errs, err := anna.Try("site", "approve", "--list", list); err != nil || !strings.Contains(errs, "now: S4X81937") {
-		t.Fatalf("site approve --list: %v\n%s", err, errs)
+	if r := anna.Try("site", "approve", "--list", list); !r.OK() || !strings.Contains(r.Stderr, "now: S4X81937") {
+		t.Fatalf("site approve --list: %v", r)
 	}
 	one.AwaitNodes(v1.NodeReady, "shop", "till", "office")
-	anna.at("shop").awaits(`(?s)^office +Ready +manager .*^till +Ready +worker `, "get", "nodes")
+	anna.at("shop").AwaitSaying(`(?s)^office +Ready +manager .*^till +Ready +worker `, "get", "nodes")
 	anna.at("shop").prints(`anna \(admin\).* created token/`, "audit")
 	two.awaitFinished()
 	two.cutPower()
@@ -231,7 +229,7 @@ func TestReplacement(t *testing.T) {
 	bucket.ServeOn(t, old.Host)
 	old.Start("run", "--node-name", "n1", "--listen", ":7443", "--relay-token", anna.token("site", "add", "shop"))
 	anna.Ctl("site", "add", "other")
-	anna.awaits(`^shop +Connected .* Healthy`, "site", "ls")
+	anna.AwaitSaying(`^shop +Connected .* Healthy`, "site", "ls")
 	shop := anna.at("shop")
 	bob.Ctl("site", "login", anna.token("site", "invite", "bob"))
 	anna.Ctl("site", "grant", "bob", "operator", "all")
@@ -240,36 +238,37 @@ func TestReplacement(t *testing.T) {
 	shop.Ctl("image", "import", artifacts.HelloTar)
 	shop.Ctl("volume", "import", "db", filepath.Dir(writeFile(t, "rows", "sold on Monday")))
 	shop.Ctl("volume", "import", "cache", filepath.Dir(writeFile(t, "page", "cached")))
-	shop.feed(tillWithData, "apply", "-f", "-", "--wait")
+	shop.Feed(tillWithData, "apply", "-f", "-", "--wait").Must()
 	shop.Ctl("create", "secret", "offsite", "--from-env-file", writeFile(t, "env", login+"\npassphrase="+passphrase))
-	shop.feed(strings.Replace(offsite, "URL", url, 1), "apply", "-f", "-")
+	shop.Feed(strings.Replace(offsite, "URL", url, 1), "apply", "-f", "-").Must()
 	shop.Ctl("backup", "run", "offsite")
 	token := anna.token("site", "token", "image")
 	first := plugIn(nodes[1], token)
 	anna.fails("is connected, and has newer data", replace("shop", first)...)
-	must(t, errors.Join(old.Reboot(), old.Cut()))
-	anna.awaits(`^shop +Silent`, "site", "ls")
+	old.CutPower()
+	harness.Must(t, old.Cut())
+	anna.AwaitSaying(`^shop +Silent`, "site", "ls")
 
 	t.Log("mistakes restore nothing, and can be corrected")
 	bucket.ServeOn(t, first.Host)
 	anna.fails("backup of site shop, not of other", replace("other", first)...)
 	anna.Ctl("site", "cancel", first.code)
 	anna.fails("passphrase", replace("shop", first, "--passphrase-file", writeFile(t, "wrong", "not the passphrase"))...)
-	anna.awaits("^"+first.code+" +Failed .* passphrase", "site", "ls")
+	anna.AwaitSaying("^"+first.code+" +Failed .* passphrase", "site", "ls")
 	anna.fails(`no backups of site "nowhere"`, replace("shop", first, "--site", "nowhere")...)
 	anna.fails("2001", replace("shop", first, "--at", "2001-01-01T00:00")...)
 	anna.fails("n7", replace("shop", first, "--keep-node", "n7")...)
 	anna.fails("--unlock-key-file", replace("shop", first, "--unlock-key-file", right)...)
 
 	t.Log("the box goes on without the laptop and the relay, and after a power cut")
-	must(t, first.Reboot()) // this also ends its way to the bucket
-	anna.awaits("^"+first.code+" +Failed .* not connected", "site", "ls")
+	first.CutPower() // this also ends its way to the bucket
+	anna.AwaitSaying("^"+first.code+" +Failed .* not connected", "site", "ls")
 	anna.fails("goes on by itself", replace("shop", first, "--skip", "volume/cache", "--lost-node", "n1", "--timeout", "2s")...)
 	approved := strings.Count(first.Log(), "; installing")
 	first.boot()
 	first.Await("the box has the new approval", func() bool { return strings.Count(first.Log(), "; installing") > approved+1 })
 	o.relay.KillWarren()
-	must(t, first.Reboot())
+	first.CutPower()
 	bucket.ServeOn(t, first.Host)
 	first.boot()
 	first.Await("the recovery has begun to install", func() bool {
@@ -280,13 +279,13 @@ func TestReplacement(t *testing.T) {
 	first.boot()
 	rows := func(n *harness.Node) {
 		t.Helper()
-		laptop{n}.awaits("sold on Monday", "cp", "service/till:/data/rows", "-")
+		n.AwaitSaying("sold on Monday", "cp", "service/till:/data/rows", "-")
 	}
 	rows(first.Node)
 	o.startRelay()
-	anna.awaits("^anna ", "site", "users")
-	if out, errs, err := anna.Try(replace("shop", first)...); err != nil || !matches(`volume/db(?s:.*)as node/n1`, errs+out) {
-		t.Fatalf("site replace: %v, want the plan and the result:\n%s%s", err, errs, out)
+	anna.AwaitSaying("^anna ", "site", "users")
+	if r := anna.Try(replace("shop", first)...); !r.OK() || !matches(`volume/db(?s:.*)as node/n1`, r.Stderr+r.Out) {
+		t.Fatalf("site replace: %v, want the plan and the result:\n%s%s", r.Err, r.Stderr, r.Out)
 	}
 	first.awaitFinished()
 	lacks(first.Node, first.DataDir, passphrase)
@@ -306,14 +305,14 @@ func TestReplacement(t *testing.T) {
 	shop.Ctl("cluster", "rotate-ca")
 	carl.Ctl("site", "login", anna.token("site", "invite", "carl"))
 	anna.Ctl("site", "grant", "carl", "viewer", "shop")
-	_, errs, err := anna.Try(replace("shop", second, "--force", "--at", before.Format(time.RFC3339))...)
-	if err != nil || !matches("(?s)delete-context site:shop.*grant carl ROLE shop", errs) {
-		t.Fatalf("site replace --force: %v, want warnings about logins and carl:\n%s", err, errs)
+	r := anna.Try(replace("shop", second, "--force", "--at", before.Format(time.RFC3339))...)
+	if !r.OK() || !matches("(?s)delete-context site:shop.*grant carl ROLE shop", r.Stderr) {
+		t.Fatalf("site replace --force: %v, want warnings about logins and carl:\n%s", r.Err, r.Stderr)
 	}
 	bob.Ctl("config", "delete-context", "site:shop")
 	rows(second.Node)
-	anna.awaits("replaced box .* may have data", "site", "ls") // with its newer authority, it cannot verify the notice
+	anna.AwaitSaying("replaced box .* may have data", "site", "ls") // with its newer authority, it cannot verify the notice
 	anna.Ctl("site", "replace", "shop", "--dismiss")
-	anna.awaits(`\ANAME.*\n(other .*\n)?shop +Connected .* Yes .*\n(other .*\n)?\z`, "site", "ls")
+	anna.AwaitSaying(`\ANAME.*\n(other .*\n)?shop +Connected .* Yes .*\n(other .*\n)?\z`, "site", "ls")
 	bob.at("shop").prints("viewer", "whoami")
 }

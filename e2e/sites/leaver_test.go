@@ -19,7 +19,7 @@ func TestLeaver(t *testing.T) {
 	syslog.Start()
 	shipped := func() string { return strings.Join(syslog.Lines(), "\n") }
 	shop.StartManager("--relay-token", anna.token("site", "add", "shop"))
-	anna.awaits(`^shop +Connected .* Healthy `, "site", "ls")
+	anna.AwaitSaying(`^shop +Connected .* Healthy `, "site", "ls")
 	shop.Apply(`{apiVersion: warren.io/v1, kind: LogTarget, metadata: {name: office},
   spec: {site: shop, audit: true, url: "syslog+tcp://` + anna.Address.Addr().String() + `"}}`)
 	bob.Ctl("site", "login", anna.token("site", "invite", "bob"))
@@ -33,14 +33,14 @@ func TestLeaver(t *testing.T) {
 	eve.prints(` Valid .* bob$`, "token", "list")
 
 	shop.KillWarren()
-	anna.awaits(`^shop +Silent`, "site", "ls")
+	anna.AwaitSaying(`^shop +Silent`, "site", "ls")
 	anna.fails("will pass the revocation on to shop", "site", "revoke", "bob", "all")
 	o.relay.KillWarren()
 	o.startRelay()
 	shop.StartManager()
-	anna.sees(`warren_audit.*anna \(admin\) via site revoke.*"deleted","key":"User/bob"`, shipped)
+	anna.AwaitText(`warren_audit.*anna \(admin\) via site revoke.*"deleted","key":"User/bob"`, shipped)
 	eve.at("spare").fails("revoked", ofBob...)
-	anna.sees(`was refused Membership.Login on","key":"Token/`, shipped)
+	anna.AwaitText(`was refused Membership.Login on","key":"Token/`, shipped)
 	eve.at("carl").Ctl(ofAnna...)
 
 	anna.Ctl("site", "add", "boxed")
@@ -48,8 +48,8 @@ func TestLeaver(t *testing.T) {
 	o.laptop("dora").Ctl("site", "login", anna.token("site", "invite", "dora", "--admin"))
 	anna.fails("the tokens of boxed may still give bob", "site", "revoke", "bob", "boxed")
 
-	anna.awaits(`user/eve \(admin\) has logged in with a token of bob`, "site", "revoke", "bob", "shop")
-	eve.awaits(`user/carl \(admin\) has logged in with a token of anna`, "user", "rm", "anna")
+	anna.AwaitSaying(`user/eve \(admin\) has logged in with a token of bob`, "site", "revoke", "bob", "shop")
+	eve.AwaitSaying(`user/carl \(admin\) has logged in with a token of anna`, "user", "rm", "anna")
 }
 
 func TestRecoveryDoesNotBringALeaverBack(t *testing.T) {
@@ -57,7 +57,7 @@ func TestRecoveryDoesNotBringALeaverBack(t *testing.T) {
 	o := newOffice(t)
 	anna, bob, shop, spare := o.anna.at("shop"), o.laptop("bob"), o.Add("shop"), o.Add("spare")
 	shop.StartManager("--relay-token", anna.token("site", "add", "shop"))
-	anna.awaits(`^shop +Connected .* Healthy `, "site", "ls")
+	anna.AwaitSaying(`^shop +Connected .* Healthy `, "site", "ls")
 	bob.Ctl("site", "login", anna.token("site", "invite", "bob"))
 	anna.Ctl("site", "grant", "bob", "admin", "all")
 	bob.at("shop").Ctl("token", "create", "--role", "admin", "--user", "eve")
@@ -67,13 +67,13 @@ func TestRecoveryDoesNotBringALeaverBack(t *testing.T) {
 	anna.Ctl("site", "revoke", "bob", "all")
 
 	shop.KillWarren()
-	out, err := spare.Warren("recover", "--from", backup, "--passphrase-file", passphrase).CombinedOutput()
-	if err != nil || !strings.Contains(string(out), "user/bob") {
-		t.Fatalf("recover: %v\n%s", err, out)
+	r := spare.Warren("recover", "--from", backup, "--passphrase-file", passphrase)
+	if !r.OK() || !strings.Contains(r.Text(), "user/bob") {
+		t.Fatalf("recover: %v", r)
 	}
 	spare.Start("run")
 	spare.Await("bob and his token are gone", func() bool {
-		out, _, err := spare.Try("get", "users,tokens")
-		return err == nil && strings.Contains(out, "anna") && !strings.Contains(out, "bob")
+		r := spare.Try("get", "users,tokens")
+		return r.OK() && strings.Contains(r.Out, "anna") && !strings.Contains(r.Out, "bob")
 	})
 }

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"warren.io/warren/e2e/harness"
 )
 
 // TestRelayWithoutRoot also ignores the configuration of a node on the same machine.
@@ -15,21 +17,21 @@ func TestRelayWithoutRoot(t *testing.T) {
 	o := newOffice(t)
 	m := o.laptop("second")
 	dir, err := os.MkdirTemp("", "warren-relay-")
-	must(t, err)
+	harness.Must(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	const nobody = 65534
-	must(t, os.Chown(dir, nobody, nobody))
+	harness.Must(t, os.Chown(dir, nobody, nobody))
 	program := filepath.Join(dir, "warren") // the build may be in a private directory
-	must(t, m.Program("install", m.Binary("warren"), program).Run())
+	m.Run("", "install", m.Binary("warren"), program).Must()
 	m.Env = append(m.Env, "WARREN_NODE_CONFIG="+writeFile(t, "config.yaml", "listen: 7070"))
-	log := background(m.Node, "setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", program,
+	log := harness.Begin(m.T, m.Node.Program("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", program,
 		"relay", "--advertise", "relay.example.org:443", "--listen", "8443", "--data-dir", filepath.Join(dir, "data"),
-		"--metrics-listen", "9101", "--log-format", "json", "--log-level", "debug")
-	m.sees(`"msg":"relay is up","listen":"\S*:8443"`, log.String)
-	m.sees(`^warren_relay_streams 0`, func() string { return m.get("9101", "/metrics") })
+		"--metrics-listen", "9101", "--log-format", "json", "--log-level", "debug"))
+	m.AwaitText(`"msg":"relay is up","listen":"\S*:8443"`, log.String)
+	m.AwaitText(`^warren_relay_streams 0`, func() string { return m.get("9101", "/metrics") })
 
-	must(t, o.relay.Cmd.Process.Signal(syscall.SIGTERM))
-	must(t, <-o.relay.Exited)
+	harness.Must(t, o.relay.Cmd.Process.Signal(syscall.SIGTERM))
+	harness.Must(t, o.relay.AwaitExit())
 }
 
 // TestLinkOfALockedStandby reaches a standby that has booted alone and locked, and lets it take over.
@@ -40,10 +42,10 @@ func TestLinkOfALockedStandby(t *testing.T) {
 	machines := o.shop("a", "b")
 	a, b := machines[0], machines[1]
 	a.StartManager("--relay-token", anna.token("site", "add", "shop"))
-	anna.awaits(`^a +Ready`, "get", "nodes")
+	anna.AwaitSaying(`^a +Ready`, "get", "nodes")
 	token := anna.token("token", "create", "--role", "standby")
 	b.Start("join", a.APIAddress(), "--token", token, "--node-name", "b", "--listen", b.APIAddress())
-	anna.awaits(`^warren +shop .* 2/2 `, "get", "relays")
+	anna.AwaitSaying(`^warren +shop .* 2/2 `, "get", "relays")
 	anna.prints("is connected to "+o.address()+" as site shop", "why", "relay/warren")
 	key := anna.token("cluster", "update", "--autolock")
 	anna.prints(`anna \(admin\) via relay `+o.address()+" from "+anna.Address.Addr().String(), "audit")
@@ -53,12 +55,12 @@ func TestLinkOfALockedStandby(t *testing.T) {
 	})
 
 	a.KillWarren()
-	must(t, b.Reboot())
+	b.CutPower()
 	b.Start("run")
-	anna.awaits(`^b `, "get", "nodes")
-	anna.awaits("manager b is unlocked", "cluster", "unlock", "--key-file", writeFile(t, "key", key))
+	anna.AwaitSaying(`^b `, "get", "nodes")
+	anna.AwaitSaying("manager b is unlocked", "cluster", "unlock", "--key-file", writeFile(t, "key", key))
 	anna.prints("node/b has taken over", "cluster", "takeover", "--yes")
-	anna.awaits(`^warren +shop .* 1/1 `, "get", "relays")
+	anna.AwaitSaying(`^warren +shop .* 1/1 `, "get", "relays")
 }
 
 // TestLifeOfALink follows a manager without a port through a typo, a restored twin, a missed rotation and its end.
@@ -69,37 +71,35 @@ func TestLifeOfALink(t *testing.T) {
 	a, twin := laptop{o.shop("a")[0]}, laptop{o.shop("twin")[0]}
 	run := []string{"run", "--node-name", "a", "--relay-token", anna.token("site", "add", "shop")}
 	a.Start(run...)
-	anna.awaits(` 1/1 `, "get", "relays")
+	anna.AwaitSaying(` 1/1 `, "get", "relays")
 
 	anna.Ctl("site", "connect", "--address", o.address()+"1")
-	anna.awaits("uses the former address "+o.address(), "why", "relay/warren")
+	anna.AwaitSaying("uses the former address "+o.address(), "why", "relay/warren")
 	anna.Ctl("site", "connect", "--address", o.address())
-	anna.awaits("is connected to "+o.address(), "why", "relay/warren")
+	anna.AwaitSaying("is connected to "+o.address(), "why", "relay/warren")
 
 	backup, passphrase := filepath.Join(t.TempDir(), "backup"), writeFile(t, "passphrase", "correct horse battery")
 	anna.Ctl("backup", "create", "-o", backup, "--passphrase-file", passphrase)
 	anna.Ctl("label", "node/a", "is=original")
-	if out, err := twin.Warren("recover", "--from", backup, "--passphrase-file", passphrase).CombinedOutput(); err != nil {
-		t.Fatalf("recover: %v\n%s", err, out)
-	}
+	twin.Warren("recover", "--from", backup, "--passphrase-file", passphrase).Must()
 	twin.Start("run")
-	anna.awaits(`^shop +Duplicate`, "site", "ls")
+	anna.AwaitSaying(`^shop +Duplicate`, "site", "ls")
 	anna.prints("original", "get", "node/a", "-o", "yaml")
 
 	o.relay.KillWarren()
-	a.awaits("cannot reach the relay", "why", "relay/warren")
+	a.AwaitSaying("cannot reach the relay", "why", "relay/warren")
 	a.Ctl("delete", "user/anna") // the rotation would wait for her
 	a.Ctl("cluster", "rotate-ca")
 	a.KillWarren()
 	o.startRelay()
 	a.Start(run...)
-	a.awaits(` 1/1 `, "get", "relays")
-	twin.awaits("does not accept this cluster", "why", "relay/warren")
+	a.AwaitSaying(` 1/1 `, "get", "relays")
+	twin.AwaitSaying("does not accept this cluster", "why", "relay/warren")
 
 	a.Ctl("delete", "relay/warren")
-	anna.awaits(`^shop +Silent`, "site", "ls")
+	anna.AwaitSaying(`^shop +Silent`, "site", "ls")
 	a.KillWarren()
 	a.Start(run...)
-	a.awaits(`^a +Ready`, "get", "nodes")
+	a.AwaitSaying(`^a +Ready`, "get", "nodes")
 	a.fails("relay", "get", "relay/warren")
 }

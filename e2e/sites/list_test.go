@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"warren.io/warren/e2e/backupservers"
+	"warren.io/warren/e2e/harness"
 )
 
 const listedFiles = `
@@ -50,7 +51,7 @@ func TestListAfterTheFirstDay(t *testing.T) {
 			text += fmt.Sprintf("%s;%s;pilot;git-%[4]s;%[3]s;%[4]s;%[5]s sesame of %[2]s;first sesame of %[2]s\n",
 				b.mac, b.Name, bucket.Credentials["accessKeyID"], key, passphrase)
 		}
-		must(t, os.WriteFile(list, []byte(text+"  \n;later\n"+more), 0o600))
+		harness.Must(t, os.WriteFile(list, []byte(text+"  \n;later\n"+more), 0o600))
 	}
 	each := func(words ...string) []string {
 		return append([]string{"site", "each", "all", "--list", list}, words...)
@@ -58,16 +59,16 @@ func TestListAfterTheFirstDay(t *testing.T) {
 	// says checks the success and all output of a command, which never has a secret.
 	says := func(succeeds bool, args []string, patterns ...string) {
 		t.Helper()
-		out, errs, err := anna.Try(args...)
-		isMissing := func(pattern string) bool { return !matches(pattern, out+errs) }
-		if (err == nil) != succeeds || slices.ContainsFunc(patterns, isMissing) || strings.Contains(out+errs, "sesame") {
-			t.Fatalf("%q: %v, want success = %t and %q:\n%s%s", args, err, succeeds, patterns, out, errs)
+		r := anna.Try(args...)
+		isMissing := func(pattern string) bool { return !matches(pattern, r.Text()) }
+		if r.OK() != succeeds || slices.ContainsFunc(patterns, isMissing) || strings.Contains(r.Text(), "sesame") {
+			t.Fatalf("%q: %v, want success = %t and %q:\n%s%s", args, r.Err, succeeds, patterns, r.Out, r.Stderr)
 		}
-		t.Logf("%q\n%s%s", args, out, errs)
+		t.Logf("%q\n%s%s", args, r.Out, r.Stderr)
 	}
 	approve := []string{"site", "approve", "--list", list, "-f", files}
 	writeList("revoked-sesame", "first", "")
-	anna.awaits(`Waiting(?s:.*)Waiting`, "site", "ls")
+	anna.AwaitSaying(`Waiting(?s:.*)Waiting`, "site", "ls")
 	says(true, approve, "no serial number yet.*: later")
 
 	t.Log("the files without their values change nothing, by any way in")
@@ -81,14 +82,14 @@ func TestListAfterTheFirstDay(t *testing.T) {
 	key := string(bucket.Credentials["secretAccessKey"])
 	writeList(key, "first", "")
 	south.KillWarren()
-	anna.awaits(`^south +Silent`, "site", "ls")
+	anna.AwaitSaying(`^south +Silent`, "site", "ls")
 	rotate := each("--yes", "--max-failures", "1", "--", "apply", "-f", files)
 	bob.fails("failed: north", rotate...)
 	says(false, each("--", "apply", "-f", files), `^north \| ~ secret/git`, "not connected: south", "not confirmed")
 	says(false, each("--dry-run", "--", "apply", "-f", files), `^north \| ~ secret/offsite`, "would change 1 site ")
 	says(false, rotate, `^north \| secret/git configured`, `done at 1 of 2 sites\n +not connected: south\ntry`)
 	south.boot()
-	anna.awaits(`^south +Connected`, "site", "ls")
+	anna.AwaitSaying(`^south +Connected`, "site", "ls")
 	says(true, rotate, `^north \| secret/offsite unchanged`, `^south \| secret/offsite configured`)
 	backUp := each("--yes", "--", "backup", "run", "offsite")
 	says(true, backUp, `^south \| would run, without a preview: backup run offsite`)
@@ -109,8 +110,8 @@ func TestListAfterTheFirstDay(t *testing.T) {
 	writeList(key, "second", "")
 	command := anna.Program(anna.Binary("warrenctl"), rotate...)
 	out, err := command.StdoutPipe()
-	must(t, err)
-	must(t, command.Start())
+	harness.Must(t, err)
+	harness.Must(t, command.Start())
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		if strings.HasSuffix(lines.Text(), " configured") {
 			_ = command.Process.Kill()
@@ -126,12 +127,10 @@ func TestListAfterTheFirstDay(t *testing.T) {
 	t.Log("a stolen box is not approved again, but may open another shop")
 	anna.Ctl("site", "rm", "south", "--yes")
 	south.KillWarren()
-	if out, err := south.Warren("reset", "--yes").CombinedOutput(); err != nil {
-		t.Fatalf("reset: %v\n%s", err, out)
-	}
+	south.Warren("reset", "--yes").Must()
 	o.restartRelay()
 	south.boot()
-	anna.awaits(` Waiting .*`+south.mac, "site", "ls")
+	anna.AwaitSaying(` Waiting .*`+south.mac, "site", "ls")
 	says(true, approve, `shops.csv:5: not approved, since the line is used up: .* site approve CODE south`)
 	anna.fails(`no site matches "south"`, "site", "ls", "south")
 	writeList(key, "second", south.mac+";west;pilot;a;b;c;the sesame of west\n")

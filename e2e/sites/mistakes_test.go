@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
 )
 
 // TestMistakesAndRefusals checks that no slip locks head office out, and that each refusal gives its true reason.
@@ -15,7 +16,7 @@ func TestMistakesAndRefusals(t *testing.T) {
 	o := newOffice(t)
 	anna, bob := o.anna.at("shop"), o.laptop("bob").at("shop")
 	o.shop("a")[0].Start("run", "--node-name", "a", "--relay-token", anna.token("site", "add", "shop"))
-	anna.awaits(` 1/1 `, "get", "relays")
+	anna.AwaitSaying(` 1/1 `, "get", "relays")
 
 	const onSite = "somebody on site"
 	viewer := writeFile(t, "anna.yaml",
@@ -30,26 +31,26 @@ func TestMistakesAndRefusals(t *testing.T) {
 	bob.Ctl("site", "login", anna.token("site", "invite", "bob"))
 	anna.Ctl("site", "grant", "bob", "admin", "all")
 	bob.Try("user", "set-role", "bob", "operator", "--yes") // the change may cut off its own answer
-	bob.awaits(`^role +operator`, "whoami")
+	bob.AwaitSaying(`^role +operator`, "whoami")
 	bob.fails("to restart.* requires the role admin", "node", "restart", "a")
-	_, errs, err := bob.Try("site", "grant", "anna", "viewer", "shop")
-	if err == nil || strings.Contains(errs, "are back") {
-		t.Errorf("a grant by an operator: %v\n%s", err, errs)
+	r := bob.Try("site", "grant", "anna", "viewer", "shop")
+	if r.OK() || strings.Contains(r.Stderr, "are back") {
+		t.Errorf("a grant by an operator: %v", r)
 	}
 
 	anna.Ctl("image", "import", artifacts.HelloTar)
-	anna.feed(till, "apply", "-f", "-", "--wait")
-	streams := []*transcript{bob.begin("logs", "-f", "service/till"), bob.begin("get", "services", "-w")}
+	anna.Feed(till, "apply", "-f", "-", "--wait").Must()
+	streams := []*harness.Process{bob.Begin("logs", "-f", "service/till"), bob.Begin("get", "services", "-w")}
 	for _, s := range streams {
-		bob.sees(".", s.String)
+		bob.AwaitText(".", s.String)
 	}
 	anna.Ctl("site", "revoke", "bob", "all")
 	for _, s := range streams {
-		bob.sees("^try: warrenctl site login", s.String)
+		bob.AwaitText("^try: warrenctl site login", s.String)
 	}
 
 	anna.prints("still connected by the former one",
 		"site", "each", "all", "--", "site", "connect", "--address", o.address()+"1")
 	anna.Ctl("delete", "relay/warren", "--yes")
-	anna.awaits(`^shop +Silent`, "site", "ls")
+	anna.AwaitSaying(`^shop +Silent`, "site", "ls")
 }

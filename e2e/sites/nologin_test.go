@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"log"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -21,6 +20,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 
 	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/git/gittest"
 	"warren.io/warren/runtime/host/containerd/registry/registrytest"
 )
@@ -90,9 +90,9 @@ func TestShopsWithoutALogin(t *testing.T) {
 	all.setWindow(time.Now().Add(6 * time.Hour))
 	mirror.Set(registrytest.Rules{Slow: time.Second}) // for each 64 KiB
 	commit("till.yaml", fmt.Sprintf(shopTill, 2, dir))
-	o.anna.awaits(`downloading \d+ %`, "site", "ls")
+	o.anna.AwaitSaying(`downloading \d+ %`, "site", "ls")
 	all.await("ready, waits for ", "describe", "gitsource/shops") // the relay learns it up to a minute later
-	o.anna.awaits(`(ready, waits for .*\n.*){3}`, "site", "ls")
+	o.anna.AwaitSaying(`(ready, waits for .*\n.*){3}`, "site", "ls")
 	downloaded := mirror.Sent("")
 	checkUntouched()
 
@@ -100,7 +100,7 @@ func TestShopsWithoutALogin(t *testing.T) {
 	all.run(inTill("mkdir", "/run/updates/lock")...)
 	opens := time.Now().Add(time.Minute).Truncate(time.Minute)
 	all.setWindow(opens)
-	all[0].awaits("waits for the update lock", "describe", "gitsource/shops")
+	all[0].AwaitSaying("waits for the update lock", "describe", "gitsource/shops")
 	if now := time.Now(); now.Before(opens) {
 		t.Errorf("the release asked for the lock at %s, before the window at %s", now, opens)
 	}
@@ -109,7 +109,7 @@ func TestShopsWithoutALogin(t *testing.T) {
 
 	t.Log("the sale ends")
 	for _, shop := range all {
-		_, _, _ = shop.Try(inTill("remove", "/run/updates/lock")...) // the task may stop before the answer
+		shop.Try(inTill("remove", "/run/updates/lock")...) // the task may stop before the answer
 	}
 	all.await(`\Ashops.example/till:2\S* true\s*\z`, "get", "tasks", "-o", "jsonpath={.items[*].spec.image} {.items[*].status.ready}")
 	if late := mirror.Sent("") - downloaded; late > 64<<10 {
@@ -143,7 +143,7 @@ func (c chain) run(args ...string) string {
 func (c chain) await(pattern string, args ...string) {
 	c[0].T.Helper()
 	for _, shop := range c {
-		shop.awaits(pattern, args...)
+		shop.AwaitSaying(pattern, args...)
 	}
 }
 
@@ -175,11 +175,7 @@ func inTill(args ...string) []string {
 
 // serve runs a server at head office, and returns its address.
 func (o *office) serve(h http.Handler) string {
-	var l net.Listener
-	must(o.T, o.relay.Do(func() (err error) {
-		l, err = net.Listen("tcp", o.relay.Address.Addr().String()+":0")
-		return err
-	}))
+	l := o.relay.Listen(o.relay.Address.Addr().String() + ":0")
 	o.T.Cleanup(func() { _ = l.Close() })
 	go func() { _ = http.Serve(l, h) }()
 	return l.Addr().String()
@@ -191,9 +187,9 @@ func (o *office) serveTills() (mirror *registrytest.Registry, address string) {
 	local := httptest.NewServer(mirror)
 	defer local.Close()
 	till, err := name.NewRepository(local.Listener.Addr().String() + "/till")
-	must(o.T, err)
-	must(o.T, remote.Write(till.Tag("1"), artifacts.HelloImage(o.T)))
-	must(o.T, remote.Write(till.Tag("2"), artifacts.ChunkedImage(o.T, "", [][]byte{[]byte(gittest.Noise(1, 2<<20))})))
+	harness.Must(o.T, err)
+	harness.Must(o.T, remote.Write(till.Tag("1"), artifacts.HelloImage(o.T)))
+	harness.Must(o.T, remote.Write(till.Tag("2"), artifacts.ChunkedImage(o.T, "", [][]byte{[]byte(gittest.Noise(1, 2<<20))})))
 	return mirror, o.serve(mirror)
 }
 
@@ -208,16 +204,14 @@ services:
   monitor: {image: "warren.io/hello:1", privileged: true, volumes: ["%s/anna's files:/data"]}
   stick: {image: "warren.io/hello:1", devices: ["/dev/full:/dev/ttyACM0"]}
 `, t.TempDir()))
-	_, said, err := shop.Try("apply", "-f", project)
-	t.Log(said)
-	_, command, found := strings.Cut(said, "can grant them:\n")
-	if err == nil || !found {
-		t.Fatalf("apply: error = %v, want a refusal with a command", err)
+	r := shop.Try("apply", "-f", project)
+	t.Log(r.Stderr)
+	_, command, found := strings.Cut(r.Stderr, "can grant them:\n")
+	if r.OK() || !found {
+		t.Fatalf("apply: error = %v, want a refusal with a command", r.Err)
 	}
-	if out, errs, err := shop.Run("", "sh", "-c", filepath.Dir(shop.Binary("warrenctl"))+"/"+strings.TrimSpace(command)); err != nil {
-		t.Fatalf("%v\n%s%s", err, out, errs)
-	}
-	if _, said, err := shop.Try("apply", "-f", project, "--wait"); err != nil || strings.Contains(said, "are missing") {
-		t.Fatalf("apply after the command: %v\n%s", err, said)
+	shop.Run("", "sh", "-c", filepath.Dir(shop.Binary("warrenctl"))+"/"+strings.TrimSpace(command)).Must()
+	if r := shop.Try("apply", "-f", project, "--wait"); !r.OK() || strings.Contains(r.Stderr, "are missing") {
+		t.Fatalf("apply after the command: %v", r)
 	}
 }

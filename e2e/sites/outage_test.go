@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
 )
 
 // TestSiteWithoutQuorum loses one of two managers without a word, and repairs the site from head office.
@@ -21,28 +22,28 @@ func TestSiteWithoutQuorum(t *testing.T) {
 	machines := o.shop("a", "b")
 	a, b := machines[0], machines[1]
 	b.StartManager("--relay-token", anna.token("site", "add", "shop"))
-	anna.awaits(`^b +Ready`, "get", "nodes")
+	anna.AwaitSaying(`^b +Ready`, "get", "nodes")
 	anna.Ctl("image", "import", artifacts.HelloTar)
 	anna.Apply(till, "--wait")
 	token := anna.token("token", "create", "--role", "manager")
 	a.Start("join", b.APIAddress(), "--token", token, "--node-name", "a", "--listen", a.APIAddress())
-	anna.awaits(`^a +follower +yes`, "cluster", "status")
-	anna.awaits(`on node a$`, "--server", "a", "version")
+	anna.AwaitSaying(`^a +follower +yes`, "cluster", "status")
+	anna.AwaitSaying(`on node a$`, "--server", "a", "version")
 	anna.fails("leader", "cluster", "takeover", "--yes")
 
-	must(t, a.Cut())
-	anna.awaits(`^shop +NoQuorum .* Unknown `, "site", "ls")
-	anna.sees("FAILED site/shop.*quorum", o.posts.String)
+	harness.Must(t, a.Cut())
+	anna.AwaitSaying(`^shop +NoQuorum .* Unknown `, "site", "ls")
+	anna.AwaitText("FAILED site/shop.*quorum", o.posts.String)
 	bob.prints(`^till`, "get", "services")                           // a first visit
 	anna.fails("no quorum", "site", "grant", "bob", "viewer", "all") // although he has that role
 	anna.prints(`hello`, "logs", "service/till")
 	anna.Ctl("exec", "service/till", "/hello", "-ask", "8080")
-	anna.begin("port-forward", "service/till", "8080")
-	anna.sees("on node b", func() string { return anna.get("8080", "/") })
+	anna.Begin("port-forward", "service/till", "8080")
+	anna.AwaitText("on node b", func() string { return anna.get("8080", "/") })
 	anna.prints(`.`, "node", "logs", "b", "--tail", "5")
 	anna.prints("node/b has taken over", "cluster", "takeover", "--yes")
-	anna.sees("recovered site/shop", o.posts.String)
-	bob.sees(`"signer"`, func() string { // a rotation will wait for him
+	anna.AwaitText("recovered site/shop", o.posts.String)
+	bob.AwaitText(`"signer"`, func() string { // a rotation will wait for him
 		bob.Try("whoami")
 		return anna.Ctl("get", "user/bob", "-o", "json")
 	})
@@ -57,7 +58,7 @@ func TestKeysAndDataOfASite(t *testing.T) {
 	anna.Ctl("site", "grant", "bob", "viewer", "all")
 	a := o.shop("a")[0]
 	a.Start("run", "--node-name", "a", "--relay-token", anna.token("site", "add", "shop"))
-	anna.awaits(`^a +Ready`, "get", "nodes")
+	anna.AwaitSaying(`^a +Ready`, "get", "nodes")
 
 	passphrase := writeFile(t, "passphrase", "correct horse battery")
 	anna.Ctl("volume", "import", "db", artifacts.HelloTar)
@@ -77,13 +78,13 @@ func TestKeysAndDataOfASite(t *testing.T) {
 	key := anna.token("cluster", "update", "--autolock")
 	a.KillWarren()
 	a.Start("run")
-	anna.awaits(`^shop +Connected .*locked`, "site", "ls")
+	anna.AwaitSaying(`^shop +Connected .*locked`, "site", "ls")
 	bob.fails("locked", "whoami")
 	anna.Ctl("site", "add", "shop", "--replace") // must leave her the login
-	anna.feed(key, "cluster", "unlock")
+	anna.Feed(key, "cluster", "unlock").Must()
 	anna.Ctl("cluster", "rotate-ca")
-	anna.awaits(`^role +admin`, "whoami")
-	bob.awaits(`^role +viewer`, "whoami")
+	anna.AwaitSaying(`^role +admin`, "whoami")
+	bob.AwaitSaying(`^role +viewer`, "whoami")
 }
 
 // TestWatchLeavesCutOffManager parts the manager that the relay has chosen from the other two, but not from the relay.
@@ -92,27 +93,27 @@ func TestWatchLeavesCutOffManager(t *testing.T) {
 	o := newOffice(t)
 	anna, machines := o.anna.at("shop"), o.shop("a", "b", "c")
 	machines[0].StartManager("--relay-token", anna.token("site", "add", "shop"))
-	anna.awaits(`^a +Ready`, "get", "nodes")
+	anna.AwaitSaying(`^a +Ready`, "get", "nodes")
 	anna.Ctl("create", "config", "early", "--from-literal", "version=1")
-	watch := anna.begin("get", "configs", "--watch", "-o", "name")
-	wait := anna.begin("wait", "config/early", "--for", "jsonpath={.spec.data.version}=2")
-	anna.sees("config/early", watch.String)
+	watch := anna.Begin("get", "configs", "--watch", "-o", "name")
+	wait := anna.Begin("wait", "config/early", "--for", "jsonpath={.spec.data.version}=2")
+	anna.AwaitText("config/early", watch.String)
 	for _, m := range machines[1:] {
 		token := anna.token("token", "create", "--role", "manager")
 		m.Start("join", machines[0].APIAddress(), "--token", token, "--node-name", m.Name, "--listen", m.APIAddress())
-		anna.awaits(`^`+m.Name+` +follower +yes`, "cluster", "status")
-		anna.awaits(`on node `+m.Name+`$`, "--server", m.Name, "version")
+		anna.AwaitSaying(`^`+m.Name+` +follower +yes`, "cluster", "status")
+		anna.AwaitSaying(`on node `+m.Name+`$`, "--server", m.Name, "version")
 	}
 
 	for _, m := range machines[1:] {
-		_, _, err := machines[0].Run("", "ip", "route", "add", "blackhole", m.Address.Addr().String())
-		must(t, err)
+		err := machines[0].Run("", "ip", "route", "add", "blackhole", m.Address.Addr().String()).Err
+		harness.Must(t, err)
 	}
-	anna.awaits(`^[bc] +leader`, "--server", "b", "cluster", "status")
+	anna.AwaitSaying(`^[bc] +leader`, "--server", "b", "cluster", "status")
 	machines[1].Apply(strings.Join([]string{
 		`{apiVersion: warren.io/v1, kind: Config, metadata: {name: early}, spec: {data: {version: "2"}}}`,
 		`{apiVersion: warren.io/v1, kind: Config, metadata: {name: late}}`,
 	}, "\n---\n"))
-	anna.sees("config/late", watch.String)
-	anna.sees("condition met", wait.String)
+	anna.AwaitText("config/late", watch.String)
+	anna.AwaitText("condition met", wait.String)
 }

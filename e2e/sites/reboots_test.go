@@ -17,22 +17,22 @@ func TestOfficeSeesWhoWaitsForAReboot(t *testing.T) {
 	o := newOffice(t)
 	anna, box := o.anna.at("shop"), o.shop("a")[0]
 	box.StartManager("--relay-token", anna.token("site", "add", "shop"))
-	anna.awaits(`CAUSE\nshop +Connected .* Healthy `, "site", "ls")
+	anna.AwaitSaying(`CAUSE\nshop +Connected .* Healthy `, "site", "ls")
 
-	must(t, os.WriteFile(box.RebootRequired(), nil, 0o600))
-	anna.awaits(`CAUSE +WAITS FOR REBOOT\nshop +Connected .* Healthy .* a for \d+[sm]$`, "site", "ls")
+	harness.Must(t, os.WriteFile(box.RebootRequired(), nil, 0o600))
+	anna.AwaitSaying(`CAUSE +WAITS FOR REBOOT\nshop +Connected .* Healthy .* a for \d+[sm]$`, "site", "ls")
 	anna.prints(`"reboots": \[\s*\{\s*"node": "a",\s*"since": "20`, "site", "ls", "-o", "json")
 
 	bob := o.laptop("bob").at("shop")
 	bob.Ctl("site", "login", anna.token("site", "invite", "bob"))
 	anna.Ctl("site", "grant", "bob", "operator", "shop")
-	bob.awaits(`^role +operator`, "whoami")
+	bob.AwaitSaying(`^role +operator`, "whoami")
 	bob.fails("admin", "cluster", "set", "reboot-window=03:00-05:00")
 	anna.Ctl("cluster", "set", "reboot-window=03:00-05:00")
-	anna.awaits(`anna \(admin\).*cluster/warren`, "audit")
+	anna.AwaitSaying(`anna \(admin\).*cluster/warren`, "audit")
 
-	must(t, os.Remove(box.RebootRequired()))
-	anna.awaits(`CAUSE\nshop +Connected`, "site", "ls")
+	harness.Must(t, os.Remove(box.RebootRequired()))
+	anna.AwaitSaying(`CAUSE\nshop +Connected`, "site", "ls")
 }
 
 func TestRebootWindowFromGit(t *testing.T) {
@@ -41,19 +41,19 @@ func TestRebootWindowFromGit(t *testing.T) {
 	o := newOffice(t)
 	anna, box := o.anna.at("shop"), o.shop("a")[0]
 	box.StartManager("--relay-token", anna.token("site", "add", "shop"))
-	anna.awaits(`shop +Connected .* Healthy `, "site", "ls")
+	anna.AwaitSaying(`shop +Connected .* Healthy `, "site", "ls")
 	repository := gittest.Serve(t, nil)
 	repository.Commit(map[string]string{"cluster.yaml": fmt.Sprintf(file, "Sat,Sun 03:00-05:00 Europe/Berlin")})
 	url := "http://" + o.serve(repository.Backend) + "/work/.git"
 	anna.Ctl("apply", "-f", writeFile(t, "source.yaml", fmt.Sprintf(shopSource, url)))
-	anna.awaits("only a source with allowNodeSettings", "describe", "gitsource/shops")
+	anna.AwaitSaying("only a source with allowNodeSettings", "describe", "gitsource/shops")
 	anna.Ctl("patch", "gitsource/shops", "-p", `{"spec": {"allowNodeSettings": true}}`)
-	anna.awaits(`^reboot-window +Sat,Sun 03:00-05:00 Europe/Berlin +cluster`, "describe", "node/a")
+	anna.AwaitSaying(`^reboot-window +Sat,Sun 03:00-05:00 Europe/Berlin +cluster`, "describe", "node/a")
 
-	must(t, os.WriteFile(box.RebootRequired(), nil, 0o600))
-	anna.awaits("it does not reboot by itself: .*--reboot-command none", "describe", "node/a") // it asks only with a window
+	harness.Must(t, os.WriteFile(box.RebootRequired(), nil, 0o600))
+	anna.AwaitSaying("it does not reboot by itself: .*--reboot-command none", "describe", "node/a") // it asks only with a window
 	repository.Commit(map[string]string{"cluster.yaml": fmt.Sprintf(file, "never")})
-	anna.awaits("it has no reboot-window", "describe", "node/a")
+	anna.AwaitSaying("it has no reboot-window", "describe", "node/a")
 }
 
 // rebootingShop is a site of one box whose reboot command only leaves a sign.
@@ -67,7 +67,7 @@ func (o *office) rebootingShop(name string) rebootingShop {
 	s := rebootingShop{Node: o.shop(name)[0], sign: filepath.Join(o.T.TempDir(), "rebooted")}
 	s.flags = []string{"--reboot-command", "/usr/bin/touch " + s.sign, "--relay-token", o.anna.token("site", "add", name)}
 	s.StartManager(s.flags...)
-	o.anna.awaits(`^`+name+` +Connected .* Healthy `, "site", "ls")
+	o.anna.AwaitSaying(`^`+name+` +Connected .* Healthy `, "site", "ls")
 	o.anna.at(name).Ctl("cluster", "set", "reboot-window=00:00-24:00")
 	return s
 }
@@ -90,40 +90,40 @@ func TestBadKernelStopsAtTheFirstShop(t *testing.T) {
 	bob.Ctl("site", "login", anna.token("site", "invite", "bob"))
 	north, south := o.rebootingShop("north"), o.rebootingShop("south")
 
-	must(t, os.WriteFile(north.RebootRequired(), nil, 0o600))
+	harness.Must(t, os.WriteFile(north.RebootRequired(), nil, 0o600))
 	o.Await("north reboots", north.hasRebooted)
-	must(t, north.Reboot()) // and never returns
-	must(t, os.WriteFile(south.RebootRequired(), nil, 0o600))
-	anna.at("south").awaits("but it waits for its turn among the sites", "why", "node/south")
+	north.CutPower() // and never returns
+	harness.Must(t, os.WriteFile(south.RebootRequired(), nil, 0o600))
+	anna.at("south").AwaitSaying("but it waits for its turn among the sites", "why", "node/south")
 
 	o.restartRelayWithTimeout("1s")
-	anna.sees("FAILED relay/reboots.*north did not come back", o.posts.String)
+	anna.AwaitText("FAILED relay/reboots.*north did not come back", o.posts.String)
 	o.restartRelayWithTimeout("1h")
 	south.KillWarren()
 	south.StartManager(south.flags...)
-	anna.at("south").awaits("but the relay has stopped all reboots", "why", "node/south")
-	anna.awaits(`^south +Connected .* south for \w+ \(reboots are stopped\)$`, "site", "ls")
+	anna.at("south").AwaitSaying("but the relay has stopped all reboots", "why", "node/south")
+	anna.AwaitSaying(`^south +Connected .* south for \w+ \(reboots are stopped\)$`, "site", "ls")
 	bob.prints(`^reboots are stopped since .*: north did not`, "site", "reboots")
 	bob.prints(`"sites": \[\s*"north"`, "site", "reboots", "-o", "json")
 	bob.prints(`^ *- north`, "site", "reboots", "--output", "yaml")
 	bob.fails("not an administrator", "site", "reboots", "--resume")
 
 	t.Log("the relay loses the stop, as in a restore")
-	must(t, os.Remove(filepath.Join(o.relay.DataDir, "reboots.json")))
+	harness.Must(t, os.Remove(filepath.Join(o.relay.DataDir, "reboots.json")))
 	o.restartRelayWithTimeout("1h")
-	bob.awaits(`^reboots are stopped since .*: south reports a stop`, "site", "reboots")
+	bob.AwaitSaying(`^reboots are stopped since .*: south reports a stop`, "site", "reboots")
 	if south.hasRebooted() {
 		t.Fatal("south has rebooted although north is silent")
 	}
 
 	anna.prints("^reboots resumed", "site", "reboots", "--resume")
 	anna.prints("^reboots are not stopped", "site", "reboots", "--resume")
-	anna.sees("recovered relay/reboots", o.posts.String)
+	anna.AwaitText("recovered relay/reboots", o.posts.String)
 	o.Await("south reboots", south.hasRebooted)
-	must(t, south.Reboot())
+	south.CutPower()
 	south.StartManager(south.flags...)
-	anna.at("south").awaits(`outcome\W+Booted`, "get", "relays", "-o", "json")
-	anna.sees(`^\{"lifted":\d+\}$`, func() string {
+	anna.at("south").AwaitSaying(`outcome\W+Booted`, "get", "relays", "-o", "json")
+	anna.AwaitText(`^\{"lifted":\d+\}$`, func() string {
 		state, _ := os.ReadFile(filepath.Join(o.relay.DataDir, "reboots.json"))
 		return string(state)
 	})

@@ -25,7 +25,7 @@ type closedShop struct {
 	workers []shopWorker
 	spare   *box
 	current string // the file with the passphrase; the variable has the one from before
-	alerts  *transcript
+	alerts  *harness.Transcript
 }
 
 func newClosedShop(t *testing.T, spareBinDir string, workers ...string) closedShop {
@@ -33,7 +33,7 @@ func newClosedShop(t *testing.T, spareBinDir string, workers ...string) closedSh
 	shop := s.anna.at("shop")
 	for i, name := range workers {
 		s.workers = append(s.workers, s.addWorker(name, []string{"8001", "8002"}[i]))
-		must(t, os.WriteFile(s.workers[i].rows(), []byte("opened"), 0o600))
+		harness.Must(t, os.WriteFile(s.workers[i].rows(), []byte("opened"), 0o600))
 	}
 	var url string
 	url, s.alerts = s.serveWebhook()
@@ -41,15 +41,17 @@ func newClosedShop(t *testing.T, spareBinDir string, workers ...string) closedSh
 	shop.Ctl("backup", "run", "offsite")
 	shop.Ctl("patch", "secret/vault", "-p", `{"spec":{"stringData":{"pass":"staple in the battery","previous":"correct horse battery"}}}`)
 	s.Await("all parts have the new passphrase", func() bool {
-		_, _, err := shop.Try("backup", "run", "offsite")
+		err := shop.Try("backup", "run", "offsite").Err
 		hasOnlyOne := func(x v1.BackupSeries) bool { return x.Status.Found.Foreign == 0 || x.Status.Found.Backups == 0 }
 		return err == nil && !slices.ContainsFunc(harness.Items[v1.BackupSeries](s.first, "backupseries"), hasOnlyOne)
 	})
-	must(t, errors.Join(s.first.Reboot(), s.first.Cut()))
+	s.first.CutPower()
+	harness.Must(t, s.first.Cut())
 	for _, w := range s.workers {
-		must(t, errors.Join(w.Reboot(), os.WriteFile(w.rows(), []byte("weighed"), 0o600)))
+		w.CutPower()
+		harness.Must(t, os.WriteFile(w.rows(), []byte("weighed"), 0o600))
 	}
-	s.anna.awaits(`^shop +Silent`, "site", "ls")
+	s.anna.AwaitSaying(`^shop +Silent`, "site", "ls")
 	spare := s.Add("spare")
 	spare.BinDir = spareBinDir
 	s.spare = plugIn(spare, s.enrollment)
@@ -59,7 +61,7 @@ func newClosedShop(t *testing.T, spareBinDir string, workers ...string) closedSh
 
 func (s closedShop) awaitSpare(state string) {
 	s.T.Helper()
-	s.anna.awaits(`^\S{14} +`+state+" ", "site", "ls")
+	s.anna.AwaitSaying(`^\S{14} +`+state+" ", "site", "ls")
 }
 
 func (s closedShop) replacement(flags ...string) []string {
@@ -76,14 +78,14 @@ func TestReplacementKeepsTheLastSales(t *testing.T) {
 
 	t.Log("only the box reaches the bucket, and makes the plan; a killed dry run leaves nothing in the way")
 	killed := anna.Program(anna.Binary("warrenctl"), s.replacement("--dry-run")...)
-	must(t, killed.Start())
+	harness.Must(t, killed.Start())
 	s.awaitSpare("Installing")
-	must(t, killed.Process.Kill())
+	harness.Must(t, killed.Process.Kill())
 	_ = killed.Wait() // it was killed
 	s.spare.KillWarren()
 	s.bucket.ServeOn(t, s.spare.Host)
 	s.spare.boot()
-	anna.awaits("a dry run of site replace has failed", "site", "ls")
+	anna.AwaitSaying("a dry run of site replace has failed", "site", "ls")
 	anna.fails("(?s)may still exist.*--passphrase-file.*--accept-loss", s.replacement("--dry-run")...)
 	anna.prints(`(?s)^volume/db +20.*^gives up: newer backups of state, .*can be replaced`, s.replacement("--dry-run", "--accept-loss")...)
 	s.awaitSpare("Waiting")
@@ -105,16 +107,16 @@ func TestReplacementKeepsTheLastSales(t *testing.T) {
 	if more := strings.Count(s.relay.Log(), "box approved") - approvals; more > 0 {
 		t.Errorf("the relay has got %d approvals", more)
 	}
-	if out, errs, err := anna.Try(s.replacement("--passphrase-file", s.current)...); err != nil || strings.Contains(errs, "passphrase") {
-		t.Fatalf("site replace: %v, want no word of a passphrase:\n%s%s", err, out, errs)
+	if r := anna.Try(s.replacement("--passphrase-file", s.current)...); !r.OK() || strings.Contains(r.Stderr, "passphrase") {
+		t.Fatalf("site replace: %v, want no word of a passphrase:\n%s%s", r.Err, r.Out, r.Stderr)
 	}
 
 	t.Log("the volumes wait, until their node is back or is given up")
-	anna.awaits(`^shop +Connected .* Failing `, "site", "ls")
-	anna.sees("w1", s.alerts.String)
-	shop.awaits("node rm w2 --yes-lose-volumes", "why", "volume/w2")
+	anna.AwaitSaying(`^shop +Connected .* Failing `, "site", "ls")
+	anna.AwaitText("w1", s.alerts.String)
+	shop.AwaitSaying("node rm w2 --yes-lose-volumes", "why", "volume/w2")
 	shop.Ctl("node", "rm", "w2", "--yes-lose-volumes")
-	shop.awaits("volume restore w2 --from offsite --node n1", "why", "volume/w2")
+	shop.AwaitSaying("volume restore w2 --from offsite --node n1", "why", "volume/w2")
 	shop.Ctl("volume", "restore", "w2", "--from", "offsite", "--node", "n1")
 	shop.prints("opened", "volume", "export", "w2")
 	s.bucket.ServeOn(t, off.Host)
@@ -123,26 +125,26 @@ func TestReplacementKeepsTheLastSales(t *testing.T) {
 
 	t.Log("the old box returns with a sale that no backup has")
 	dirs, _ := filepath.Glob(s.first.DataDir + "/volumes/db-*/data")
-	must(t, errors.Join(os.WriteFile(filepath.Join(dirs[0], "receipt"), nil, 0o600), s.first.Heal()))
+	harness.Must(t, errors.Join(os.WriteFile(filepath.Join(dirs[0], "receipt"), nil, 0o600), s.first.Heal()))
 	s.first.Start("run")
 	s.standsDown(s.first)
 	const notice = `replaced box \(node n1\) has returned with data that the site lacks: volume db .* in /\S+/db-\d+/data`
-	anna.sees(notice, s.posts.String)
+	anna.AwaitText(notice, s.posts.String)
 	s.relay.KillWarren()
 	s.startRelay()
-	anna.awaits(`(?s)^shop +Connected .* Degraded .*`+notice, "site", "ls")
+	anna.AwaitSaying(`(?s)^shop +Connected .* Degraded .*`+notice, "site", "ls")
 	anna.prints(`(?s)"returnedBoxes".*"name": "db"`, "site", "ls", "-o", "json")
 	anna.fails(`(?s)keeps its secrets: its `+notice+`.*data would be lost`, "site", "retire", "shop", "--force", "--dry-run")
 	anna.fails(`(?s)keeps its secrets: its `+notice+`.*not confirmed`, "site", "rm", "shop")
 	bob.fails("not an administrator", "site", "replace", "shop", "--dismiss")
 	anna.prints("dismissed", "site", "replace", "shop", "--dismiss")
-	anna.sees("notice of its replaced box has ended", s.posts.String)
+	anna.AwaitText("notice of its replaced box has ended", s.posts.String)
 	s.first.KillWarren()
 	reports := strings.Count(s.first.Log(), "head office knows")
 	s.first.Start("run")
 	s.Await("the old box has reported again", func() bool { return strings.Count(s.first.Log(), "head office knows") > reports })
-	if out, errs, err := anna.Try("site", "ls"); err != nil || strings.Contains(out+errs, "replaced box") {
-		t.Errorf("site ls after the dismissal: %v\n%s%s", err, out, errs)
+	if r := anna.Try("site", "ls"); !r.OK() || strings.Contains(r.Text(), "replaced box") {
+		t.Errorf("site ls after the dismissal: %v", r)
 	}
 }
 
@@ -157,7 +159,7 @@ func TestReplacementBesideAStandby(t *testing.T) {
 	for _, name := range []string{"kept", "given"} {
 		shop.Apply(fmt.Sprintf(copiedVolume, name))
 		shop.Ctl("volume", "import", name, filepath.Dir(writeFile(t, "rows", "opened")))
-		shop.awaits("has a copy", "why", "volume/"+name)
+		shop.AwaitSaying("has a copy", "why", "volume/"+name)
 	}
 	shop.Ctl("backup", "run", "offsite")
 	s.block(s.first, s.bucket.Address)
@@ -169,14 +171,15 @@ func TestReplacementBesideAStandby(t *testing.T) {
 			return v.Metadata.Name == "kept" && copied.After(paid)
 		})
 	})
-	must(t, errors.Join(s.first.Reboot(), s.first.Cut()))
+	s.first.CutPower()
+	harness.Must(t, s.first.Cut())
 	progress := s.replace(second, "--skip", "volume/kept", "--accept-loss")
 	if !strings.Contains(progress, "gives up: the copy of volume/given on its standby, node w1") {
 		t.Error("the plan does not name the standby")
 	}
 	second.AwaitNodes(v1.NodeReady, "w1")
-	shop.awaits("on node w1 may be newer", "why", "volume/given")
-	shop.awaits("volume promote kept", "why", "volume/kept")
+	shop.AwaitSaying("on node w1 may be newer", "why", "volume/given")
+	shop.AwaitSaying("volume promote kept", "why", "volume/kept")
 	shop.Ctl("volume", "promote", "kept", "--yes")
-	shop.awaits("paid", "volume", "export", "kept")
+	shop.AwaitSaying("paid", "volume", "export", "kept")
 }

@@ -4,14 +4,13 @@ package sites
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"syscall"
 	"testing"
 
-	"warren.io/warren/e2e/release"
+	"warren.io/warren/e2e/harness"
 )
 
 // copyRelay returns what kills the relay, and restores its directory to this moment.
@@ -21,31 +20,24 @@ func (o *office) copyRelay() (restore func()) {
 	copyFiles := func(from, to string) {
 		for _, name := range names {
 			data, err := os.ReadFile(filepath.Join(from, name))
-			must(o.T, err)
-			must(o.T, os.WriteFile(filepath.Join(to, name), data, 0o600))
+			harness.Must(o.T, err)
+			harness.Must(o.T, os.WriteFile(filepath.Join(to, name), data, 0o600))
 		}
 	}
 	copyFiles(o.relay.DataDir, saved)
 	return func() {
 		o.relay.KillWarren()
-		must(o.T, os.RemoveAll(o.relay.DataDir))
-		must(o.T, os.Mkdir(o.relay.DataDir, 0o700))
+		harness.Must(o.T, os.RemoveAll(o.relay.DataDir))
+		harness.Must(o.T, os.Mkdir(o.relay.DataDir, 0o700))
 		copyFiles(saved, o.relay.DataDir)
 		o.startRelay()
 	}
 }
 
-func releasedPrograms(t *testing.T) string {
-	t.Helper()
-	dir, err := exec.Command("../../hack/released/build", release.Last).Output()
-	must(t, err)
-	return strings.TrimSpace(string(dir))
-}
-
 // TestRestoredRelay loses a day in which three shops opened, of which one runs the last release and one was stolen.
 func TestRestoredRelay(t *testing.T) {
 	t.Parallel()
-	released := releasedPrograms(t)
+	released := harness.LastRelease(t)
 	o := newOffice(t)
 	anna, bob := o.anna, o.laptop("bob")
 	bob.Ctl("site", "login", anna.token("site", "invite", "bob"))
@@ -63,18 +55,18 @@ func TestRestoredRelay(t *testing.T) {
 	older := *anna.Node
 	older.BinDir = released
 	older.Ctl("site", "approve", stolen.fullCode, "stolen")
-	anna.at("stolen").awaits("enrollment token image .* still valid", "node", "secrets", "stolen")
+	anna.at("stolen").AwaitSaying("enrollment token image .* still valid", "node", "secrets", "stolen")
 	anna.Ctl("site", "rm", "stolen", "--yes")
 	anna.prints("^image .* 3\n(?s:.*)^image +"+stolen.code+" .* stolen ", "site", "tokens")
 	anna.Ctl("site", "revoke", "carl", "all")
 	anna.Ctl("site", "token", "leaked", "--revoke")
 
 	restore()
-	anna.awaits(`^north@\w+ .* no record of this site\nsouth@\w+ .* no record of this site$`, "site", "ls")
-	anna.awaits(`site revoke carl all(?s:.*)site token leaked --revoke`, "site", "ls")
+	anna.AwaitSaying(`^north@\w+ .* no record of this site\nsouth@\w+ .* no record of this site$`, "site", "ls")
+	anna.AwaitSaying(`site revoke carl all(?s:.*)site token leaked --revoke`, "site", "ls")
 	bob.fails("bob is not an administrator", "site", "adopt", "all", "--yes")
 	anna.fails("not confirmed", "site", "adopt", "all")
-	anna.awaits("not adopting stolen .* was removed", "site", "adopt", "stolen", "--yes")
+	anna.AwaitSaying("not adopting stolen .* was removed", "site", "adopt", "stolen", "--yes")
 
 	t.Log("a cluster that is dismissed leaves the list")
 	listed := regexp.MustCompile(`north@\w+`).FindString(anna.Ctl("site", "ls"))
@@ -85,20 +77,20 @@ func TestRestoredRelay(t *testing.T) {
 	}
 
 	t.Log("the command and the relay die after the first adoption")
-	must(t, north.Reboot())
+	north.CutPower()
 	command := anna.Program(anna.Binary("warrenctl"), "site", "adopt", "north", "--yes", "--force")
-	must(t, command.Start())
-	anna.awaits(`^north +Silent .* wave=pilot `, "site", "ls")
-	must(t, command.Process.Signal(syscall.SIGKILL))
+	harness.Must(t, command.Start())
+	anna.AwaitSaying(`^north +Silent .* wave=pilot `, "site", "ls")
+	harness.Must(t, command.Process.Signal(syscall.SIGKILL))
 	_ = command.Wait()
 	o.restartRelay()
 	anna.fails("adopted, but not connected after 1s: north", "site", "adopt", "north", "--timeout", "1s")
 	north.boot()
-	anna.awaits(`^south@\w+ .* no record of this site$`, "site", "ls")
+	anna.AwaitSaying(`^south@\w+ .* no record of this site$`, "site", "ls")
 	anna.fails(`not confirmed(?s:.*)site adopt south@\w+ --yes`, "site", "adopt", "all", "--yes")
 	anna.prints(`(?s)site/south adopted.*site/south is connected`, "site", "adopt", "south", "--yes")
-	anna.at("north").awaits("^north +Ready", "get", "nodes")
-	anna.at("south").awaits("^south +Ready", "get", "nodes")
+	anna.at("north").AwaitSaying("^north +Ready", "get", "nodes")
+	anna.at("south").AwaitSaying("^south +Ready", "get", "nodes")
 	if out := anna.Ctl("site", "ls"); strings.Contains(out, "stolen") {
 		t.Errorf("the stolen site is listed:\n%s", out)
 	}
@@ -107,16 +99,16 @@ func TestRestoredRelay(t *testing.T) {
 	if out := anna.Ctl("site", "users") + anna.Ctl("site", "tokens"); matches("carl|leaked", out) {
 		t.Errorf("the restore has undone a removal:\n%s", out)
 	}
-	if _, errs, err := anna.Try("site", "ls"); err != nil || errs != "" {
-		t.Errorf("site ls: %v, want no warning:\n%s", err, errs)
+	if r := anna.Try("site", "ls"); !r.OK() || r.Stderr != "" {
+		t.Errorf("site ls: %v, want no warning:\n%s", r.Err, r.Stderr)
 	}
 	anna.Ctl("site", "token", "image", "--restore", writeFile(t, "fleet.token", token+"\n"))
 	spare := plugIn(nodes[3], token)
-	_, errs, err := anna.Try("site", "approve", "--list", writeFile(t, "shops.csv", "serial,site\n"+spare.mac+",stolen\n"))
-	if err != nil || !strings.Contains(errs, "site stolen was removed") {
-		t.Errorf("site approve --list: %v, want the line of the removed site to be used up:\n%s", err, errs)
+	r := anna.Try("site", "approve", "--list", writeFile(t, "shops.csv", "serial,site\n"+spare.mac+",stolen\n"))
+	if !r.OK() || !strings.Contains(r.Stderr, "site stolen was removed") {
+		t.Errorf("site approve --list: %v, want the line of the removed site to be used up:\n%s", r.Err, r.Stderr)
 	}
-	anna.awaits("site/stolen is connected", "site", "adopt", "stolen", "--force", "--yes")
+	anna.AwaitSaying("site/stolen is connected", "site", "adopt", "stolen", "--force", "--yes")
 }
 
 // TestRestoredRelayLacksASuccessor accepts the replaced box again, until the successor is adopted.
@@ -125,11 +117,11 @@ func TestRestoredRelayLacksASuccessor(t *testing.T) {
 	s := newReplacedShop(t, "")
 	anna, second := s.anna, s.box("second")
 	restore := s.copyRelay()
-	must(t, s.first.Reboot())
-	anna.awaits(`^shop +Silent`, "site", "ls")
+	s.first.CutPower()
+	anna.AwaitSaying(`^shop +Silent`, "site", "ls")
 	s.replace(second)
 	restore()
-	anna.awaits(`^shop@\w+ .* would accept the old one again$`, "site", "ls")
+	anna.AwaitSaying(`^shop@\w+ .* would accept the old one again$`, "site", "ls")
 	anna.fails(`site adopt shop@\w+ --force(?s:.*)not adopted: shop@`, "site", "adopt", "all", "--yes")
 	anna.fails("--force", "site", "adopt", "shop", "--yes")
 	anna.prints("site/shop is connected", "site", "adopt", "shop", "--force", "--yes")
@@ -157,23 +149,23 @@ func TestMovedRelay(t *testing.T) {
 	}
 	start(":443")
 	mend := "site each shop -- site connect --address " + address
-	anna.awaits(mend+`\n.*boxes `+spare.code+` still dial.*\n.*tokens image have .*\n.*site login --address `, "site", "ls")
-	anna.awaits("tokens image have the relay's former address "+o.address(), "site", "tokens")
+	anna.AwaitSaying(mend+`\n.*boxes `+spare.code+` still dial.*\n.*tokens image have .*\n.*site login --address `, "site", "ls")
+	anna.AwaitSaying("tokens image have the relay's former address "+o.address(), "site", "tokens")
 	if log := o.relay.Log(); !strings.Contains(log, mend) {
 		t.Errorf("the log of the relay lacks %q:\n%s", mend, log)
 	}
-	anna.awaits("^shop +Connected", "site", "ls")
+	anna.AwaitSaying("^shop +Connected", "site", "ls")
 	anna.Ctl(strings.Fields(mend)...)
 	spare.Await("the box has learned the address", func() bool { return strings.Contains(spare.Log(), "the relay has moved") })
 
 	start(":8443")
 	spare.cutPower()
-	anna.awaits("^logged in", "site", "login", "--address", address)
+	anna.AwaitSaying("^logged in", "site", "login", "--address", address)
 	spare.readScreen()
 	anna.Ctl("site", "approve", spare.fullCode, "depot")
 	anna.at("depot").prints(address, "get", "relays")
-	anna.awaits("^shop +Connected", "site", "ls")
-	if _, errs, err := anna.Try("site", "ls"); err != nil || strings.Contains(errs, "still dial") {
-		t.Errorf("site ls: %v, want nothing that dials the former address:\n%s", err, errs)
+	anna.AwaitSaying("^shop +Connected", "site", "ls")
+	if r := anna.Try("site", "ls"); !r.OK() || strings.Contains(r.Stderr, "still dial") {
+		t.Errorf("site ls: %v, want nothing that dials the former address:\n%s", r.Err, r.Stderr)
 	}
 }

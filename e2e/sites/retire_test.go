@@ -48,7 +48,7 @@ func (b *box) requireBlank(output string, secrets ...string) {
 		b.T.Errorf("box %s was %s before, and the command has printed:\n%s", b.code, before, output)
 	}
 	left, err := os.ReadDir(b.DataDir)
-	must(b.T, err)
+	harness.Must(b.T, err)
 	for _, e := range left {
 		if !matches(`^(enrollment(-token)?\.json|relay-address\.json|lock|reserve)$`, e.Name()) {
 			b.T.Errorf("%s still has %s", b.Name, e.Name())
@@ -72,14 +72,14 @@ func TestRetirement(t *testing.T) {
 	anna.fails("manifests were not applied", "site", "approve", one.code, "shop", "-f", files)
 	one.awaitFinished()
 	one.awaitLog("node is up", one.cutPower)
-	anna.awaits(`^shop +Connected .* Degraded .*approval were not applied`, "site", "ls")
-	shop.awaits(`(?s)not applied.*till`, "why", "relay/warren")
+	anna.AwaitSaying(`^shop +Connected .* Degraded .*approval were not applied`, "site", "ls")
+	shop.AwaitSaying(`(?s)not applied.*till`, "why", "relay/warren")
 	anna.Ctl("site", "approve", two.code, "shop", "--role", "worker", "--node-name", "till")
 	anna.Ctl("site", "approve", three.code, "shop", "--role", "manager", "--node-name", "stray")
 	one.AwaitNodes(v1.NodeReady, "shop", "till", "stray")
-	shop.awaits("not applied", "why", "relay/warren")
+	shop.AwaitSaying("not applied", "why", "relay/warren")
 	shop.Ctl("apply", "-f", files)
-	shop.awaits("is connected to", "why", "relay/warren")
+	shop.AwaitSaying("is connected to", "why", "relay/warren")
 
 	bucket := backupservers.S3(t, t.TempDir())
 	const passphrase = "a long passphrase of your own"
@@ -89,15 +89,12 @@ func TestRetirement(t *testing.T) {
 	bucket.ServeOn(t, one.Host)
 	bucket.ServeOn(t, three.Host)
 	shop.Ctl("image", "import", artifacts.HelloTar)
-	shop.feed(slowTill, "apply", "-f", "-", "--wait")
+	shop.Feed(slowTill, "apply", "-f", "-", "--wait").Must()
 	rows := filepath.Join(strings.TrimSpace(shop.Ctl("get", "volume/db", "-o", "jsonpath={.status.path}")), "rows")
-	must(t, os.WriteFile(rows, []byte("sold on Monday"), 0o644))
+	harness.Must(t, os.WriteFile(rows, []byte("sold on Monday"), 0o644))
 	sellsOn := func() {
-		anna.awaits("can be retired", "site", "retire", "shop", "--dry-run") // all nodes are back
-		shop.Await("the till runs", func() bool {
-			_, _, err := shop.Try("exec", "service/till", "--", "/hello", "-exit", "0")
-			return err == nil
-		})
+		anna.AwaitSaying("can be retired", "site", "retire", "shop", "--dry-run") // all nodes are back
+		shop.AwaitCtl("exec", "service/till", "--", "/hello", "-exit", "0")
 	}
 	retire := []string{"site", "retire", "shop", "--yes"}
 
@@ -105,8 +102,8 @@ func TestRetirement(t *testing.T) {
 	anna.fails(`(?s)volume/db on node/till is not backed up.*data would be lost`, retire...)
 	anna.fails(`volume/db on node/till has no copy`, append(retire, "--node", "till")...)
 	shop.Ctl("create", "secret", "offsite", "--from-env-file", writeFile(t, "env", login+"\npassphrase="+passphrase))
-	shop.feed(strings.Replace(offsite, "URL", url, 1), "apply", "-f", "-")
-	shop.awaits(`volume/db`, "get", "backupseries")
+	shop.Feed(strings.Replace(offsite, "URL", url, 1), "apply", "-f", "-").Must()
+	shop.AwaitSaying(`volume/db`, "get", "backupseries")
 	anna.prints(`^site/shop can be retired \(dry run\)`, "site", "retire", "shop", "--dry-run")
 	anna.fails("not confirmed", "site", "retire", "shop")
 	anna.fails("(?s)keep their secrets.*site retire shop", "site", "rm", "shop")
@@ -131,35 +128,35 @@ func TestRetirement(t *testing.T) {
 	t.Log("the command waits for a sale, and the shop sells on after a backup that has failed")
 	pid := harness.Items[v1.Task](one.Node, "tasks")[0].Status.PID
 	sale := fmt.Sprintf("/proc/%d/root%s", pid, v1.UpdateLockPath)
-	must(t, os.Mkdir(sale, 0o755))
-	said := anna.begin(retire...)
-	anna.sees("waiting for the update lock of till", said.String)
+	harness.Must(t, os.Mkdir(sale, 0o755))
+	said := anna.Begin(retire...)
+	anna.AwaitText("waiting for the update lock of till", said.String)
 	lacks(two.Node, t.TempDir(), "asked to retire")
-	must(t, os.Remove(sale))
-	anna.sees(`(?s)nothing was wiped.*volume/db on node/till has no last backup`, said.String)
+	harness.Must(t, os.Remove(sale))
+	anna.AwaitText(`(?s)nothing was wiped.*volume/db on node/till has no last backup`, said.String)
 	sellsOn()
 
 	t.Log("and after kill -9 of a box that has stopped its tasks")
-	two.awaitLog("asked to retire", func() { said = anna.begin(retire...) })
+	two.awaitLog("asked to retire", func() { said = anna.Begin(retire...) })
 	two.KillWarren()
 	two.boot()
-	anna.sees("node/till (has restarted|does not answer)", said.String)
+	anna.AwaitText("node/till (has restarted|does not answer)", said.String)
 	sellsOn()
 
 	t.Log("the manager cannot store its order, after the worker has taken its own")
 	bucket.ServeOn(t, two.Host)
 	obstacle := filepath.Join(one.DataDir, "retirement.json")
-	must(t, os.Mkdir(obstacle, 0o700))
-	two.awaitLog("asked to retire", func() { said = anna.begin(retire...) })
-	must(t, os.WriteFile(rows, []byte("sold on Monday, and at closing time"), 0o644))
-	anna.sees("not every box has taken the order: node/shop", said.String)
-	must(t, os.Remove(obstacle))
-	anna.awaits("can be retired", "site", "retire", "shop", "--dry-run")
+	harness.Must(t, os.Mkdir(obstacle, 0o700))
+	two.awaitLog("asked to retire", func() { said = anna.Begin(retire...) })
+	harness.Must(t, os.WriteFile(rows, []byte("sold on Monday, and at closing time"), 0o644))
+	anna.AwaitText("not every box has taken the order: node/shop", said.String)
+	harness.Must(t, os.Remove(obstacle))
+	anna.AwaitSaying("can be retired", "site", "retire", "shop", "--dry-run")
 
 	t.Log("its wipe outlasts a power cut, the command and the relay")
 	command := anna.Program(anna.Binary("warrenctl"), retire...)
-	one.awaitLog("wiping it", func() { must(t, command.Start()) })
-	must(t, command.Process.Signal(syscall.SIGKILL))
+	one.awaitLog("wiping it", func() { harness.Must(t, command.Start()) })
+	harness.Must(t, command.Process.Signal(syscall.SIGKILL))
 	_ = command.Wait()
 	one.cutPower()
 	o.restartRelay()
@@ -173,15 +170,15 @@ func TestRetirement(t *testing.T) {
 	anna.Ctl("site", "replace", "shop", two.code, "--from", url, "--credentials-file", writeFile(t, "login", login),
 		"--passphrase-file", writeFile(t, "passphrase", passphrase), "--lost-node", "till")
 	two.awaitLog("node is up", two.cutPower)
-	shop.awaits("at closing time", "cp", "service/till:/data/rows", "-")
+	shop.AwaitSaying("at closing time", "cp", "service/till:/data/rows", "-")
 
 	t.Log("a box opens another shop, whose admin gives up the files of its approval")
 	anna.fails("manifests were not applied", "site", "approve", three.code, "depot", "-f", files)
-	anna.awaits(`^depot +Connected .* Degraded `, "site", "ls")
+	anna.AwaitSaying(`^depot +Connected .* Degraded `, "site", "ls")
 	const patch = `{"metadata":{"annotations":{"warren.io/unapplied":null}}}`
-	anna.at("depot").awaits("patch cluster/"+v1.ClusterName+" -p '"+patch, "why", "relay/warren")
+	anna.at("depot").AwaitSaying("patch cluster/"+v1.ClusterName+" -p '"+patch, "why", "relay/warren")
 	anna.at("depot").Ctl("patch", "cluster/"+v1.ClusterName, "-p", patch)
-	anna.awaits(`^depot +Connected .* Healthy `, "site", "ls")
+	anna.AwaitSaying(`^depot +Connected .* Healthy `, "site", "ls")
 }
 
 // TestRetirementOutOfSight has a box without an enrollment token, one whose token is revoked, and one that is off.
@@ -192,13 +189,13 @@ func TestRetirementOutOfSight(t *testing.T) {
 	nodes := o.shop("old", "two", "off")
 	old := nodes[0]
 	old.StartManager("--relay-token", anna.token("site", "add", "shop"))
-	anna.awaits(`^shop +Connected`, "site", "ls")
+	anna.AwaitSaying(`^shop +Connected`, "site", "ls")
 	two := plugIn(nodes[1], anna.token("site", "token", "image"))
 	anna.Ctl("site", "approve", two.code, "shop", "--role", "worker", "--node-name", "till")
 	nodes[2].Join(old)
 	old.AwaitNodes(v1.NodeReady, "old", "till", "off")
 	shop.Ctl("volume", "import", "db", filepath.Dir(writeFile(t, "rows", "sold on Monday")), "--node", "till")
-	must(t, nodes[2].Reboot())
+	nodes[2].CutPower()
 	retire := []string{"site", "retire", "shop", "--yes"}
 
 	t.Log("a worker gives up its data, and is approved again")
@@ -219,7 +216,7 @@ func TestRetirementOutOfSight(t *testing.T) {
 	anna.Ctl("site", "approve", two.code, "shop", "--role", "worker", "--node-name", "desk")
 	old.AwaitNodes(v1.NodeReady, "desk")
 	two.awaitFinished()
-	anna.awaits("can be retired", append(desk, "--dry-run")...)
+	anna.AwaitSaying("can be retired", append(desk, "--dry-run")...)
 
 	t.Log("a new token with the name of a revoked one does not help its boxes")
 	anna.Ctl("site", "token", "--revoke", "image")
@@ -229,13 +226,13 @@ func TestRetirementOutOfSight(t *testing.T) {
 	anna.fails(`(?s)may still have their secrets.*node/off does not answer.*node/old has taken the order`,
 		append(retire, "--no-backup", "--force")...)
 	anna.fails("no site shop", retire...)
-	laptop{old}.awaits("was retired, and has no enrollment token", "get", "nodes")
+	old.AwaitSaying("was retired, and has no enrollment token", "get", "nodes")
 	two.Await("the relay refuses the blank box", func() bool { return strings.Contains(two.screen(), "it was revoked") })
 	if _, err := os.Stat(filepath.Join(old.DataDir, "keys")); err == nil {
 		t.Error("the retired machine has its keys, or has founded a cluster")
 	}
 	old.KillWarren()
-	if out, err := old.Warren("reset", "--yes").CombinedOutput(); err != nil {
-		t.Errorf("reset: %v\n%s", err, out)
+	if r := old.Warren("reset", "--yes"); !r.OK() {
+		t.Errorf("reset: %v", r)
 	}
 }

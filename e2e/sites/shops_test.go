@@ -28,7 +28,7 @@ func TestTwoShops(t *testing.T) {
 	anna.fails("not a valid label value", "label", "site/south", "town=New York")
 	anna.Ctl("label", "site/south", "wave=pilot", "--overwrite")
 	anna.prints(`\ANAME.*\nsouth .* wave=pilot .*\n\z`, "site", "ls", "wave=pilot")
-	anna.awaits(`( Healthy +No .*\n.*){2}`, "site", "ls")
+	anna.AwaitSaying(`( Healthy +No .*\n.*){2}`, "site", "ls")
 
 	t.Log("each shop has its own files")
 	each := func(verb ...string) []string { return append([]string{"site", "each", "all", "--"}, verb...) }
@@ -37,7 +37,7 @@ func TestTwoShops(t *testing.T) {
 		anna.at(shop).Ctl("volume", "import", "db", filepath.Dir(writeFile(t, "rows", "sold in "+shop)))
 	}
 	anna.Ctl(each("image", "import", artifacts.HelloTar)...)
-	anna.feed(tillWithData, each("apply", "-f", "-", "--wait")...)
+	anna.Feed(tillWithData, each("apply", "-f", "-", "--wait")...).Must()
 	dir := t.TempDir() + "/"
 	anna.Ctl(each("backup", "create", "-o", dir+"state")...)
 	anna.Ctl(each("debug", "bundle", "-o", dir+"debug")...)
@@ -72,17 +72,17 @@ func TestTwoShops(t *testing.T) {
 
 	t.Log("a shop that does not serve comes first")
 	south.Apply(strings.NewReplacer("till", "scales", `1"`, `1", args: [-no-such-flag]`).Replace(till))
-	anna.awaits(`^south .* Failing +No .*\nnorth .* Healthy +Yes `, "site", "ls")
+	anna.AwaitSaying(`^south .* Failing +No .*\nnorth .* Healthy +Yes `, "site", "ls")
 
 	t.Log("a revocation misses a shop")
 	south.KillWarren()
-	anna.awaits(`^south +Silent`, "site", "ls")
+	anna.AwaitSaying(`^south +Silent`, "site", "ls")
 	anna.fails("1 of 2 sites: south", "site", "revoke", "bob", "all")
 	south.Start("run")
-	anna.awaits(`(?s)^south +Connected.*site revoke bob south$`, "site", "ls")
-	anna.at("south").awaits("deleted user/bob", "audit")
-	anna.awaits("no user bob", "site", "revoke", "bob", "south")
-	if _, errs, err := anna.Try("site", "users"); err != nil || errs != "" {
-		t.Errorf("site users: %v, want no warning:\n%s", err, errs)
+	anna.AwaitSaying(`(?s)^south +Connected.*site revoke bob south$`, "site", "ls")
+	anna.at("south").AwaitSaying("deleted user/bob", "audit")
+	anna.AwaitSaying("no user bob", "site", "revoke", "bob", "south")
+	if r := anna.Try("site", "users"); !r.OK() || r.Stderr != "" {
+		t.Errorf("site users: %v, want no warning:\n%s", r.Err, r.Stderr)
 	}
 }

@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -45,8 +44,8 @@ func newCompany(t *testing.T, machines *harness.Cluster) *company {
 	c := &company{office: office{Cluster: machines}, host: machines.Add("idp"), script: idp.Script(t)}
 	ip, key := c.host.Address.Addr().String(), filepath.Join(t.TempDir(), "key")
 	c.ca = filepath.Join(t.TempDir(), "ca")
-	must(t, exec.Command("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
-		"-subj", "/CN=idp", "-addext", "subjectAltName=IP:"+ip, "-keyout", key, "-out", c.ca).Run())
+	harness.Local(t, "openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
+		"-subj", "/CN=idp", "-addext", "subjectAltName=IP:"+ip, "-keyout", key, "-out", c.ca).Must()
 	c.Provider = idp.Start(t, c.host.Program(c.script, "serve", ip, c.ca, key))
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(c.certificate())
@@ -57,7 +56,7 @@ func newCompany(t *testing.T, machines *harness.Cluster) *company {
 
 func (c *company) certificate() []byte {
 	pem, err := os.ReadFile(c.ca)
-	must(c.T, err)
+	harness.Must(c.T, err)
 	return pem
 }
 
@@ -78,19 +77,19 @@ func (c *company) employee(name, account string) laptop {
 }
 
 // elsewhere runs a login without a browser, and does on another machine what it asks for. It returns the output.
-func (c *company) elsewhere(l laptop, account string, args ...string) *transcript {
+func (c *company) elsewhere(l laptop, account string, args ...string) *harness.Transcript {
 	c.T.Helper()
-	out, login := &transcript{}, l.Program(l.Binary("warrenctl"), append(args, "--no-browser")...)
+	out, login := &harness.Transcript{}, l.Program(l.Binary("warrenctl"), append(args, "--no-browser")...)
 	login.Stdout, login.Stderr = out, out
 	terminal, err := login.StdinPipe()
-	must(c.T, errors.Join(err, login.Start()))
+	harness.Must(c.T, errors.Join(err, login.Start()))
 	go func() { _ = login.Wait() }()
 	const prompt = `(https://\S+)(?: on any device, and enter the code (\S+))?\n`
-	l.sees(prompt, out.String)
+	l.AwaitText(prompt, out.String)
 	found := regexp.MustCompile(prompt).FindStringSubmatch(out.String())
 	phone := c.host.Program(c.script, "visit", account, found[1], cmp.Or(found[2], "elsewhere"))
 	phone.Env, phone.Stdout = append(phone.Env, "NODE_EXTRA_CA_CERTS="+c.ca), terminal
-	must(c.T, phone.Run())
+	harness.Must(c.T, phone.Run())
 	return out
 }
 
@@ -98,7 +97,7 @@ func (c *company) elsewhere(l laptop, account string, args ...string) *transcrip
 func (c *company) manager(settings ...string) (root laptop, login []string) {
 	root = laptop{c.Add("m")}
 	root.StartManager()
-	root.awaits(`^m +Ready`, "get", "nodes")
+	root.AwaitSaying(`^m +Ready`, "get", "nodes")
 	c.enable(root, settings...)
 	return root, []string{"login", root.APIAddress(), "--fingerprint", root.token("cluster", "ca", "--fingerprint")}
 }
@@ -106,9 +105,9 @@ func (c *company) manager(settings ...string) (root laptop, login []string) {
 // watch returns a function that waits until a watch has lost its access.
 func (l laptop) watch() (awaitEnd func()) {
 	l.T.Helper()
-	out := background(l.Node, "sh", "-c", `"$0" get nodes --watch; echo "exit $?"`, l.Binary("warrenctl"))
-	l.sees(`Ready`, out.String)
-	return func() { l.T.Helper(); l.sees(`^exit [1-9]`, out.String) }
+	out := harness.Begin(l.T, l.Node.Program("sh", "-c", `"$0" get nodes --watch; echo "exit $?"`, l.Binary("warrenctl")))
+	l.AwaitText(`Ready`, out.String)
+	return func() { l.T.Helper(); l.AwaitText(`^exit [1-9]`, out.String) }
 }
 
 func (l laptop) name() string { return strings.Fields(l.Ctl("whoami"))[1] }
@@ -131,9 +130,9 @@ func TestSingleSignOn(t *testing.T) {
 	root.prints(`ida-at-example.com-\w+ \(admin\) .*node/m`, "audit")
 	root.prints(`^ida-at-example.com-\w+ +sso:it `, "user", "list")
 	c.employee("guest", "guest").fails(`no group of "guest@example.com" has a role.*canteen`, login...)
-	sam.sees(`Paste its address here:\nlogged in as sam-\S+ \(project-operator\)`, c.elsewhere(sam, "sam", login...).String)
+	sam.AwaitText(`Paste its address here:\nlogged in as sam-\S+ \(project-operator\)`, c.elsewhere(sam, "sam", login...).String)
 	root.Ctl("cluster", "set", "sso-codes=on")
-	sam.sees(`enter the code \S+\nlogged in as sam-`, c.elsewhere(sam, "sam", "login").String)
+	sam.AwaitText(`enter the code \S+\nlogged in as sam-`, c.elsewhere(sam, "sam", "login").String)
 	sam.fails("not allowed", "label", "node/m", "of=sam")
 
 	t.Log("no command makes a session last, and a repeated login keeps what the first has begun")
@@ -159,7 +158,7 @@ func TestSingleSignOn(t *testing.T) {
 	ida.fails("has ended.*\ntry: warrenctl login$", "get", "nodes")
 	job.fails("revoked", "get", "nodes")
 	c.laptop("friend").fails("revoked", "login", root.APIAddress(), "--token", invitation)
-	root.awaits("not found", "get", "user/"+name)
+	root.AwaitSaying("not found", "get", "user/"+name)
 
 	t.Log("the provider takes over no user who has come with a token")
 	root.Ctl("cluster", "set", "sso-group=it=viewer")
@@ -184,7 +183,7 @@ func TestSingleSignOn(t *testing.T) {
 	c.Set(staff())
 	root.Ctl("cluster", "unset", "sso-session")
 	ida.Ctl("login")
-	must(t, c.host.Cut())
+	harness.Must(t, c.host.Cut())
 	ida.Ctl("get", "nodes")
 	namesake.Ctl("login", root.APIAddress(), "--token", root.token("token", "create", "--role", "viewer", "--user", "bob"))
 	root.Apply(clusterHeader + "spec: {}\n")
@@ -201,7 +200,7 @@ func TestSingleSignOnAtTheRelay(t *testing.T) {
 	c, anna := newCompany(t, o.Cluster), o.anna
 	add := func(site, group string) {
 		o.shop(site)[0].Start("run", "--node-name", site, "--relay-token", anna.token("site", "add", site))
-		anna.at(site).awaits(` Ready`, "get", "nodes")
+		anna.at(site).AwaitSaying(` Ready`, "get", "nodes")
 		c.enable(anna.at(site), "sso-group="+group)
 	}
 	add("north", "shop=operator")
@@ -210,7 +209,7 @@ func TestSingleSignOnAtTheRelay(t *testing.T) {
 	anna.fails("logged in as anna already", "site", "login", token)
 	sam := c.employee("sam", "sam")
 	sam.fails("not that of your token", "site", "login", token[:len(token)-26]+strings.Repeat("a", 26))
-	sam.awaits(`^logged in to 1 of 1 sites`, "site", "login", token)
+	sam.AwaitSaying(`^logged in to 1 of 1 sites`, "site", "login", token)
 	sam.at("north").Ctl("label", "node/north", "by=sam")
 	anna.at("north").prints(`sam-at-example.com-\w+ \(operator\) via `, "audit")
 	if list := sam.Ctl("site", "list"); !strings.Contains(list, "north") || strings.Contains(list, "south") {
@@ -225,15 +224,15 @@ func TestSingleSignOnAtTheRelay(t *testing.T) {
 	ida.Ctl("site", "login", token)
 	ida.at("south").fails("take the role admin from your groups", "cluster", "set", "sso-group=it=viewer")
 	ida.at("south").fails("take the role admin from your groups", "cluster", "unset", "sso-issuer")
-	_, _, _ = ida.at("south").Try("cluster", "set", "sso-group=it=viewer", "--yes") // it may cut off its own answer
-	ida.at("south").awaits(`^role +viewer`, "whoami")
+	ida.at("south").Try("cluster", "set", "sso-group=it=viewer", "--yes") // it may cut off its own answer
+	ida.at("south").AwaitSaying(`^role +viewer`, "whoami")
 	anna.at("south").Ctl("cluster", "set", "sso-group=it=admin")
 
 	t.Log("a later grant needs no second login, but a new site needs an administrator's word")
 	anna.at("south").Ctl("cluster", "set", "sso-group=shop=viewer")
-	sam.at("south").awaits(`^role +viewer`, "whoami")
+	sam.at("south").AwaitSaying(`^role +viewer`, "whoami")
 	add("west", "shop=viewer")
-	sam.at("west").awaits("no administrator has vouched", "whoami")
+	sam.at("west").AwaitSaying("no administrator has vouched", "whoami")
 	if again := anna.token("site", "invite", "--sso", "north"); again != token {
 		t.Errorf("the token has changed from %s to %s", token, again)
 	}
@@ -242,26 +241,26 @@ func TestSingleSignOnAtTheRelay(t *testing.T) {
 	t.Log("the relay gets no token that it could use, and cannot name another provider")
 	anna.at("north").Ctl("cluster", "set", "sso-codes=on", "sso-group=it=viewer")
 	anna.Ctl("site", "invite", "--sso", "north")
-	sam.sees(`Paste its address here:\n.*\nlogged in to 3 of 3 sites`, c.elsewhere(sam, "sam", "site", "login").String)
-	sam.sees("-> site/north", sam.begin("site", "forward", "north", "7071").String)
-	sam.sees(`Paste its address here:\nlogged in as`, c.elsewhere(sam.with("HOME="+t.TempDir()), "ida", "login", "127.0.0.1:7071",
+	sam.AwaitText(`Paste its address here:\n.*\nlogged in to 3 of 3 sites`, c.elsewhere(sam, "sam", "site", "login").String)
+	sam.AwaitText("-> site/north", sam.Begin("site", "forward", "north", "7071").String)
+	sam.AwaitText(`Paste its address here:\nlogged in as`, c.elsewhere(sam.with("HOME="+t.TempDir()), "ida", "login", "127.0.0.1:7071",
 		"--fingerprint", anna.at("north").token("cluster", "ca", "--fingerprint")).String)
 	sam.Ctl("login")
 	path := filepath.Join(o.relay.DataDir, "registry.json")
 	registry, err := os.ReadFile(path)
-	must(t, err)
+	harness.Must(t, err)
 	restartRelay := func(registry []byte) {
 		o.relay.KillWarren()
-		must(t, os.WriteFile(path, registry, 0o600))
+		harness.Must(t, os.WriteFile(path, registry, 0o600))
 		o.startRelay()
 	}
 	restartRelay(regexp.MustCompile(`"json":"[^"]+"`).ReplaceAll(registry, []byte(`"json":"e30="`)))
-	sam.awaits("no administrator has signed", "site", "login")
+	sam.AwaitSaying("no administrator has signed", "site", "login")
 	restartRelay(registry)
-	sam.at("north").awaits(` Ready`, "get", "nodes")
+	sam.at("north").AwaitSaying(` Ready`, "get", "nodes")
 
 	t.Log("the relay ends a session by itself, and when single sign-on is removed")
-	anna.at("south").awaits("configured", "cluster", "set", "sso-session=20s")
+	anna.at("south").AwaitSaying("configured", "cluster", "set", "sso-session=20s")
 	anna.Ctl("site", "invite", "--sso", "south")
 	sam.Ctl("site", "login")
 	sam.at("north").watch()()

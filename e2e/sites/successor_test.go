@@ -57,9 +57,9 @@ func newReplacedShop(t *testing.T, binDir string) replacedShop {
 	s.prices = filepath.Dir(writeFile(t, "prices", "1"))
 	s.first.Start("run", "--node-name", "n1", "--listen", ":7070", "--allow-host-path", s.prices,
 		"--relay-token", s.anna.token("site", "add", "shop"))
-	s.anna.awaits(`^shop +Connected .* Healthy `, "site", "ls")
+	s.anna.AwaitSaying(`^shop +Connected .* Healthy `, "site", "ls")
 	shop := s.anna.at("shop")
-	shop.awaits(`^n1 `, "get", "nodes") // the link opens before the manager accepts logins
+	shop.AwaitSaying(`^n1 `, "get", "nodes") // the link opens before the manager accepts logins
 	shop.Ctl("volume", "import", "db", filepath.Dir(writeFile(t, "rows", "sold")))
 	shop.Ctl("image", "import", artifacts.HelloTar)
 	shop.Apply(fmt.Sprintf(tillWithPrices, s.prices), "--wait")
@@ -84,12 +84,9 @@ func (s replacedShop) replace(box *harness.Node, flags ...string) (progress stri
 		return code != nil
 	})
 	args := []string{"site", "replace", "shop", code[1], "--from", s.bucket.URL, "--force"}
-	out, errs, err := s.anna.Try(append(args, flags...)...)
-	if err != nil {
-		s.T.Fatalf("site replace: %v\n%s%s", err, out, errs)
-	}
-	s.T.Log(out + errs)
-	return out + errs
+	r := s.anna.Try(append(args, flags...)...).Must()
+	s.T.Log(r.Text())
+	return r.Text()
 }
 
 // sells waits until head office reaches a box that runs the till with its rows, and has backed that up.
@@ -97,20 +94,19 @@ func (s replacedShop) sells(box *harness.Node) {
 	s.T.Helper()
 	shop := s.anna.at("shop")
 	s.Await(box.Name+" runs a task", func() bool { return runsTasks(box) })
-	s.anna.awaits(`^shop +Connected `, "site", "ls")
-	shop.awaits(`^till .* 1/1 `, "get", "services")
-	shop.awaits("sold", "volume", "export", "db")
+	s.anna.AwaitSaying(`^shop +Connected `, "site", "ls")
+	shop.AwaitSaying(`^till .* 1/1 `, "get", "services")
+	shop.AwaitSaying("sold", "volume", "export", "db")
 	s.Await("the three parts have a backup", func() bool {
-		_, _, err := shop.Try("backup", "run", "offsite")
-		return err == nil && len(harness.Items[v1.BackupSeries](box, "backupseries")) == 3
+		return shop.Try("backup", "run", "offsite").OK() && len(harness.Items[v1.BackupSeries](box, "backupseries")) == 3
 	})
 }
 
 // block keeps a box from the port of a HOST:PORT.
 func (s replacedShop) block(box *harness.Node, address string) {
 	_, port, _ := net.SplitHostPort(address)
-	must(s.T, box.Program("nft", "add table ip closed; add chain ip closed out { type filter hook output priority 0; }; "+
-		"add rule ip closed out tcp dport "+port+" reject").Run())
+	box.Run("", "nft", "add table ip closed; add chain ip closed out { type filter hook output priority 0; }; "+
+		"add rule ip closed out tcp dport "+port+" reject").Must()
 }
 
 // isolate keeps a box from the relay and the bucket, so that it hears no notice.
@@ -121,12 +117,12 @@ func (s replacedShop) isolate(box *harness.Node) {
 
 func runsTasks(n *harness.Node) bool {
 	tasks, err := n.Processes(testbed.Task)
-	must(n.T, err)
+	harness.Must(n.T, err)
 	return len(tasks) > 0
 }
 
 func holdsDoor(n *harness.Node) (holds bool) {
-	must(n.T, n.Do(func() error {
+	harness.Must(n.T, n.Do(func() error {
 		all, err := net.InterfaceAddrs()
 		holds = slices.ContainsFunc(all, func(a net.Addr) bool { return strings.HasPrefix(a.String(), doorAddress+"/") })
 		return err
@@ -136,10 +132,10 @@ func holdsDoor(n *harness.Node) (holds bool) {
 
 func (s replacedShop) standsDown(box *harness.Node) {
 	s.T.Helper()
-	laptop{box}.awaits("another machine has replaced this one", "get", "nodes")
+	box.AwaitSaying("another machine has replaced this one", "get", "nodes")
 	s.servesNothing(box)
-	if out, err := box.Warren("check").CombinedOutput(); err == nil || !strings.Contains(string(out), "has replaced this one") {
-		s.T.Errorf("warren check on %s: %v\n%s", box.Name, err, out)
+	if r := box.Warren("check"); r.OK() || !strings.Contains(r.Text(), "has replaced this one") {
+		s.T.Errorf("warren check on %s: %v", box.Name, r)
 	}
 }
 
@@ -154,17 +150,13 @@ func (s replacedShop) servesNothing(box *harness.Node) {
 }
 
 // serveWebhook returns a URL at head office that the shop reaches, and what is posted to it.
-func (s replacedShop) serveWebhook() (url string, posts *transcript) {
-	posts = new(transcript)
+func (s replacedShop) serveWebhook() (url string, posts *harness.Transcript) {
+	posts = new(harness.Transcript)
 	return "http://" + s.serveAtOffice(func(r *http.Request) { _, _ = io.Copy(posts, r.Body) }) + "/hook", posts
 }
 
 func (s replacedShop) serveAtOffice(record func(*http.Request)) (address string) {
-	var l net.Listener
-	must(s.T, s.relay.Do(func() (err error) {
-		l, err = net.Listen("tcp", s.relay.Address.Addr().String()+":0")
-		return err
-	}))
+	l := s.relay.Listen(s.relay.Address.Addr().String() + ":0")
 	s.T.Cleanup(func() { _ = l.Close() })
 	go func() {
 		_ = http.Serve(l, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { record(r) }))
@@ -174,7 +166,7 @@ func (s replacedShop) serveAtOffice(record func(*http.Request)) (address string)
 
 // countPosts makes the shop post every second, and returns a function that counts the posts of a box.
 func (s replacedShop) countPosts() func(*harness.Node) int {
-	var senders transcript
+	var senders harness.Transcript
 	address := s.serveAtOffice(func(r *http.Request) { _, _ = fmt.Fprintln(&senders, r.RemoteAddr) })
 	s.anna.at("shop").Apply(fmt.Sprintf(deadMansSwitch, address))
 	return func(box *harness.Node) int { return strings.Count(senders.String(), box.Address.Addr().String()+":") }
@@ -188,7 +180,7 @@ func TestReplacedBoxesStandDown(t *testing.T) {
 	s.Await("the first box holds the door", func() bool { return holdsDoor(first) })
 	shop, posts, journal := s.anna.at("shop"), s.countPosts(), filepath.Join(s.prices, "journal")
 	s.Await("the first box posts", func() bool { return posts(first) > 0 })
-	must(t, os.Mkdir(journal, 0o700)) // the boxes share their file system, and it stays empty
+	harness.Must(t, os.Mkdir(journal, 0o700)) // the boxes share their file system, and it stays empty
 	shop.Apply(fmt.Sprintf(journalOnEachNode, journal), "--wait")
 	shop.Ctl("backup", "run", "offsite")
 	s.block(first, s.bucket.Address)
@@ -200,13 +192,13 @@ func TestReplacedBoxesStandDown(t *testing.T) {
 	if more := posts(first) - before; more > 0 {
 		t.Errorf("the first box has posted %d times after standing down", more)
 	}
-	shop.awaits("is not on this machine", "why", "service/journal")
-	must(t, os.WriteFile(filepath.Join(journal, "restored"), nil, 0o600))
-	shop.awaits(`^journal .* 1/1 `, "get", "services")
+	shop.AwaitSaying("is not on this machine", "why", "service/journal")
+	harness.Must(t, os.WriteFile(filepath.Join(journal, "restored"), nil, 0o600))
+	shop.AwaitSaying(`^journal .* 1/1 `, "get", "services")
 	s.Await("the second box holds the door", func() bool { return holdsDoor(second) })
 	shop.prints(`allow-host-path.*machine`, "describe", "node/n1")
 
-	must(t, second.Cut())
+	harness.Must(t, second.Cut())
 	second.KillWarren()
 	s.replace(third)
 	s.sells(third)
@@ -214,19 +206,19 @@ func TestReplacedBoxesStandDown(t *testing.T) {
 	s.standsDown(second)
 
 	t.Log("it stays down after a reboot, and offline")
-	must(t, first.Reboot())
-	must(t, first.Cut())
+	first.CutPower()
+	harness.Must(t, first.Cut())
 	first.Start("run")
 	s.standsDown(first)
 
 	t.Log("the help's ways out")
-	must(t, first.Warren("stop").Run())
-	must(t, first.Warren("recover", "--alone").Run())
+	first.Warren("stop").Must()
+	first.Warren("recover", "--alone").Must()
 	first.Start("run")
-	laptop{first}.awaits("sold", "volume", "export", "db")
-	must(t, second.Warren("stop").Run())
-	if out, err := second.Warren("reset", "--yes", "--yes-lose-volumes").CombinedOutput(); err != nil {
-		t.Errorf("warren reset: %v\n%s", err, out)
+	first.AwaitSaying("sold", "volume", "export", "db")
+	second.Warren("stop").Must()
+	if r := second.Warren("reset", "--yes", "--yes-lose-volumes"); !r.OK() {
+		t.Errorf("warren reset: %v", r)
 	}
 	s.sells(third)
 }
@@ -239,9 +231,9 @@ func TestSurvivingManagerFollowsTheSuccessor(t *testing.T) {
 	survivor.Start("join", s.first.APIAddress(), "--token", shop.token("token", "create", "--role", "manager"),
 		"--node-name", "n2", "--listen", ":7070")
 	s.first.AwaitNodes(v1.NodeReady, "n1", "n2")
-	shop.awaits(`^warren .* 2/2 `, "get", "relays")
+	shop.AwaitSaying(`^warren .* 2/2 `, "get", "relays")
 	s.sells(s.first)
-	must(t, s.first.Cut())
+	harness.Must(t, s.first.Cut())
 	s.first.KillWarren()
 	if progress := s.replace(successor); !strings.Contains(progress, "node n2 counts as alive") {
 		t.Error("site replace does not name the survivor")
@@ -249,11 +241,11 @@ func TestSurvivingManagerFollowsTheSuccessor(t *testing.T) {
 	survivor.Await("n2 has left its store", func() bool { return strings.Contains(survivor.Log(), "recovered without this manager") })
 	successor.AwaitNodes(v1.NodeReady, "n1", "n2")
 	s.sells(successor)
-	shop.awaits(`^warren .* 2/2 `, "get", "relays")
+	shop.AwaitSaying(`^warren .* 2/2 `, "get", "relays")
 
 	t.Log("the old manager returns with its task, and reaches only the other managers")
 	s.isolate(s.first)
-	must(t, s.first.Heal())
+	harness.Must(t, s.first.Heal())
 	s.first.Start("run")
 	s.Await("the old manager is a removed worker", func() bool { return strings.Contains(s.first.Log(), "role=worker") })
 	s.servesNothing(s.first)

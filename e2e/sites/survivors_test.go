@@ -3,7 +3,6 @@
 package sites
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -48,7 +47,7 @@ func (w shopWorker) rows() string {
 
 func (w shopWorker) taskProcesses() (pids []int) {
 	all, err := w.Processes(testbed.Task)
-	must(w.T, err)
+	harness.Must(w.T, err)
 	for _, p := range all {
 		pids = append(pids, p.PID)
 	}
@@ -85,7 +84,7 @@ func (w shopWorker) follows(manager *harness.Node) {
 		page, _ := io.ReadAll(conn)
 		return strings.Contains(string(page), "200 OK")
 	})
-	laptop{manager}.awaits("weighed", "volume", "export", w.Name)
+	manager.AwaitSaying("weighed", "volume", "export", w.Name)
 	w.checkManager(manager)
 }
 
@@ -96,24 +95,23 @@ func TestWorkersFollowTheSuccessor(t *testing.T) {
 	running, moved := s.addWorker("w1", "8001"), s.addWorker("w2", "8002")
 	first, rehearsal, second, third := s.first, s.box("drill"), s.box("second"), s.box("third")
 	s.anna.at("shop").Ctl("backup", "run", "offsite")
-	must(t, os.WriteFile(running.rows(), []byte("weighed"), 0o600))
-	must(t, os.WriteFile(moved.rows(), []byte("weighed"), 0o600))
+	harness.Must(t, os.WriteFile(running.rows(), []byte("weighed"), 0o600))
+	harness.Must(t, os.WriteFile(moved.rows(), []byte("weighed"), 0o600))
 	tasks := running.taskProcesses()
-	must(t, errors.Join(first.Reboot(), first.Cut()))
-	must(t, moved.Reboot())
-	must(t, moved.ChangeAddress())
-	must(t, os.Remove(filepath.Join(moved.DataDir, "keys", "mesh.key"))) // as if it had replaced its key since the backup
+	first.CutPower()
+	harness.Must(t, first.Cut())
+	moved.CutPower()
+	harness.Must(t, moved.ChangeAddress())
+	harness.Must(t, os.Remove(filepath.Join(moved.DataDir, "keys", "mesh.key"))) // as if it had replaced its key since the backup
 
 	t.Log("a rehearsal takes no worker, not even one without a manager")
 	rehearsal.Env = slices.Concat(s.bucket.Env(), []string{"WARREN_PASSPHRASE=correct horse battery"})
-	if out, err := rehearsal.Warren("recover", "--from", s.bucket.URL, "--keep-node", "w1", "--lost-node", "w2").CombinedOutput(); err != nil {
-		t.Fatalf("warren recover: %v\n%s", err, out)
-	}
+	rehearsal.Warren("recover", "--from", s.bucket.URL, "--keep-node", "w1", "--lost-node", "w2").Must()
 	s.isolate(rehearsal)
 	rehearsal.Start("run", "--listen", ":7070")
 	running.declines(rehearsal)
 	running.checkManager(first)
-	must(t, rehearsal.Reboot())
+	rehearsal.CutPower()
 
 	t.Log("the successor takes a worker that runs, and one that was off and has a new address")
 	s.replace(second, "--keep-node", "w2")
@@ -133,7 +131,7 @@ func TestWorkersFollowTheSuccessor(t *testing.T) {
 	third.KillWarren()
 	second.KillWarren()
 	s.isolate(first)
-	must(t, first.Heal())
+	harness.Must(t, first.Heal())
 	first.Start("run")
 	second.Start("run") // it calls its workers at once
 	running.declines(first)

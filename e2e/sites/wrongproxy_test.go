@@ -26,7 +26,7 @@ func TestWrongProxyIsUndone(t *testing.T) {
 	at := gate.Address.Addr().String()
 	startProxy := func(port int) {
 		config := fmt.Sprintf("Port %d\nTimeout 600\nBasicAuth anna pa55word\nLogLevel Critical\n", port)
-		background(gate, "tinyproxy", "-d", "-c", writeFile(t, "tinyproxy.conf", config))
+		harness.Begin(gate.T, gate.Program("tinyproxy", "-d", "-c", writeFile(t, "tinyproxy.conf", config)))
 	}
 	declare := func(httpPort, httpsPort int) {
 		const rule = `{"set": {"httpProxy": "http://%[1]s:%[2]d", "httpsProxy": "http://%[1]s:%[3]d", "proxyCredentials": "gate"}}`
@@ -46,7 +46,7 @@ func TestWrongProxyIsUndone(t *testing.T) {
 		})
 	}
 	listen := func() (l net.Listener) {
-		must(t, o.relay.Do(func() (err error) { l, err = net.Listen("tcp", o.relay.Address.Addr().String()+":0"); return err }))
+		l = o.relay.Listen(o.relay.Address.Addr().String() + ":0")
 		t.Cleanup(func() { _ = l.Close() })
 		return l
 	}
@@ -59,22 +59,22 @@ func TestWrongProxyIsUndone(t *testing.T) {
 	m.Ctl("create", "secret", "gate", "--from-literal", "username=anna", "--from-literal", "password=pa55word")
 	declare(3128, 3128)
 	awaitProxy(3128)
-	shop.awaits(`^w +Ready`, "get", "nodes")
+	shop.AwaitSaying(`^w +Ready`, "get", "nodes")
 	for _, n := range []*harness.Node{m, w} {
-		must(t, n.Program("nft", "add table ip closed; add chain ip closed out { type filter hook output priority 0; }; "+
-			"add rule ip closed out oifname eth0 ip daddr != "+at+" tcp flags == syn reject with tcp reset").Run())
+		n.Run("", "nft", "add table ip closed; add chain ip closed out { type filter hook output priority 0; }; "+
+			"add rule ip closed out oifname eth0 ip daddr != "+at+" tcp flags == syn reject with tcp reset").Must()
 	}
 
 	t.Log("the relay and the managers")
-	hook, alerts := listen(), &transcript{}
+	hook, alerts := listen(), &harness.Transcript{}
 	record := func(_ http.ResponseWriter, r *http.Request) { _, _ = io.Copy(alerts, r.Body) }
 	go func() { _ = http.Serve(hook, http.HandlerFunc(record)) }()
 	m.Apply("apiVersion: warren.io/v1\nkind: Notification\nmetadata: {name: office}\n" +
 		"spec: {site: shop, delay: 1s, url: 'http://" + hook.Addr().String() + "'}\n")
 	declare(3129, 3129)
-	shop.awaits(`has undone .*:3129, which cuts it off from its relay`, "why", "node/m")
-	shop.awaits(`has undone .*:3129, which cuts it off from its managers`, "why", "node/w")
-	shop.sees("has undone", alerts.String)
+	shop.AwaitSaying(`has undone .*:3129, which cuts it off from its relay`, "why", "node/m")
+	shop.AwaitSaying(`has undone .*:3129, which cuts it off from its managers`, "why", "node/w")
+	shop.AwaitText("has undone", alerts.String)
 
 	t.Log("kill -9")
 	for _, n := range []*harness.Node{m, w} {
@@ -82,7 +82,7 @@ func TestWrongProxyIsUndone(t *testing.T) {
 	}
 	w.Start("run")
 	m.StartManager()
-	shop.awaits("undoing a change of the proxy", "node", "logs", "w")
+	shop.AwaitSaying("undoing a change of the proxy", "node", "logs", "w")
 
 	t.Log("the new proxy was only late")
 	startProxy(3129)
@@ -98,13 +98,13 @@ func TestWrongProxyIsUndone(t *testing.T) {
 	m.Apply("apiVersion: warren.io/v1\nkind: GitSource\nmetadata: {name: shops}\n" +
 		"spec: {url: 'http://" + public.Addr().String() + "/work/.git', interval: 5s}\n")
 	declare(3130, 3129)
-	shop.awaits(`has undone .*:3130, which cuts it off from gitsource/shops`, "why", "node/m")
+	shop.AwaitSaying(`has undone .*:3130, which cuts it off from gitsource/shops`, "why", "node/m")
 	commit("after")
-	shop.awaits("^after", "get", "configs")
+	shop.AwaitSaying("^after", "get", "configs")
 
 	for _, n := range []*harness.Node{m, w} {
 		saved, err := os.ReadFile(filepath.Join(n.DataDir, "settings.json"))
-		must(t, err)
+		harness.Must(t, err)
 		if strings.Contains(string(saved)+n.Log()+m.Ctl("get", "nodes", "-o", "yaml"), "pa55word") {
 			t.Errorf("the password is in the file, the log or the status of %s", n.Name)
 		}

@@ -6,13 +6,12 @@ package sshd
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/testbed"
 )
 
@@ -50,13 +49,9 @@ func Start(t *testing.T, on *testbed.Host, repository string) Server {
 		}
 	})
 	s := Server{URL: fmt.Sprintf("ssh://git@%s:%d%s", address, port, repository), Identity: filepath.Join(dir, "login")}
-	for end := time.Now().Add(time.Minute); s.KnownHosts == ""; time.Sleep(50 * time.Millisecond) {
-		out, _ := on.Command(t.Context(), "ssh-keyscan", "-t", "ed25519", "-p", fmt.Sprint(port), address).Output()
-		s.KnownHosts = string(out)
-		if time.Now().After(end) {
-			t.Fatal("sshd does not answer")
-		}
-	}
+	s.KnownHosts = harness.Waiter{T: t}.AwaitText(".", func() string {
+		return harness.Run(t, on.Command(t.Context(), "ssh-keyscan", "-t", "ed25519", "-p", fmt.Sprint(port), address)).Out
+	})
 	return s
 }
 
@@ -67,15 +62,11 @@ exec "$1/usr/sbin/sshd" "$2" -e -f "$0/config"`
 // prepare unpacks the server to root, and writes keys and its configuration to dir. env is a variable that it needs.
 func prepare(t *testing.T, settings string) (root, dir, env string) {
 	t.Helper()
-	if out, err := exec.Command(filepath.Join(SourceRoot(t), "hack/fixtures/sshd")).CombinedOutput(); err != nil {
-		t.Fatalf("hack/fixtures/sshd: %v\n%s", err, out)
-	}
+	harness.Local(t, filepath.Join(SourceRoot(t), "hack/fixtures/sshd")).Must()
 	root = filepath.Join(SourceRoot(t), ".build/sshd")
 	dir = t.TempDir()
 	for _, name := range []string{"host", "login"} {
-		if out, err := exec.Command("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", name, "-f", filepath.Join(dir, name)).CombinedOutput(); err != nil {
-			t.Fatalf("ssh-keygen: %v\n%s", err, out)
-		}
+		harness.Local(t, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", name, "-f", filepath.Join(dir, name)).Must()
 	}
 	write(t, filepath.Join(dir, "passwd"), "root:x:0:0::/root:/bin/sh\nsshd:x:100:65534::/run/sshd:/usr/sbin/nologin\ngit:x:0:0::/tmp:/bin/sh\n")
 	write(t, filepath.Join(dir, "config"), fmt.Sprintf("HostKey %s/host\nAuthorizedKeysFile %s/login.pub\nStrictModes no\nUsePAM no\n"+

@@ -40,7 +40,7 @@ func colleaguesDay(t *testing.T, width string) {
 	c.checkKeepsBothDeployments()
 	c.follow("/cluster/services/shop-tools", "shop-tools")
 	c.useShell("warrenctl exec -it task/shop-tools-1-1 -- sh")
-	expectOutput(m, `anna \(project-operator\)`, "audit", "--for", "task/shop-tools-1-1")
+	m.AwaitSaying(`anna \(project-operator\)`, "audit", "--for", "task/shop-tools-1-1")
 	c.checkSawOnlyTheShop()
 	c.checkConsole()
 

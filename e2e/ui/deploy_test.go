@@ -140,8 +140,8 @@ func (c colleague) deployShop() {
 func (c colleague) rows(method, want string) {
 	c.T.Helper()
 	c.Await(method+" /rows answers "+want, func() bool {
-		out, _, err := c.Run("", "curl", "-fsS", "--noproxy", "*", "-m", "5", "-X", method, "http://"+c.manager.Address.Addr().String()+":8080/rows")
-		return err == nil && strings.TrimSpace(out) == want
+		r := c.Run("", "curl", "-fsS", "--noproxy", "*", "-m", "5", "-X", method, "http://"+c.manager.Address.Addr().String()+":8080/rows")
+		return r.OK() && strings.TrimSpace(r.Out) == want
 	})
 }
 
@@ -280,7 +280,7 @@ func (c colleague) mendConfig() {
 	c.look("config")
 	c.click("#deploy-confirm")
 	c.succeeds("config/shop-ini configured")
-	expectOutput(c.manager, `grüße = 1\\r\\nport = 80\\r\\n`, "get", "config/shop-ini", "-o", "json")
+	c.manager.AwaitSaying(`grüße = 1\\r\\nport = 80\\r\\n`, "get", "config/shop-ini", "-o", "json")
 }
 
 // The source is an administrator's, and so the operator cannot see whether it exists.

@@ -12,7 +12,6 @@ import (
 	"strings"
 	"testing"
 
-	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/browser"
 	"warren.io/warren/e2e/harness"
 )
@@ -26,8 +25,7 @@ func TestPageGuards(t *testing.T) {
 	t.Parallel()
 	c := harness.New(t)
 	m := c.Add("m")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
+	m.StartCluster()
 	m.ImportImage(m)
 	service := func(greeting string) string {
 		return object("Service", "web", fmt.Sprintf(`{%s, args: [-follow, /etc/notes/text], readiness: {http: {port: 8080}}, mounts: [{config: notes, path: /etc/notes}],
@@ -147,10 +145,7 @@ func viewerChangesNothing(d *desk, m *harness.Node, ui *browser.UI, digest strin
 // otherOriginGetsNothing serves a page on another port of the same machine, as a task with a published port does. It even knows the token.
 func otherOriginGetsNothing(d *desk, m *harness.Node, ui *browser.UI, digest string) {
 	before := revisions(m)
-	var l net.Listener
-	if err := d.Do(func() (err error) { l, err = net.Listen("tcp", "127.0.0.1:0"); return err }); err != nil {
-		d.T.Fatal(err)
-	}
+	l := d.Listen("127.0.0.1:0")
 	defer l.Close()
 	go http.Serve(l, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprintf(w, "<!doctype html><p>cookies: %q</p><iframe src=%q></iframe><a href=%q>link</a>", r.Header.Get("Cookie"), ui.Origin+"/", ui.Origin+"/operator/nodes")

@@ -4,7 +4,6 @@ package ui
 
 import (
 	"encoding/json"
-	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -16,23 +15,11 @@ import (
 	"warren.io/warren/runtime/policy/usage"
 )
 
-func awaitOutput(n *harness.Node, pattern string, args ...string) (out string) {
-	n.T.Helper()
-	defer func() { n.T.Logf("warrenctl %s:\n%s", strings.Join(args, " "), out) }()
-	n.Await("warrenctl shows "+pattern, func() bool {
-		stdout, stderr, _ := n.Try(args...)
-		out = stderr + stdout
-		return regexp.MustCompile(pattern).MatchString(out)
-	})
-	return out
-}
-
 func TestHistory(t *testing.T) {
 	t.Parallel()
 	c := harness.New(t)
 	m, w := c.Add("office"), c.Add("till")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "office")
+	m.StartCluster()
 	w.Join(m)
 	m.AwaitNodes(v1.NodeReady, "office", "till")
 	w.ImportImage(m)
@@ -49,7 +36,7 @@ func TestHistory(t *testing.T) {
 	m.Apply(shop("40Mi"), "--set", "shop", "--wait")
 	m.Apply(service("cache", "args: [-eat, 100Mi], resources: {limits: {memory: 32Mi}}"), "--set", "blog")
 	const peak = `service/shop-web +·+[▁-█]+ +\S+ +·+[▁-█]+ +4\d(\.\d)?Mi +64Mi `
-	awaitOutput(m, peak, "top", "--since", "1h")
+	m.AwaitSaying(peak, "top", "--since", "1h")
 
 	m.Apply(shop("1Mi"), "--set", "shop", "--wait")
 	var pid int
@@ -64,9 +51,9 @@ func TestHistory(t *testing.T) {
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	awaitOutput(m, peak+`.* 1 +2 deployments, the last \d+s ago: revision 2\n`, "top", "service/shop-web", "--since", "24h")
-	awaitOutput(m, `history of node till begins \d+s ago(?s).*node/till .*OOM kills, the last \d+s ago: service/cache`, "top", "nodes", "--since", "1h")
-	awaitOutput(m, `reaches its memory limit of 32Mi within a minute of each start(?s).*"memory": "64Mi"`, "why", "service/cache")
+	m.AwaitSaying(peak+`.* 1 +2 deployments, the last \d+s ago: revision 2\n`, "top", "service/shop-web", "--since", "24h")
+	m.AwaitSaying(`history of node till begins \d+s ago(?s).*node/till .*OOM kills, the last \d+s ago: service/cache`, "top", "nodes", "--since", "1h")
+	m.AwaitSaying(`reaches its memory limit of 32Mi within a minute of each start(?s).*"memory": "64Mi"`, "why", "service/cache")
 	var doc struct{ Items []usage.Series }
 	out := m.Ctl("top", "--project", "shop", "--since", "10m", "-o", "json")
 	if err := json.Unmarshal([]byte(out), &doc); err != nil || len(doc.Items) != 1 || len(doc.Items[0].Points) == 0 || len(doc.Items[0].Marks) != 3 {
@@ -102,13 +89,13 @@ func TestHistory(t *testing.T) {
 	// The name passes to the project, but the past does not.
 	m.Ctl("delete", "service", "cache", "--wait")
 	m.Apply(service("cache", "replicas: 1"), "--set", "shop", "--wait")
-	if out := awaitOutput(d.Node, "service/cache +·+[▁-█]", "top", "--since", "1h"); strings.Contains(out, "OOM") {
+	if out := d.AwaitSaying("service/cache +·+[▁-█]", "top", "--since", "1h"); strings.Contains(out, "OOM") {
 		t.Error("a limited user sees the past of another project's service")
 	}
-	awaitOutput(m, `service/cache \(deleted\) .*OOM kills`, "top", "--since", "1h")
+	m.AwaitSaying(`service/cache \(deleted\) .*OOM kills`, "top", "--since", "1h")
 
 	// A new warren knows nothing of before, and takes the tasks that it finds for neither restarts nor deployments.
 	w.KillWarren()
 	w.Start("run")
-	awaitOutput(m, `service/shop-web +·+[▁-█]+ .* 64Mi +\S+ +0 +-\n`, "top", "service/shop-web", "--since", "1h")
+	m.AwaitSaying(`service/shop-web +·+[▁-█]+ .* 64Mi +\S+ +0 +-\n`, "top", "service/shop-web", "--since", "1h")
 }

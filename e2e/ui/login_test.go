@@ -9,25 +9,16 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/chromedp/chromedp"
 
-	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/idp"
 	"warren.io/warren/e2e/testbed"
 )
-
-func expectOutput(n *harness.Node, pattern string, args ...string) {
-	n.T.Helper()
-	re := regexp.MustCompile(pattern)
-	n.Await(fmt.Sprint(args, " prints ", pattern), func() bool { out, errs, _ := n.Try(args...); return re.MatchString(out + errs) })
-}
 
 // statusWith returns the answer of the page to a token.
 func (d *desk) statusWith(token string) string {
@@ -38,16 +29,15 @@ func TestLoginWithLink(t *testing.T) {
 	t.Parallel()
 	c := harness.New(t)
 	m := c.Add("m")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
+	m.StartCluster()
 	m.ImportImage(m)
 	m.Ctl("image", "tag", "warren.io/hello:1", "shop/web:1")
 	m.Apply(object("Service", "shop-web", "{image: shop/web:1}"), "--set", "shop", "--wait")
 	m.Apply(object("Service", "till-db", "{"+image+"}"), "--set", "till")
 	m.Ctl("annotate", "service/shop-web", "warren.io/confines=shop") // which parts it from till-db
-	expectOutput(m, "no published page.*\ntry: warrenctl ui --publish", "token", "create", "--link", "--user", "anna", "--role", "viewer")
+	m.AwaitSaying("no published page.*\ntry: warrenctl ui --publish", "token", "create", "--link", "--user", "anna", "--role", "viewer")
 	publish(m)
-	expectOutput(m, "needs --user", "token", "create", "--link", "--role", "viewer")
+	m.AwaitSaying("needs --user", "token", "create", "--link", "--role", "viewer")
 	d, phone := newVisitor(c.Add("laptop"), m), newVisitor(c.Add("phone"), m)
 	d.open(pageURL + "/cluster/services")
 	d.sees("body", "^Log in to Warren Ask an admin for a link.$")
@@ -66,7 +56,7 @@ func TestLoginWithLink(t *testing.T) {
 	d.press("2")
 	d.confirm("warrenctl scale service/shop-web=2", "spec.replicas 1 → 2")
 	d.succeeds("scaled to 2")
-	expectOutput(m, `anna \(project-operator\) .*service/shop-web`, "audit")
+	m.AwaitSaying(`anna \(project-operator\) .*service/shop-web`, "audit")
 	d.follow("/cluster/services", "Services")
 	if text := d.text("main"); !strings.Contains(text, "shop-web") || strings.Contains(text, "till") {
 		t.Errorf("Anna's services: %s", text)
@@ -86,7 +76,7 @@ func TestLoginWithLink(t *testing.T) {
 	phone.click("#login-link")
 	phone.sees("#login-notice", "used")
 	d.login(m, "lab", "anna", "operator")
-	expectOutput(m, "a link cannot change that", "token", "create", "--link", "--user", "anna", "--role", "admin")
+	m.AwaitSaying("a link cannot change that", "token", "create", "--link", "--user", "anna", "--role", "admin")
 	phone.enter(m, "anna")
 	phone.holds("document.documentElement.scrollWidth <= innerWidth")
 	phone.screenshot("login-phone")
@@ -107,7 +97,7 @@ func TestLoginWithLink(t *testing.T) {
 	if got := d.statusWith(token); got != "401" {
 		t.Errorf("a copy of the token gets the status %s", got)
 	}
-	expectOutput(m, `anna \(project-viewer\) .*asked to log out`, "audit")
+	m.AwaitSaying(`anna \(project-viewer\) .*asked to log out`, "audit")
 	phone.follow("/cluster/services/till-db", "till-db")
 	phone.sees(".logs", "listening")
 	m.Ctl("user", "rm", "anna")
@@ -135,7 +125,7 @@ func TestLoginWithLink(t *testing.T) {
 	m.Ctl("delete", "ingress", "sites")
 	m.Apply(object("Ingress", "shop", "{rules: [{host: shop.test, service: shop-web, port: 80}]}"))
 	move := []string{"patch", "ingress/shop", "-p", `{"spec":{"rules":[{"host":"sites.test","service":"shop-web","port":80}]}}`}
-	expectOutput(m, "warrenctl annotate cluster warren --overwrite warren.io/closed-hosts=", move...)
+	m.AwaitSaying("warrenctl annotate cluster warren --overwrite warren.io/closed-hosts=", move...)
 	m.Ctl("annotate", "cluster", "warren", "--overwrite", "warren.io/closed-hosts=")
 	m.Ctl(move...)
 }
@@ -144,11 +134,9 @@ func TestLoginWithoutMajority(t *testing.T) {
 	t.Parallel()
 	c := harness.New(t)
 	first, second := c.Add("first"), c.Add("second")
-	first.StartManager()
-	first.AwaitNodes(v1.NodeReady, "first")
-	second.Start("join", first.APIAddress(), "--token", strings.TrimSpace(first.Ctl("token", "create", "--role", "manager")),
-		"--node-name", "second", "--listen", second.APIAddress())
-	expectOutput(first, "follower", "cluster", "status")
+	first.StartCluster()
+	second.JoinAs("manager", first, "--listen", second.APIAddress())
+	first.AwaitSaying("follower", "cluster", "status")
 	publish(first)
 	d, other := newVisitor(c.Add("laptop"), first), newVisitor(c.Add("other"), second)
 	d.enter(first, "anna", "--role", "viewer")
@@ -168,7 +156,7 @@ func TestLoginWithoutMajority(t *testing.T) {
 	if err := second.Resume(); err != nil {
 		t.Fatal(err)
 	}
-	first.Await("there is a majority", func() bool { _, _, err := first.Try("label", "node/first", "back=yes"); return err == nil })
+	first.AwaitCtl("label", "node/first", "back=yes")
 	d.click("#login-retry")
 	d.sees("#login-notice", "^You have logged out.$")
 	other.sees("#login-notice", "^Your session has ended.$")
@@ -178,10 +166,8 @@ func TestLoginWithoutMajority(t *testing.T) {
 func startProvider(m, on *harness.Node) *idp.Provider {
 	t := m.T
 	ip, key, ca := on.Address.Addr().String(), filepath.Join(t.TempDir(), "key"), filepath.Join(t.TempDir(), "ca")
-	if err := exec.Command("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
-		"-subj", "/CN=idp", "-addext", "subjectAltName=IP:"+ip, "-keyout", key, "-out", ca).Run(); err != nil {
-		t.Fatal(err)
-	}
+	harness.Local(t, "openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
+		"-subj", "/CN=idp", "-addext", "subjectAltName=IP:"+ip, "-keyout", key, "-out", ca).Must()
 	p := idp.Start(t, on.Program(idp.Script(t), "serve", ip, ca, key))
 	pem, _ := os.ReadFile(ca) // the provider has read it
 	roots := x509.NewCertPool()
@@ -196,8 +182,7 @@ func TestLoginWithSingleSignOn(t *testing.T) {
 	t.Parallel()
 	c := harness.New(t)
 	m := c.Add("m")
-	m.StartManager()
-	m.AwaitNodes(v1.NodeReady, "m")
+	m.StartCluster()
 	provider := startProvider(m, c.Add("idp"))
 	comesAs := func(account string) {
 		provider.Set(idp.Settings{Browser: account, Redirects: []string{pageURL + "/-/callback"}, Accounts: map[string]idp.Account{
@@ -222,7 +207,7 @@ func TestLoginWithSingleSignOn(t *testing.T) {
 	d.click("[data-action=drain]")
 	d.confirm("warrenctl node drain m", ".")
 	d.succeeds(".")
-	expectOutput(m, `ida-at-example.com-\w+ \(operator\) .*node/m`, "audit")
+	m.AwaitSaying(`ida-at-example.com-\w+ \(operator\) .*node/m`, "audit")
 
 	t.Log("only the tab that has begun a login can finish it, and only with the cluster's provider")
 	begin := "fetch('/-/signon', {method: 'POST'}).then((r) => r.json())"

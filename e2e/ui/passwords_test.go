@@ -44,8 +44,7 @@ func TestPasswordsReachNoReader(t *testing.T) {
 		g.Await("the tasks have their passwords", g.areDelivered)
 	}
 	g.manager.Await("the addresses have been tried", func() bool {
-		_, body := g.manager.Get("/v1/gitsources/private")
-		return strings.Contains(body, "refused")
+		return strings.Contains(g.manager.Get("/v1/gitsources/private").Body, "refused")
 	})
 
 	t.Log("the search finds what an admin may read, also in base64")
@@ -185,11 +184,11 @@ func (g *garden) plantByFiles(readers []reader) {
 			g.search("the diff of "+r.role, r.run("diff", "-f", g.path(name)), "")
 		}
 		for _, verb := range []string{"diff", "apply"} {
-			out, errs, err := g.manager.Try(verb, "-f", g.path(name))
-			if verb == "apply" && err != nil {
-				g.T.Fatalf("apply %s: %v\n%s%s", name, err, out, errs)
+			r := g.manager.Try(verb, "-f", g.path(name))
+			if verb == "apply" && !r.OK() {
+				g.T.Fatalf("apply %s: %v", name, r)
 			}
-			g.search(verb+" of "+name, out+errs, changed)
+			g.search(verb+" of "+name, r.Text(), changed)
 		}
 	}
 }
@@ -206,8 +205,8 @@ func (g *garden) plantByGit() {
 		g.manager.Apply(object("GitSource", "prices", fmt.Sprintf("{url: %q, interval: 1h, decryption: {secret: site-key}}", "file://"+g.repo.Work)))
 		return
 	}
-	out, errs, _ := g.manager.Try("gitops", "diff", "prices") // which also stays in the status
-	g.search("gitops diff", out+errs, "prices-web")
+	r := g.manager.Try("gitops", "diff", "prices") // which also stays in the status
+	g.search("gitops diff", r.Text(), "prices-web")
 	g.manager.Ctl("gitops", "sync", "prices")
 }
 
@@ -242,7 +241,7 @@ func (g *garden) plantByPage() {
 
 // areDelivered looks into the node's processes, and into the files that it keeps in memory for them.
 func (g *garden) areDelivered() bool {
-	all, _, _ := g.manager.Run("", "grep", "-rhao", "pw-[a-z-]*[0-9]", filepath.Join(g.manager.RunDir, "secrets"))
+	all := g.manager.Run("", "grep", "-rhao", "pw-[a-z-]*[0-9]", filepath.Join(g.manager.RunDir, "secrets")).Out
 	processes, _ := g.manager.Processes() // the next attempt may succeed
 	for _, p := range processes {
 		environ, _ := os.ReadFile(fmt.Sprintf("/proc/%d/environ", p.PID))

@@ -5,17 +5,14 @@ package ui
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
-	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/idp"
-	"warren.io/warren/e2e/release"
 	"warren.io/warren/e2e/testbed"
 )
 
@@ -29,8 +26,7 @@ func newHeadOffice(t *testing.T) headOffice {
 	c := harness.New(t)
 	o := headOffice{c, c.Add("relay"), c.Add("anna"), c.Add("hq")}
 	o.relay.Start("relay", "--advertise", o.relay.APIAddress(), "--data-dir", o.relay.DataDir)
-	o.manager.StartManager()
-	o.manager.AwaitNodes(v1.NodeReady, "hq")
+	o.manager.StartCluster()
 	var token []byte
 	c.Await("the relay has written a token", func() bool {
 		token, _ = os.ReadFile(filepath.Join(o.relay.DataDir, "admin.token"))
@@ -50,17 +46,14 @@ func (o headOffice) startSite(n *harness.Node, flags ...string) {
 
 func (o headOffice) awaitSite(n *harness.Node) {
 	o.T.Helper()
-	o.Await("Anna reaches "+n.Name, func() bool {
-		_, _, err := o.anna.Try("--context", n.Name, "whoami")
-		return err == nil
-	})
+	o.anna.AwaitCtl("--context", n.Name, "whoami")
 }
 
 // awaitStreams waits until the page has a number of connections to sites.
 func (o headOffice) awaitStreams(want int) {
 	o.T.Helper()
 	o.Await(fmt.Sprint(want, " connections to the relay"), func() bool {
-		out, _, _ := o.manager.Run("", "ss", "-Htn", "state", "established", "dst", o.relay.APIAddress())
+		out := o.manager.Run("", "ss", "-Htn", "state", "established", "dst", o.relay.APIAddress()).Out
 		return strings.Count(out, "\n") == want
 	})
 }
@@ -68,13 +61,9 @@ func (o headOffice) awaitStreams(want int) {
 // TestPublishedSites has Sam come by single sign-on, and Bob with a link. The site south runs the last release.
 func TestPublishedSites(t *testing.T) {
 	t.Parallel()
-	released, err := exec.Command("../../hack/released/build", release.Last).Output()
-	if err != nil {
-		t.Fatal(err)
-	}
 	o := newHeadOffice(t)
 	anna, north, south := o.anna, o.Add("north"), o.Add("south")
-	south.BinDir = strings.TrimSpace(string(released))
+	south.BinDir = harness.LastRelease(t)
 	flags, mounts := hostPrograms()
 	o.startSite(north, flags...)
 	o.startSite(south)
@@ -103,8 +92,8 @@ func TestPublishedSites(t *testing.T) {
 	t.Log("a link works once, without single sign-on, and only for this relay")
 	bob, sam := newVisitor(o.Add("bob"), o.manager), newVisitor(o.Add("sam"), o.manager)
 	for _, wrong := range [][]string{{"http://" + pageHost}, {pageURL + "/north"}, {""}, {pageHost, "--admin"}} {
-		if _, errs, err := anna.Try(append([]string{"site", "invite", "bob", "--page"}, wrong...)...); !strings.Contains(errs, "--page") {
-			t.Errorf("--page %q: %s %v", wrong, errs, err)
+		if r := anna.Try(append([]string{"site", "invite", "bob", "--page"}, wrong...)...); !strings.Contains(r.Stderr, "--page") {
+			t.Errorf("--page %q: %s %v", wrong, r.Stderr, r.Err)
 		}
 	}
 	link := strings.TrimSpace(anna.Ctl("site", "invite", "bob", "--page", pageURL))
@@ -148,11 +137,8 @@ func TestPublishedSites(t *testing.T) {
 	t.Log("the tokens outlast the server, and an authority once an administrator has vouched for the next")
 	anna.Ctl("delete", "ingress", "ui-sites")
 	o.awaitStreams(0)
-	go func() { _, _, _ = north.Try("cluster", "rotate-ca") }() // it waits for the users
-	o.Await("the rotation has finished", func() bool {
-		_, _, err := north.Try("cluster", "rotate-ca", "--finish")
-		return err == nil
-	})
+	go func() { north.Try("cluster", "rotate-ca") }() // it waits for the users
+	north.AwaitCtl("cluster", "rotate-ca", "--finish")
 	publish(anna, "--sites")
 	sam.open(pageURL + "/north/services")
 	sam.sees("main .notice", "Cannot reach the cluster")

@@ -36,8 +36,8 @@ func (r reader) proof(name string) string {
 
 // run returns all that warrenctl prints, also if it is refused.
 func (r reader) run(args ...string) string {
-	out, errs, _ := r.Run("", "env", append([]string{"WARREN_CREDENTIAL=" + r.credential, r.Binary("warrenctl")}, args...)...)
-	return out + errs
+	ran := r.Run("", "env", append([]string{"WARREN_CREDENTIAL=" + r.credential, r.Binary("warrenctl")}, args...)...)
+	return ran.Text()
 }
 
 // names returns the names of all objects of a kind, as an admin lists them.
@@ -50,7 +50,7 @@ func (g *garden) names(k *meta.Kind) (all []string) {
 
 func (g *garden) revision() int64 {
 	var list struct{ Revision int64 }
-	if _, body := g.manager.Get("/v1/nodes"); json.Unmarshal([]byte(body), &list) != nil {
+	if body := g.manager.Get("/v1/nodes").Body; json.Unmarshal([]byte(body), &list) != nil {
 		g.T.Fatal(body)
 	}
 	return list.Revision
@@ -87,7 +87,7 @@ func (r reader) fetch(seconds int, paths []string) string {
 	for i, path := range paths {
 		config += fmt.Sprintf("url = \"https://%s%s\"\noutput = %s/%d\n", r.manager.APIAddress(), path, dir, i)
 	}
-	_, _, _ = r.Run(config, "curl", "-skgN", "--noproxy", "*", "--parallel", "-m", fmt.Sprint(seconds), "-K-") // refusals and timeouts are answers, too
+	r.Run(config, "curl", "-skgN", "--noproxy", "*", "--parallel", "-m", fmt.Sprint(seconds), "-K-") // refusals and timeouts are answers, too
 	var all strings.Builder
 	for i, path := range paths {
 		body, _ := os.ReadFile(filepath.Join(dir, fmt.Sprint(i)))
@@ -146,8 +146,8 @@ func (r reader) readDockerSocket() {
 		return
 	}
 	get := func(path string) string {
-		out, errs, _ := r.Run("", "curl", "-sS", "-m", "30", "--unix-socket", socket, "http://docker"+path)
-		return out + errs
+		ran := r.Run("", "curl", "-sS", "-m", "30", "--unix-socket", socket, "http://docker"+path)
+		return ran.Text()
 	}
 	all := get("/containers/json?all=1")
 	for _, id := range regexp.MustCompile(`"Id":"(\w+)"`).FindAllStringSubmatch(all, -1) {
@@ -160,7 +160,7 @@ func (r reader) readDockerSocket() {
 func (g *garden) bundle(run func(args ...string) string) string {
 	file := filepath.Join(g.T.TempDir(), "report.tar.gz")
 	printed := run("debug", "bundle", "--with-env", "--logs", "-o", file)
-	content, _, _ := g.Run("", "tar", "-xzOf", file) // a role may get none
+	content := g.Run("", "tar", "-xzOf", file).Out // a role may get none
 	return printed + content
 }
 

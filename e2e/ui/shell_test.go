@@ -75,8 +75,7 @@ func TestShell(t *testing.T) {
 		t.Errorf("a viewer's shell: %s", got)
 	}
 	d.Await("the task publishes its port", func() bool {
-		_, _, err := m.Run("", "curl", "-fs", "http://127.0.0.1:8000/")
-		return err == nil
+		return m.Run("", "curl", "-fs", "http://127.0.0.1:8000/").OK()
 	})
 	d.open("http://127.0.0.1:8000/")
 	if got := d.dialShell(operator, "operator"); got != "refused" {

@@ -4,7 +4,6 @@ package ui
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -20,11 +19,7 @@ func TestSites(t *testing.T) {
 	t.Parallel()
 	c := harness.New(t)
 	north, second, south, worker := c.Add("north"), c.Add("second"), c.Add("south"), c.Add("worker")
-	released, err := exec.Command("../../hack/released/build", "0.2").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	south.BinDir = strings.TrimSpace(string(released))
+	south.BinDir = harness.LastRelease(t)
 	repo := gittest.Serve(t, nil)
 	commit := repo.Commit(map[string]string{"notes.yaml": object("Config", "notes", "{data: {a: b}}")})
 	north.StartManager("--allow-host-path", repo.Work)
@@ -85,8 +80,7 @@ func TestSites(t *testing.T) {
 
 	// Without a majority the manager ends the watch, but still answers.
 	d.follow("/north/", "north")
-	second.Start("join", north.APIAddress(), "--token", strings.TrimSpace(north.Ctl("token", "create", "--role", "manager")), "--node-name", "second",
-		"--listen", second.APIAddress(), "--allow-host-path", repo.Work)
+	second.JoinAs("manager", north, "--listen", second.APIAddress(), "--allow-host-path", repo.Work)
 	d.sees("#nodes", "second Ready manager")
 	d.Await("both managers vote", func() bool { return strings.Count(north.Ctl("cluster", "status"), "follower") == 1 })
 	if err := second.Pause(testbed.Warren); err != nil {
@@ -124,21 +118,17 @@ func TestManagerThatIsCutOff(t *testing.T) {
 	t.Parallel()
 	c := harness.New(t)
 	first, others := c.Add("first"), []*harness.Node{c.Add("second"), c.Add("third")}
-	first.StartManager()
-	first.AwaitNodes(v1.NodeReady, "first")
+	first.StartCluster()
 	for _, m := range others {
-		m.Start("join", first.APIAddress(), "--token", strings.TrimSpace(first.Ctl("token", "create", "--role", "manager")), "--node-name", m.Name,
-			"--listen", m.APIAddress())
+		m.JoinAs("manager", first, "--listen", m.APIAddress())
 	}
-	first.Await("all managers vote", func() bool { out, _, _ := first.Try("cluster", "status"); return strings.Count(out, "follower") == 2 })
+	first.Await("all managers vote", func() bool { return strings.Count(first.Try("cluster", "status").Out, "follower") == 2 })
 	d := newDesk(c.Add("laptop"))
 	d.login(first, "north", "anna", "operator")
 	d.open(d.serve("--no-browser").URL)
 	d.sees("h1", "^Nothing is wrong$")
 	for _, m := range others {
-		if _, errs, err := first.Run("", "ip", "route", "add", "blackhole", m.Address.Addr().String()); err != nil {
-			t.Fatal(err, errs)
-		}
+		first.Run("", "ip", "route", "add", "blackhole", m.Address.Addr().String()).Must()
 	}
 	d.sees("#problems", "node/first is down")
 	others[0].Ctl("node", "cordon", "first")

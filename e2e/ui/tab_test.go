@@ -10,17 +10,13 @@ import (
 	"regexp"
 	"strings"
 	"sync"
-	"testing"
 
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
 
-	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/browser"
 	"warren.io/warren/e2e/harness"
 )
-
-func TestMain(m *testing.M) { artifacts.Main(m) }
 
 // desk is a machine with a browser. On one without a node, users log in.
 type desk struct {
@@ -36,8 +32,8 @@ func newDesk(n *harness.Node, options ...chromedp.ExecAllocatorOption) *desk {
 	t.Helper()
 	n.Env = append(n.Env, "HOME="+t.TempDir(), "DISPLAY=", "WAYLAND_DISPLAY=", "BROWSER=")
 	n.Await("the addresses have settled, since Chromium gives up a page when they change", func() bool {
-		out, _, err := n.Run("", "ip", "-6", "address", "show", "dev", "eth0", "tentative")
-		return err == nil && out == ""
+		r := n.Run("", "ip", "-6", "address", "show", "dev", "eth0", "tentative")
+		return r.OK() && r.Out == ""
 	})
 	profile, err := os.MkdirTemp("", "chromium") // not t.TempDir: a process of the browser may still write while that is removed
 	if err != nil {

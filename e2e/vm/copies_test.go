@@ -10,10 +10,11 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"testing"
+
+	"warren.io/warren/e2e/harness"
 )
 
 // roundsInPools has two pools, or the syncs of the replicas would also save the source and its baselines.
@@ -29,7 +30,7 @@ done
 
 // TestCopiesSurvivePowerCuts runs the property test of changed blocks on a machine whose power is cut again and again.
 func TestCopiesSurvivePowerCuts(t *testing.T) {
-	parallel(t)
+	t.Parallel()
 	m := newTestMachine(t, "pool", "blocks")
 	rounds, _ := strconv.Atoi(os.Getenv("WARREN_POWER_CUTS"))
 	seed, _ := strconv.ParseUint(os.Getenv("SEED"), 10, 64)
@@ -76,9 +77,7 @@ func newTestMachine(t *testing.T, packages ...string) *Machine {
 		done
 		cd "$0" && tar -cf payload.tar *.test`
 	dir := t.TempDir()
-	if out, err := exec.Command("sh", append([]string{"-c", build, dir}, packages...)...).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	harness.Local(t, "sh", append([]string{"-c", build, dir}, packages...)...).Must()
 	m, err := New(Config{Name: "pools", Arch: "amd64", Image: "busybox", Dir: dir, Payload: filepath.Join(dir, "payload.tar"),
 		Kernel: "panic=-1 no_timer_check tsc=unstable"})
 	if err != nil {

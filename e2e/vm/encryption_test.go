@@ -10,7 +10,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
+
+	"warren.io/warren/e2e/harness"
 )
 
 // withPassphrase answers the prompts of the guide, and makes the key derivation cheap enough to emulate.
@@ -21,7 +22,7 @@ cryptsetup() { printf %s $PASSWORD | command cryptsetup -q --pbkdf pbkdf2 --pbkd
 
 // TestDiskEncryption follows `warrenctl help disk-encryption`, and moves the disks to a machine with another TPM.
 func TestDiskEncryption(t *testing.T) {
-	parallel(t)
+	t.Parallel()
 	text, err := os.ReadFile("../../cmd/warrenctl/help/disk-encryption.md")
 	if err != nil {
 		t.Fatal(err)
@@ -30,30 +31,28 @@ func TestDiskEncryption(t *testing.T) {
 	setUp, enrollAgain := strings.Replace(blocks[0][1], "/dev/sdb1", "/dev/vdc", 1), blocks[1][1]
 	own, other := t.TempDir(), t.TempDir()
 	disk := filepath.Join(t.TempDir(), "data")
-	if err := exec.Command("truncate", "-s", "2G", disk).Run(); err != nil {
-		t.Fatal(err)
-	}
+	harness.Local(t, "truncate", "-s", "2G", disk).Must()
 
 	m := boot(t, Config{Name: "luks", Arch: "amd64", SecondDisk: disk, TPM: startTPM(t, own)})
-	m.sh("tar -xf /dev/vdb && systemctl is-system-running --wait || true")
-	m.sh("bin/warren check | grep '/var/lib/warren is not encrypted'")
-	m.sh("tpm2_pcrextend 7:sha256=" + strings.Repeat("1", 64)) // so it differs at the next boot, as with a new shim
-	m.sh(withPassphrase + setUp)
-	m.sh(guide(t, "On a machine with systemd"))
-	m.await("warrenctl create config prices --from-literal=bread=3")
+	m.Sh("tar -xf /dev/vdb && systemctl is-system-running --wait || true")
+	m.Sh("bin/warren check | grep '/var/lib/warren is not encrypted'")
+	m.Sh("tpm2_pcrextend 7:sha256=" + strings.Repeat("1", 64)) // so it differs at the next boot, as with a new shim
+	m.Sh(withPassphrase + setUp)
+	m.Sh(guide(t, "On a machine with systemd"))
+	m.AwaitSh("warrenctl create config prices --from-literal=bread=3")
 
 	rebootWithTPM(m, own)
-	m.await("warrenctl get config/prices")
-	m.await("warrenctl node check $(hostname) | grep '/var/lib/warren is encrypted'")
+	m.AwaitSh("warrenctl get config/prices")
+	m.AwaitSh("warrenctl node check $(hostname) | grep '/var/lib/warren is encrypted'")
 
 	rebootWithTPM(m, other)
-	m.await("systemctl is-failed systemd-cryptsetup@warren")
-	m.await("journalctl -b -u warren | grep 'not mounted'")
-	m.sh(`[ ! -e /dev/mapper/warren ] && [ -z "$(ls /var/lib/warren)" ]`)
-	m.sh(withPassphrase + enrollAgain)
+	m.AwaitSh("systemctl is-failed systemd-cryptsetup@warren")
+	m.AwaitSh("journalctl -b -u warren | grep 'not mounted'")
+	m.Sh(`[ ! -e /dev/mapper/warren ] && [ -z "$(ls /var/lib/warren)" ]`)
+	m.Sh(withPassphrase + enrollAgain)
 
 	rebootWithTPM(m, other)
-	m.await("warrenctl get config/prices")
+	m.AwaitSh("warrenctl get config/prices")
 }
 
 // startTPM runs a TPM with its state in a directory until its machine is off, and returns its socket.
@@ -62,30 +61,20 @@ func startTPM(t *testing.T, state string) string {
 	socket := filepath.Join(t.TempDir(), "tpm")
 	tpm := exec.CommandContext(t.Context(), "swtpm", "socket", "--tpm2", "--terminate",
 		"--tpmstate", "dir="+state, "--ctrl", "type=unixio,path="+socket)
-	tpm.Stderr = os.Stderr
-	if err := tpm.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = tpm.Wait() })
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
-		if _, err := os.Stat(socket); err == nil {
-			return socket
-		}
-	}
-	t.Fatal("swtpm does not listen")
-	return ""
+	harness.Begin(t, tpm).Await("swtpm listens", func() bool { _, err := os.Stat(socket); return err == nil })
+	return socket
 }
 
 func rebootWithTPM(m *machine, state string) {
-	m.t.Helper()
-	ctx, cancel := context.WithTimeout(m.t.Context(), patience)
+	m.T.Helper()
+	ctx, cancel := context.WithTimeout(m.T.Context(), patience)
 	defer cancel()
-	m.sh("systemctl --no-block reboot")
+	m.Sh("systemctl --no-block reboot")
 	if err := m.WaitOff(ctx); err != nil {
-		m.t.Fatal(err)
+		m.T.Fatal(err)
 	}
-	m.TPM = startTPM(m.t, state)
+	m.TPM = startTPM(m.T, state)
 	if err := m.Boot(); err != nil {
-		m.t.Fatal(err)
+		m.T.Fatal(err)
 	}
 }

@@ -20,10 +20,12 @@ func openShop(t *testing.T, kernel string) (*machine, *gateway.Shop) {
 	address := freeAddress(t)
 	m := boot(t, Config{Name: "gateway", Arch: "amd64", Processors: 2, Card: true, Files: map[string]string{"notes.tar": postgres.Image},
 		Kernel: kernel, Forward: address + "-:" + strconv.Itoa(gateway.Port)})
-	m.sh("tar -xf /dev/vdb --exclude notes.tar")
-	m.sh(guide(t, "On a machine with systemd"))
-	m.await("warrenctl get nodes | grep Ready")
-	m.shWithin(3*patience, "tar -xOf /dev/vdb notes.tar | warrenctl image import -") // 270 MB
+	m.Sh("tar -xf /dev/vdb --exclude notes.tar")
+	m.Sh(guide(t, "On a machine with systemd"))
+	m.AwaitSh("warrenctl get nodes | grep Ready")
+	slow := m.Shell
+	slow.Limit *= 3
+	slow.Sh("tar -xOf /dev/vdb notes.tar | warrenctl image import -") // 270 MB
 	return m, gateway.Open(t, gateway.Machine{Sh: m.Run, Timeout: patience,
 		Dial:       func(ctx context.Context) (net.Conn, error) { return new(net.Dialer).DialContext(ctx, "tcp", address) },
 		FreeMemory: func() int { return m.number("awk '/^MemAvailable/ { print int($2 / 1024) }' /proc/meminfo") },
@@ -32,10 +34,10 @@ func openShop(t *testing.T, kernel string) (*machine, *gateway.Shop) {
 
 // number runs a script that prints one.
 func (m *machine) number(script string) int {
-	m.t.Helper()
-	n, err := strconv.Atoi(m.sh(script))
+	m.T.Helper()
+	n, err := strconv.Atoi(m.Sh(script))
 	if err != nil {
-		m.t.Fatal(err)
+		m.T.Fatal(err)
 	}
 	return n
 }
@@ -45,7 +47,7 @@ func TestGatewayWithSwap(t *testing.T) {
 	for _, c := range []struct{ name, kernel string }{{"debian", ""}, {"pi", "cgroup_disable=memory"}} {
 		t.Run(c.name, func(t *testing.T) {
 			m, shop := openShop(t, c.kernel)
-			m.sh("fallocate -l 256M /swap && chmod 600 /swap && mkswap /swap && swapon /swap")
+			m.Sh("fallocate -l 256M /swap && chmod 600 /swap && mkswap /swap && swapon /swap")
 			for _, n := range []gateway.Neighbour{{Resource: "memory", Rate: 3}, {Resource: "memory", Many: true}} {
 				if !t.Run(n.String(), func(t *testing.T) { shop.Exhaust(t, n) }) {
 					return
@@ -64,7 +66,7 @@ func TestGateway(t *testing.T) {
 	if n := m.number("cat /proc/sys/net/netfilter/nf_conntrack_max"); n < 131072 {
 		t.Errorf("the kernel tracks %d connections, want at least 131072", n)
 	}
-	m.sh("fallocate -l $(($(df -BM --output=avail / | tr -dc 0-9) - 500))M /filler")
+	m.Sh("fallocate -l $(($(df -BM --output=avail / | tr -dc 0-9) - 500))M /filler")
 	exhaust := func(neighbours ...gateway.Neighbour) {
 		for _, n := range neighbours {
 			if !t.Run(n.String(), func(t *testing.T) { shop.Exhaust(t, n) }) {
@@ -72,16 +74,16 @@ func TestGateway(t *testing.T) {
 			}
 		}
 	}
-	m.sh("echo 1000 >/proc/sys/kernel/threads-max") // with more, memory ends first
+	m.Sh("echo 1000 >/proc/sys/kernel/threads-max") // with more, memory ends first
 	// The disk has too many inodes to use them up in an emulated machine. The twin does that.
 	exhaust(slices.Concat(gateway.Neighbours("memory", 2), gateway.Neighbours("disk", 20), gateway.Neighbours("processes", 30))...)
 
 	// Many guides advise a limit of open files. At first the node cannot lift it, as in a container.
 	const fileMax = "/proc/sys/fs/file-max"
-	m.sh("mount --bind -o ro " + fileMax + " " + fileMax + " && unshare --mount-proc sh -c 'echo 20000 >" + fileMax + "'")
+	m.Sh("mount --bind -o ro " + fileMax + " " + fileMax + " && unshare --mount-proc sh -c 'echo 20000 >" + fileMax + "'")
 	exhaust(gateway.Neighbour{Resource: "files", Rate: 1000}, gateway.Neighbour{Resource: "files", Rate: 1000, Many: true})
-	m.sh("umount " + fileMax)
-	m.await("grep -vx 20000 " + fileMax)
+	m.Sh("umount " + fileMax)
+	m.AwaitSh("grep -vx 20000 " + fileMax)
 	t.Run("files at once in one", func(t *testing.T) { shop.Hoard(t, 40000) })
 	// These go on until memory ends.
 	exhaust(gateway.Neighbour{Resource: "files", Many: true}, gateway.Neighbour{Resource: "sockets", Rate: 4000})

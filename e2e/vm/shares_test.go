@@ -74,14 +74,14 @@ ip netns exec nas sh -ec 'mount -t tmpfs run /run; mkdir /run/rpcbind; rpcbind; 
 
 // TestVersion3 mounts shares of a server without NFS version 4, on a node that has nothing installed for it.
 func TestVersion3(t *testing.T) {
-	parallel(t)
+	t.Parallel()
 	m := boot(t, Config{Name: "nfs3", Arch: "amd64"})
-	m.sh("cd / && tar -xf /dev/vdb && ln -s warren bin/warrenctl")
-	m.sh(oldNAS)
-	m.sh("warren run --node-name m >warren.log 2>&1 &")
-	m.await("warrenctl image import --pin /hello.tar")
+	m.Sh("cd / && tar -xf /dev/vdb && ln -s warren bin/warrenctl")
+	m.Sh(oldNAS)
+	m.Sh("warren run --node-name m >warren.log 2>&1 &")
+	m.AwaitSh("warrenctl image import --pin /hello.tar")
 	apply := func(name, volume, task string) {
-		m.await(`warrenctl apply -f - <<'END'
+		m.AwaitSh(`warrenctl apply -f - <<'END'
 {apiVersion: warren.io/v1, kind: Volume, metadata: {name: ` + name + `}, spec: {driver: NFS, source: "10.9.0.2:/srv/media", ` + volume + `}}
 ---
 {apiVersion: warren.io/v1, kind: Service, metadata: {name: ` + name + `}, spec: {image: "warren.io/hello:1", ` + task + `}}
@@ -92,94 +92,94 @@ END
 		apply(name, volume, "args: [-rows, /data/"+name+"], mounts: [{path: /data, volume: "+name+"}]")
 	}
 	write("alone", "access: SingleWriter")
-	m.await(row("alone"))
+	m.AwaitSh(row("alone"))
 	write("unlocked", "access: ManyWriters, options: nolock")
-	m.await(row("unlocked"))
-	m.sh("grep row /srv/media/alone && grep row /srv/media/unlocked")
+	m.AwaitSh(row("unlocked"))
+	m.Sh("grep row /srv/media/alone && grep row /srv/media/unlocked")
 	write("pinned", "access: ManyWriters, options: vers=4.1")
-	m.await("warrenctl why service/pinned | grep 'no protocol version in common'")
+	m.AwaitSh("warrenctl why service/pinned | grep 'no protocol version in common'")
 
 	write("several", "access: ManyWriters")
-	m.await("warrenctl why service/several | grep 'add nolock'")
+	m.AwaitSh("warrenctl why service/several | grep 'add nolock'")
 	apply("reader", "access: ManyReaders, options: noatime", "mounts: [{path: /data, volume: reader, readOnly: true}]")
-	m.await("warrenctl get tasks | grep '^reader.* Running '")
-	m.sh("systemctl start rpcbind rpc-statd")
-	m.await(row("several"))
-	m.sh("grep ' nfs .*vers=3.*local_lock=none' /proc/mounts")
+	m.AwaitSh("warrenctl get tasks | grep '^reader.* Running '")
+	m.Sh("systemctl start rpcbind rpc-statd")
+	m.AwaitSh(row("several"))
+	m.Sh("grep ' nfs .*vers=3.*local_lock=none' /proc/mounts")
 
 	// The only writer is released although its server is away, as with version 4.
-	m.sh("ip link set nas0 down")
-	m.sh("! " + row("alone"))
-	m.sh("warrenctl delete service/alone --wait --timeout 3m")
+	m.Sh("ip link set nas0 down")
+	m.Sh("! " + row("alone"))
+	m.Sh("warrenctl delete service/alone --wait --timeout 3m")
 }
 
 // TestServers lets tasks on two nodes write to real NFS and SMB servers. While these are away, tasks and nodes can be stopped, and users
 // are told; afterwards everything continues. Unused shares are unmounted, even by a warren that did not mount them.
 func TestServers(t *testing.T) {
-	parallel(t)
+	t.Parallel()
 	m := boot(t, Config{Name: "servers", Arch: "amd64"})
-	m.sh("cd / && tar -xf /dev/vdb && ln -s warren bin/warrenctl")
-	m.sh(nas)
-	m.sh("cat >w.sh <<'END'\n" + second + "\nEND\ncat >servers.yaml <<'END'" + fromServers + "END")
-	m.sh("warren run --node-name m --listen 10.9.1.1:7070 >warren.log 2>&1 & echo $! >m.pid")
-	m.await("warrenctl get nodes | grep '^m .*Ready'") // while it starts, it may answer too slowly for a join
-	m.await("warrenctl token create --role worker >token")
-	m.sh("sh w.sh join 10.9.1.1:7070 --token $(cat token) --node-name w & echo $! >w.pid")
-	m.await("warrenctl get nodes | grep '^w .*Ready'")
-	m.await("warrenctl image import --pin /hello.tar && WARREN_SERVER=unix:///run/w/warren.sock warrenctl image import --pin /hello.tar")
-	m.await("warrenctl apply -f servers.yaml") // the encryption of secrets may still be set up
+	m.Sh("cd / && tar -xf /dev/vdb && ln -s warren bin/warrenctl")
+	m.Sh(nas)
+	m.Sh("cat >w.sh <<'END'\n" + second + "\nEND\ncat >servers.yaml <<'END'" + fromServers + "END")
+	m.Sh("warren run --node-name m --listen 10.9.1.1:7070 >warren.log 2>&1 & echo $! >m.pid")
+	m.AwaitSh("warrenctl get nodes | grep '^m .*Ready'") // while it starts, it may answer too slowly for a join
+	m.AwaitSh("warrenctl token create --role worker >token")
+	m.Sh("sh w.sh join 10.9.1.1:7070 --token $(cat token) --node-name w & echo $! >w.pid")
+	m.AwaitSh("warrenctl get nodes | grep '^w .*Ready'")
+	m.AwaitSh("warrenctl image import --pin /hello.tar && WARREN_SERVER=unix:///run/w/warren.sock warrenctl image import --pin /hello.tar")
+	m.AwaitSh("warrenctl apply -f servers.yaml") // the encryption of secrets may still be set up
 	tasks := []string{"media-m", "media-w", "films"}
 	for _, task := range tasks {
-		m.await(row(task))
+		m.AwaitSh(row(task))
 	}
-	m.sh("grep -H row /srv/media/rows/media-m/rows /srv/media/rows/media-w/rows /srv/films/rows")
-	if mounts := m.sh("cat /proc/mounts"); !strings.Contains(mounts, " nfs4 ro,nosuid,nodev,noatime,") || !strings.Contains(mounts, " cifs ro,") {
+	m.Sh("grep -H row /srv/media/rows/media-m/rows /srv/media/rows/media-w/rows /srv/films/rows")
+	if mounts := m.Sh("cat /proc/mounts"); !strings.Contains(mounts, " nfs4 ro,nosuid,nodev,noatime,") || !strings.Contains(mounts, " cifs ro,") {
 		t.Errorf("mounted are:\n%s", mounts)
 	}
-	if found := m.sh("cat /proc/mounts /proc/[0-9]*/cmdline /proc/[0-9]*/environ 2>/dev/null | tr '\\0' '\\n' | grep -c 'canary[,]7' || true; cat *.log | grep -c 'canary[,]7' || true"); found != "0\n0" {
+	if found := m.Sh("cat /proc/mounts /proc/[0-9]*/cmdline /proc/[0-9]*/environ 2>/dev/null | tr '\\0' '\\n' | grep -c 'canary[,]7' || true; cat *.log | grep -c 'canary[,]7' || true"); found != "0\n0" {
 		t.Errorf("the password is seen in so many places: %s", found)
 	}
 
-	m.sh("cat >alone.yaml <<'END'" + alone + "END")
-	m.await("warrenctl node cordon m && warrenctl apply -f alone.yaml")
-	m.await(row("alone"))
-	m.await("warrenctl node uncordon m")
-	m.sh("kill -9 $(cat w.pid); ip link set w0 down") // w is cut off, and its task stops by itself
-	m.await("warrenctl get tasks | grep '^alone.* Running .* m '")
-	m.await(row("alone"))
-	if found := m.sh("pgrep -fc -- '[-]rows /data/alone'"); found != "1" {
+	m.Sh("cat >alone.yaml <<'END'" + alone + "END")
+	m.AwaitSh("warrenctl node cordon m && warrenctl apply -f alone.yaml")
+	m.AwaitSh(row("alone"))
+	m.AwaitSh("warrenctl node uncordon m")
+	m.Sh("kill -9 $(cat w.pid); ip link set w0 down") // w is cut off, and its task stops by itself
+	m.AwaitSh("warrenctl get tasks | grep '^alone.* Running .* m '")
+	m.AwaitSh(row("alone"))
+	if found := m.Sh("pgrep -fc -- '[-]rows /data/alone'"); found != "1" {
 		t.Errorf("%s tasks write what one at a time may", found)
 	}
-	m.sh("ip link set w0 up; sh w.sh run & echo $! >w.pid")
-	m.await("warrenctl get nodes | grep '^w .*Ready'")
-	m.await("warrenctl delete -f alone.yaml --wait")
-	m.sh("[ $(grep -c row /srv/media/alone/alone) -ge 2 ]")
+	m.Sh("ip link set w0 up; sh w.sh run & echo $! >w.pid")
+	m.AwaitSh("warrenctl get nodes | grep '^w .*Ready'")
+	m.AwaitSh("warrenctl delete -f alone.yaml --wait")
+	m.Sh("[ $(grep -c row /srv/media/alone/alone) -ge 2 ]")
 
-	m.sh("ip link set nas0 down")
-	m.sh("! " + row("media-m")) // and its process waits in the kernel, where signals do not reach it
-	m.await("warrenctl describe volume/media-m | grep '10.9.0.2:/srv/media did not answer'")
-	m.await("warrenctl describe volume/films | grep '//10.9.0.2/films did not answer'")
-	m.await("warrenctl why service/films | grep 'but //10.9.0.2/films did not answer'")
-	m.sh("warrenctl delete $(warrenctl get tasks -o name | grep -e media-m -e films) --wait --timeout 3m")
-	m.await("warrenctl why service/media | grep 'waits for volume media-m: 10.9.0.2:/srv/media does not answer'")
-	m.await(killed("w"))
-	m.sh("sh w.sh run & echo $! >w.pid")
-	m.sh("timeout 60 warren stop; warren run >>warren.log 2>&1 & echo $! >m.pid")
-	m.await("warrenctl get nodes | grep '^w .*Ready'")
+	m.Sh("ip link set nas0 down")
+	m.Sh("! " + row("media-m")) // and its process waits in the kernel, where signals do not reach it
+	m.AwaitSh("warrenctl describe volume/media-m | grep '10.9.0.2:/srv/media did not answer'")
+	m.AwaitSh("warrenctl describe volume/films | grep '//10.9.0.2/films did not answer'")
+	m.AwaitSh("warrenctl why service/films | grep 'but //10.9.0.2/films did not answer'")
+	m.Sh("warrenctl delete $(warrenctl get tasks -o name | grep -e media-m -e films) --wait --timeout 3m")
+	m.AwaitSh("warrenctl why service/media | grep 'waits for volume media-m: 10.9.0.2:/srv/media does not answer'")
+	m.AwaitSh(killed("w"))
+	m.Sh("sh w.sh run & echo $! >w.pid")
+	m.Sh("timeout 60 warren stop; warren run >>warren.log 2>&1 & echo $! >m.pid")
+	m.AwaitSh("warrenctl get nodes | grep '^w .*Ready'")
 
-	m.sh("ip link set nas0 up")
+	m.Sh("ip link set nas0 up")
 	for _, task := range tasks {
-		m.await(row(task))
+		m.AwaitSh(row(task))
 	}
-	m.await("warrenctl events | grep '10.9.0.2:/srv/media answers again'")
-	m.await("warrenctl get tasks -o yaml >tasks.yaml && ! grep ServerSilent tasks.yaml")
-	m.await(killed("m"))
-	m.sh("warren run >>warren.log 2>&1 & echo $! >m.pid")
-	m.await("warrenctl get nodes | grep '^m .*Ready'")
-	m.sh("warrenctl delete -f servers.yaml --wait")
-	m.await("! grep -E ' (nfs4|cifs) ' /proc/mounts")
+	m.AwaitSh("warrenctl events | grep '10.9.0.2:/srv/media answers again'")
+	m.AwaitSh("warrenctl get tasks -o yaml >tasks.yaml && ! grep ServerSilent tasks.yaml")
+	m.AwaitSh(killed("m"))
+	m.Sh("warren run >>warren.log 2>&1 & echo $! >m.pid")
+	m.AwaitSh("warrenctl get nodes | grep '^m .*Ready'")
+	m.Sh("warrenctl delete -f servers.yaml --wait")
+	m.AwaitSh("! grep -E ' (nfs4|cifs) ' /proc/mounts")
 	// The unanswered line may be there, too: its process was killed, and the kernel writes what it has.
-	if left := m.sh("cat /srv/media/rows/*/rows /srv/films/rows | grep -c row"); left != "6" && left != "7" {
+	if left := m.Sh("cat /srv/media/rows/*/rows /srv/films/rows | grep -c row"); left != "6" && left != "7" {
 		t.Errorf("of 6 lines the servers have %s", left)
 	}
 }
@@ -187,15 +187,15 @@ func TestServers(t *testing.T) {
 // TestRestartDuringHungUnmount kills and starts a node while the kernel keeps one of its unmounts waiting, beyond the reach of SIGKILL.
 // The share's own server answers; the unmount waits for a deferred close on another one.
 func TestRestartDuringHungUnmount(t *testing.T) {
-	parallel(t)
+	t.Parallel()
 	m := boot(t, Config{Name: "unmount", Arch: "amd64"})
-	m.sh("cd / && tar -xf /dev/vdb && ln -s warren bin/warrenctl")
-	m.sh(nas)
-	m.sh("ip -n nas addr add 10.9.0.3/24 dev eth0")
+	m.Sh("cd / && tar -xf /dev/vdb && ln -s warren bin/warrenctl")
+	m.Sh(nas)
+	m.Sh("ip -n nas addr add 10.9.0.3/24 dev eth0")
 	const start = "warren run --node-name m >>warren.log 2>&1 & echo $! >m.pid"
-	m.sh(start)
-	m.await("warrenctl image import --pin /hello.tar")
-	m.await(`warrenctl apply -f - <<'END'
+	m.Sh(start)
+	m.AwaitSh("warrenctl image import --pin /hello.tar")
+	m.AwaitSh(`warrenctl apply -f - <<'END'
 {apiVersion: warren.io/v1, kind: Secret, metadata: {name: nas}, spec: {stringData: {username: anna, password: "canary,7 of hers"}}}
 ---
 {apiVersion: warren.io/v1, kind: Volume, metadata: {name: near}, spec: {driver: CIFS, source: //10.9.0.2/films, credentials: nas, access: ManyWriters}}
@@ -208,23 +208,23 @@ func TestRestartDuringHungUnmount(t *testing.T) {
 {apiVersion: warren.io/v1, kind: Service, metadata: {name: far}, spec: {image: "warren.io/hello:1", args: [-rows, /data/rows], mounts: [{path: /data, volume: far}]}}
 END
 `)
-	m.await(row("far"))
-	m.await("warrenctl get tasks | grep '^near.* Running '")
+	m.AwaitSh(row("far"))
+	m.AwaitSh("warrenctl get tasks | grep '^near.* Running '")
 
-	m.sh("ip -n nas addr del 10.9.0.3/24 dev eth0")
-	m.sh("warrenctl delete service/far --wait --timeout 3m")
-	m.await(waitsIn("_cifsFileInfo_put"))
-	m.sh("warrenctl delete service/near --wait --timeout 3m")
-	m.await(waitsIn("cifs_kill_sb"))
-	m.sh("pkill -9 -f '^warren-shares'")
-	m.await("pgrep -f '^warren-shares'") // the killed one cannot exit, but has no command line any more
-	m.await(killed("m"))
-	m.sh(start)
-	m.await("warrenctl get nodes | grep '^m .*Ready'")
-	m.sh(waitsIn("cifs_kill_sb"))
+	m.Sh("ip -n nas addr del 10.9.0.3/24 dev eth0")
+	m.Sh("warrenctl delete service/far --wait --timeout 3m")
+	m.AwaitSh(waitsIn("_cifsFileInfo_put"))
+	m.Sh("warrenctl delete service/near --wait --timeout 3m")
+	m.AwaitSh(waitsIn("cifs_kill_sb"))
+	m.Sh("pkill -9 -f '^warren-shares'")
+	m.AwaitSh("pgrep -f '^warren-shares'") // the killed one cannot exit, but has no command line any more
+	m.AwaitSh(killed("m"))
+	m.Sh(start)
+	m.AwaitSh("warrenctl get nodes | grep '^m .*Ready'")
+	m.Sh(waitsIn("cifs_kill_sb"))
 
-	m.sh("ip -n nas addr add 10.9.0.3/24 dev eth0")
-	m.await("! grep ' cifs ' /proc/mounts && ! pgrep -f '^warren-shares'")
+	m.Sh("ip -n nas addr add 10.9.0.3/24 dev eth0")
+	m.AwaitSh("! grep ' cifs ' /proc/mounts && ! pgrep -f '^warren-shares'")
 }
 
 // waitsIn succeeds if a thread waits in a function of the kernel.

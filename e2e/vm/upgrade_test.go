@@ -20,7 +20,7 @@ import (
 // TestSelfUpgrade upgrades a machine that was installed from the package. It is its own manager, so that nobody can
 // help it while a bad program runs.
 func TestSelfUpgrade(t *testing.T) {
-	parallelFirst(t)
+	t.Parallel()
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
 	u := &upgradeStory{
@@ -49,7 +49,7 @@ func TestSelfUpgrade(t *testing.T) {
 		{"newer package", u.installNewer},
 	} {
 		passed := t.Run(part.name, func(t *testing.T) {
-			u.machine = &machine{m.Machine, t}
+			u.machine = m.in(t)
 			part.test()
 		})
 		if !passed {
@@ -108,24 +108,24 @@ func upgradeField(path string) string {
 
 // readNode returns a field of the node, without the warnings that warrenctl prints on a slow machine.
 func (u *upgradeStory) readNode(path string) string {
-	u.t.Helper()
-	return u.sh(nodeField(path) + " 2>stderr || { cat stderr; false; }")
+	u.T.Helper()
+	return u.Sh(nodeField(path) + " 2>stderr || { cat stderr; false; }")
 }
 
 func (u *upgradeStory) awaitOutput(command, want string) {
-	u.t.Helper()
-	u.await(`got=$(` + command + `) && echo "$got" && [ "$got" = '` + want + `' ]`)
+	u.T.Helper()
+	u.AwaitSh(`got=$(` + command + `) && echo "$got" && [ "$got" = '` + want + `' ]`)
 }
 
 func (u *upgradeStory) awaitPhase(want v1.UpgradePhase) {
-	u.t.Helper()
+	u.T.Helper()
 	u.awaitOutput(upgradeField("status.phase"), string(want))
 }
 
 // awaitProgram waits until the node runs a version and serves. fallback is "" unless it is on trial.
 func (u *upgradeStory) awaitProgram(version, fallback string) {
-	u.t.Helper()
-	u.await(answers("127.0.0.1", "Hello from")) // first, since the status may be from before a boot
+	u.T.Helper()
+	u.AwaitSh(answers("127.0.0.1", "Hello from")) // first, since the status may be from before a boot
 	u.awaitOutput(taskPIDs+" | wc -l", "2")
 	u.awaitOutput(nodeField("status.version"), version)
 	u.awaitOutput(`warrenctl get nodes -o json >nodes.json && sed -n 's/.*"fallbackVersion": *"\([^"]*\).*/\1/p' nodes.json`,
@@ -135,145 +135,145 @@ func (u *upgradeStory) awaitProgram(version, fallback string) {
 // awaitPassed waits until the good release is through its probation.
 // The guard must not have gone back, which a second turn would hide.
 func (u *upgradeStory) awaitPassed() {
-	u.t.Helper()
+	u.T.Helper()
 	u.awaitProgram(u.good.Version, u.installed)
 	u.awaitPhase(v1.UpgradeUnconfirmed)
-	u.sh(guardedPID + " && ! grep -A 4 setback " + stateFile)
+	u.Sh(guardedPID + " && ! grep -A 4 setback " + stateFile)
 }
 
 // keeps returns a function that fails the test if the output of a command has changed since this call.
 func (u *upgradeStory) keeps(command string) (check func()) {
-	before := u.sh(command)
+	before := u.Sh(command)
 	return func() {
-		if u.t.Failed() {
+		if u.T.Failed() {
 			return
 		}
-		if got := u.sh(command); got != before {
-			u.t.Errorf("%s = %q, want %q as before", command, got, before)
+		if got := u.Sh(command); got != before {
+			u.T.Errorf("%s = %q, want %q as before", command, got, before)
 		}
 	}
 }
 
 // verifyPackage ignores the documentation, which these machines do not install.
 func (u *upgradeStory) verifyPackage() {
-	u.t.Helper()
-	if said := u.sh("dpkg --verify warren 2>&1 | grep -vE ' /usr/share/(doc|man)(/|$)' || true"); said != "" {
-		u.t.Errorf("the files of the package have changed:\n%s", said)
+	u.T.Helper()
+	if said := u.Sh("dpkg --verify warren 2>&1 | grep -vE ' /usr/share/(doc|man)(/|$)' || true"); said != "" {
+		u.T.Errorf("the files of the package have changed:\n%s", said)
 	}
 }
 
 func (u *upgradeStory) install() {
-	u.sh("tar -xf /dev/vdb --exclude bin && install -D -m 644 release-keys /etc/warren/release-keys")
-	u.await("systemctl is-system-running | grep -E 'running|degraded'")
-	u.sh("dpkg -i first.deb && test -f /etc/needrestart/conf.d/warren.conf")
-	u.await("warrenctl image import /usr/share/warren/hello.tar")
+	u.Sh("tar -xf /dev/vdb --exclude bin && install -D -m 644 release-keys /etc/warren/release-keys")
+	u.AwaitSh("systemctl is-system-running | grep -E 'running|degraded'")
+	u.Sh("dpkg -i first.deb && test -f /etc/needrestart/conf.d/warren.conf")
+	u.AwaitSh("warrenctl image import /usr/share/warren/hello.tar")
 	// The second service fails on purpose, which would hold up an upgrade.
-	u.sh("sed '/^---/,$d' /usr/share/warren/hello.yaml | warrenctl apply -f - --wait --timeout 7m")
+	u.Sh("sed '/^---/,$d' /usr/share/warren/hello.yaml | warrenctl apply -f - --wait --timeout 7m")
 	u.node = u.readNode("metadata.name")
 	u.installed = u.readNode("status.version")
 	u.awaitProgram(u.installed, "")
-	u.sh("sync") // for the files of this test; from here on, warren has to flush what it needs
+	u.Sh("sync") // for the files of this test; from here on, warren has to flush what it needs
 }
 
 func (u *upgradeStory) cutPowerOnTrial() {
 	checkTasks := u.keeps(taskPIDs)
-	u.sh("warrenctl cluster upgrade good.release --probation 90s --no-wait")
+	u.Sh("warrenctl cluster upgrade good.release --probation 90s --no-wait")
 	u.awaitOutput(nodeField("status.version"), u.good.Version)
 	checkTasks()
 	if got := u.readNode("status.upgrade.state"); got == string(v1.UpgradePassed) {
-		u.t.Fatal("the probation has ended before the power cut")
+		u.T.Fatal("the probation has ended before the power cut")
 	}
 	u.cut(u.random)
 	u.awaitPassed()
-	u.sh(`grep '"resets": 1' ` + stateFile)
+	u.Sh(`grep '"resets": 1' ` + stateFile)
 }
 
 // restartNode checks that the guard does not take a restart for a crash.
 func (u *upgradeStory) restartNode() {
 	defer u.keeps(taskPIDs + "; " + mainPID)()
-	u.sh("warrenctl node check " + u.node)
-	u.sh("warrenctl node restart --timeout 7m " + u.node)
+	u.Sh("warrenctl node check " + u.node)
+	u.Sh("warrenctl node restart --timeout 7m " + u.node)
 	u.awaitPassed()
 }
 
 func (u *upgradeStory) rollBack() {
 	defer u.keeps(taskPIDs)()
-	u.sh("warrenctl cluster upgrade --rollback --timeout 7m")
+	u.Sh("warrenctl cluster upgrade --rollback --timeout 7m")
 	u.awaitProgram(u.installed, "")
 }
 
 func (u *upgradeStory) confirm() {
 	defer u.keeps(taskPIDs)()
-	u.sh("warrenctl cluster upgrade --probation 5s")
-	u.await("warrenctl cluster upgrade --retry --no-wait") // refused until the leader has seen the change
+	u.Sh("warrenctl cluster upgrade --probation 5s")
+	u.AwaitSh("warrenctl cluster upgrade --retry --no-wait") // refused until the leader has seen the change
 	u.awaitPassed()
-	u.sh("warrenctl cluster upgrade --confirm --timeout 7m")
+	u.Sh("warrenctl cluster upgrade --confirm --timeout 7m")
 	u.awaitProgram(u.good.Version, "")
 	u.verifyPackage()
 }
 
 // cutPowerUnderBadRelease checks that the node returns to the confirmed program, and not to that of the package.
 func (u *upgradeStory) cutPowerUnderBadRelease() {
-	u.sh("warrenctl cluster upgrade bad.release --no-wait")
+	u.Sh("warrenctl cluster upgrade bad.release --no-wait")
 	isOnTrial := `grep -q '"trial"' ` + stateFile
-	u.await(`grep -q '"boot"' ` + stateFile + " && " + guardedPID) // the guard gives it 10 s
+	u.AwaitSh(`grep -q '"boot"' ` + stateFile + " && " + guardedPID) // the guard gives it 10 s
 	u.cut(u.random)
-	u.await("! " + isOnTrial)
+	u.AwaitSh("! " + isOnTrial)
 	u.awaitProgram(u.good.Version, "")
 	u.awaitPhase(v1.UpgradeRolledBack)
 	u.awaitOutput(upgradeField("status.failure.node"), u.node)
 	const reason = " | grep 'going back to the old program' | grep 'it hung at its start'"
-	u.sh("journalctl --boot --unit warren" + reason) // so the power was cut in time
-	u.sh("warrenctl node logs " + u.node + reason)
+	u.Sh("journalctl --boot --unit warren" + reason) // so the power was cut in time
+	u.Sh("warrenctl node logs " + u.node + reason)
 }
 
 // runOutOfMemoryOnTrial has the kernel kill the new program, under the unit of 0.2.2. systemd then stops the guard.
 func (u *upgradeStory) runOutOfMemoryOnTrial() {
 	defer u.keeps(taskPIDs)()
 	old := u.readNode("status.version")
-	u.sh(`printf '[Service]\nOOMPolicy=stop\n' | install -D -m 644 /dev/stdin /run/systemd/system/warren.service.d/old.conf
+	u.Sh(`printf '[Service]\nOOMPolicy=stop\n' | install -D -m 644 /dev/stdin /run/systemd/system/warren.service.d/old.conf
 		systemctl daemon-reload`)
-	u.sh("warrenctl cluster upgrade newer.release --probation 1h --no-wait")
+	u.Sh("warrenctl cluster upgrade newer.release --probation 1h --no-wait")
 	u.awaitProgram(u.newer.Version, old)
-	u.sh("echo 1000 >/proc/$(" + guardedPID + ")/oom_score_adj && echo f >/proc/sysrq-trigger")
-	u.await("journalctl --boot --unit warren | grep \"Failed with result 'oom-kill'\"")
+	u.Sh("echo 1000 >/proc/$(" + guardedPID + ")/oom_score_adj && echo f >/proc/sysrq-trigger")
+	u.AwaitSh("journalctl --boot --unit warren | grep \"Failed with result 'oom-kill'\"")
 	u.awaitProgram(old, "")
 	u.awaitPhase(v1.UpgradeRolledBack)
-	u.sh(upgradeField("status.failure") + " | grep 'signal: killed'")
+	u.Sh(upgradeField("status.failure") + " | grep 'signal: killed'")
 }
 
 func (u *upgradeStory) rebootNode() {
 	const refusal = "not started at boot"
-	said := u.sh("systemctl disable warren; ! warrenctl node reboot " + u.node + " && systemctl enable warren")
+	said := u.Sh("systemctl disable warren; ! warrenctl node reboot " + u.node + " && systemctl enable warren")
 	if !strings.Contains(said, refusal) {
-		u.t.Errorf("the reboot of a node with a disabled unit says %q, want %q", said, refusal)
+		u.T.Errorf("the reboot of a node with a disabled unit says %q, want %q", said, refusal)
 	}
-	u.sh("warrenctl node reboot --force " + u.node + " >reboot.log 2>&1 &") // it goes down with the machine
+	u.Sh("warrenctl node reboot --force " + u.node + " >reboot.log 2>&1 &") // it goes down with the machine
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	if err := u.WaitOff(ctx); err != nil {
-		u.t.Fatal(err)
+		u.T.Fatal(err)
 	}
 	if err := u.Boot(); err != nil {
-		u.t.Fatal(err)
+		u.T.Fatal(err)
 	}
 	u.awaitProgram(u.good.Version, "")
-	u.sh("warrenctl node logs " + u.node + " | grep 'asked to reboot'")
+	u.Sh("warrenctl node logs " + u.node + " | grep 'asked to reboot'")
 	u.checkCommandsOfTasksUnit()
 	u.verifyPackage()
 }
 
 // checkCommandsOfTasksUnit checks that systemd runs only the installed program: SELinux lets it run none below /var/lib.
 func (u *upgradeStory) checkCommandsOfTasksUnit() {
-	u.t.Helper()
-	if got := u.sh("systemctl show $(" + tasksUnit + ") | grep ^Exec | grep -o 'path=[^ ]*' | sort -u"); got != "path=/usr/bin/warren" {
-		u.t.Errorf("the unit of tasks runs %q", got)
+	u.T.Helper()
+	if got := u.Sh("systemctl show $(" + tasksUnit + ") | grep ^Exec | grep -o 'path=[^ ]*' | sort -u"); got != "path=/usr/bin/warren" {
+		u.T.Errorf("the unit of tasks runs %q", got)
 	}
 }
 
 func (u *upgradeStory) installNewer() {
 	defer u.keeps(taskPIDs)()
-	u.sh("dpkg -i newer.deb")
+	u.Sh("dpkg -i newer.deb")
 	u.awaitProgram(u.newer.Version, "")
 	u.awaitOutput("readlink /proc/$("+mainPID+")/exe", "/usr/bin/warren")
 	u.verifyPackage()

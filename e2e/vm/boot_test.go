@@ -18,14 +18,8 @@ import (
 	"time"
 
 	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
 )
-
-func TestMain(m *testing.M) {
-	if err := makeSlots(); err != nil {
-		panic(err)
-	}
-	artifacts.Main(m)
-}
 
 // patience limits everything that must happen. A machine without KVM is slow, and this one may be busy.
 const patience = 8 * time.Minute
@@ -80,7 +74,7 @@ func pack(w *tar.Writer, from, to string) error {
 // machine is a Machine whose failures end the test.
 type machine struct {
 	*Machine
-	t *testing.T
+	harness.Shell
 }
 
 // diagnosis prints the logs, the tasks, and where threads are blocked in the kernel.
@@ -119,42 +113,17 @@ func boot(t *testing.T, c Config) *machine {
 			t.Logf("%s: end of its console:\n%s\nend of its log:\n%s", m.Name, console[max(0, len(console)-3000):], journal)
 		}
 	})
-	return &machine{m, t}
-}
-
-// sh runs a script, which must succeed.
-func (m *machine) sh(script string) string {
-	m.t.Helper()
-	return m.shWithin(patience, script)
-}
-
-func (m *machine) shWithin(limit time.Duration, script string) string {
-	m.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
-	defer cancel()
-	began := time.Now()
-	out, err := m.Run(ctx, script)
-	m.t.Logf("%s: %.1f s: %.100q", m.Name, time.Since(began).Seconds(), script) // an emulated machine is slow: -v shows how far it is
-	if err != nil {
-		m.t.Fatalf("%v\n%s", err, out)
-	}
-	return out
-}
-
-// await waits until a command succeeds, and shows its last output if it does not.
-func (m *machine) await(command string) {
-	m.t.Helper()
-	const done = "@done"
-	for end := time.Now().Add(patience); ; {
+	run := func(ctx context.Context, script string) (string, error) {
 		began := time.Now()
-		said := m.sh("(" + command + ") && echo " + done + " || true")
-		if strings.HasSuffix(said, done) {
-			return
-		}
-		if time.Now().After(end) {
-			m.t.Fatalf("%s: %q does not succeed:\n%s", m.Name, command, said)
-		}
-		// Asking takes the processor from what is awaited, so a slow machine is asked less often.
-		time.Sleep(min(max(2*time.Since(began), 500*time.Millisecond), 5*time.Second))
+		out, err := m.Run(ctx, script)
+		t.Logf("%s: %.1f s: %.100q", m.Name, time.Since(began).Seconds(), script) // it is slow: -v shows how far it is
+		return out, err
 	}
+	return &machine{m, harness.Shell{Waiter: harness.Waiter{T: t, Limit: patience}, Exec: run}}
+}
+
+// in returns the machine for a subtest.
+func (m machine) in(t *testing.T) *machine {
+	m.T = t
+	return &m
 }
