@@ -134,7 +134,7 @@ func (a *Admission) Join(ctx context.Context, p server.JoinParams) (server.JoinR
 		}
 	}
 	out := server.JoinResult{Certificate: cert, Cluster: a.Cluster, Role: string(role), Managers: a.managerAddresses()}
-	out.Authority, err = authorityFor(issuer, role, p.Locks)
+	out.Authority, err = authorityFor(issuer, role, true)
 	return out, err
 }
 

@@ -38,19 +38,6 @@ func HostPathHint(node, path string) string {
 	return "add --allow-host-path " + path + " to warren run there, or run " + Command + " node/" + node + " " + Argument(HostPath, path)
 }
 
-// FeatureOf returns the feature that a node needs to take a setting from the cluster, and to report it.
-func FeatureOf(name v1.SettingName) v1.Feature {
-	switch name {
-	case Eviction:
-		return v1.FeatureEvictionSetting
-	case RebootWindow:
-		return v1.FeatureReboots
-	case RegistryLogin:
-		return v1.FeatureRegistryLogins
-	}
-	return v1.FeatureNodeSettings
-}
-
 // Obstacle says why a node does not take a value from the cluster, or returns "".
 func Obstacle(n *v1.Node, v v1.NodeSetting) string {
 	replaces := func(own v1.NodeSetting) bool { return own.Source == Machine && Compete(own, v) }

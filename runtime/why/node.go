@@ -6,6 +6,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/policy/health"
+	"warren.io/warren/runtime/policy/skew"
 )
 
 func (s *explainer) node(n *v1.Node) {
@@ -124,6 +125,10 @@ func (s *explainer) silentNode(n *v1.Node, tasks []*v1.Task) {
 			names = append(names, t.Metadata.Name)
 		}
 		s.addDetail("not replaced on other nodes: %s%s", strings.Join(names, ", "), others(len(tasks)-len(names)))
+	}
+	if err := skew.CheckNode(n); err != nil {
+		s.addDetail("%v", err)
+		s.addCommand("warrenctl help upgrade")
 	}
 	if n.Status.Conditions.Find(v1.ConditionReady).Reason == v1.ReasonIsolated {
 		s.addCommand("ip link   # on the manager")

@@ -17,6 +17,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/cmd/warrenctl/jsonpath"
 	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/policy/skew"
 	"warren.io/warren/runtime/store"
 )
 
@@ -293,7 +294,19 @@ func printObjects(p *ctl.Program, q *query, objects []meta.Object) error {
 		p.Note("%s", q.emptyMessage())
 	}
 	printTables(p, q, ordered)
+	noteOldNodes(p, ordered)
 	return nil
+}
+
+// noteOldNodes says what to do about the nodes that cannot come back as they are.
+func noteOldNodes(p *ctl.Program, objects []meta.Object) {
+	for _, o := range objects {
+		if n, ok := o.(*v1.Node); ok && n.Status.State == v1.NodeDown {
+			if err := skew.CheckNode(n); err != nil {
+				p.Note("%v", err)
+			}
+		}
+	}
 }
 
 func (q *query) emptyMessage() string {

@@ -58,8 +58,7 @@ type Restore struct {
 	LostNodes   []string          `json:"lostNodes,omitempty"`
 	Skip        []string          `json:"skip,omitempty"`
 	AcceptLoss  bool              `json:"acceptLoss,omitempty"`
-	// DryRun comes with the action Join and no managers. That gives the box no claim to the site at any relay, and a
-	// box that does not know the field has nothing to do.
+	// DryRun comes with the action Join and no managers. That gives the box no claim to the site at any relay.
 	DryRun bool `json:"dryRun,omitempty"`
 }
 

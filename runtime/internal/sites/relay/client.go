@@ -64,7 +64,7 @@ func (c *Client) Invite(ctx context.Context, name string, admin bool) (Token, er
 	return c.token(ctx, UserToken, name, userPath(name), InviteRequest{Admin: admin})
 }
 
-// InviteLimited is like Invite for a limited user. It has its own route, since an older relay would ignore a field.
+// InviteLimited is like Invite for a limited user.
 func (c *Client) InviteLimited(ctx context.Context, name string) (Token, error) {
 	return c.token(ctx, UserToken, name, userPath(name)+"/limited", InviteRequest{})
 }

@@ -53,8 +53,6 @@ type InstallationList struct {
 	Installations []Installation `json:"installations"`
 	// Unrecorded are the removed sites whose first box the relay does not know.
 	Unrecorded []Removal `json:"unrecorded,omitempty"`
-	// Unsupported is set for a relay of 0.2.5, which keeps no such records.
-	Unsupported bool `json:"-"`
 }
 
 // OfSite returns the installations of a site, the oldest first.

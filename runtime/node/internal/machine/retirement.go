@@ -28,7 +28,7 @@ func (o *Operations) Retirement(router *nodeops.Router, box nodeops.BlankBox, fa
 			if o.adoptedLocks() == nil {
 				return []string{"it is still starting"}
 			}
-			if fallback() != "" { // that release may not know the order, and would start a node that is half wiped
+			if fallback() != "" { // the wipe would remove the program that its guard is watching
 				return []string{"its upgrade is not confirmed yet"}
 			}
 			plan, err := o.planRestart(ctx) // both the wipe and the way back begin with a restart
