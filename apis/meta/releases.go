@@ -123,19 +123,6 @@ func (as NewerFields) UnknownTo(v reflect.Value, path, release string) (out []st
 	return out
 }
 
-// Restore copies from old the fields that an older release has dropped from the struct v points to.
-func (as NewerFields) Restore(old, v reflect.Value) {
-	for _, a := range as {
-		was, is := old.Field(a.index), v.Field(a.index)
-		switch {
-		case a.since != "" && is.IsZero():
-			is.Set(was)
-		case a.since == "" && is.Kind() == reflect.Struct:
-			a.below.Restore(was, is)
-		}
-	}
-}
-
 // KnownTo reports whether a release knows all of the fields.
 func (as NewerFields) KnownTo(release string) bool {
 	return !slices.ContainsFunc(as, func(a newerField) bool { return isNewer(a.since, release) || !a.below.KnownTo(release) })

@@ -181,19 +181,19 @@ func (m *Pull) Host() host.Pull {
 // ToPullRequest returns a request for an image.
 func ToPullRequest(r host.PullRequest) *PullImageRequest {
 	return &PullImageRequest{Image: utf8(r.Image), Digest: utf8(r.Digest), Registry: r.Registry,
-		Source: &ImageSource{Image: utf8(r.Source.Image), Addresses: r.Source.Addresses, Permit: r.Source.Permit, Peers: ToImagePeers(r.Source.Peers)}}
+		Source: &ImageSource{Image: utf8(r.Source.Image), Permit: r.Source.Permit, Peers: ToImagePeers(r.Source.Peers)}}
 }
 
 // Host is the inverse of ToPullRequest.
 func (r *PullImageRequest) Host() host.PullRequest {
 	s := r.GetSource()
 	return host.PullRequest{Image: r.GetImage(), Digest: r.GetDigest(), Registry: r.GetRegistry(),
-		Source: host.ImageSource{Image: s.GetImage(), Addresses: s.GetAddresses(), Permit: s.GetPermit(), Peers: fromImagePeers(s.GetPeers())}}
+		Source: host.ImageSource{Image: s.GetImage(), Permit: s.GetPermit(), Peers: fromImagePeers(s.GetPeers())}}
 }
 
 // Source returns where to get the image that was located.
 func (r *LocateImageResponse) Source(image string) host.ImageSource {
-	return host.ImageSource{Image: image, Addresses: r.GetAddresses(), Permit: r.GetPermit(), Peers: fromImagePeers(r.GetPeers())}
+	return host.ImageSource{Image: image, Permit: r.GetPermit(), Peers: fromImagePeers(r.GetPeers())}
 }
 
 // ToImagePeers converts routes to nodes.

@@ -248,11 +248,9 @@ func (x *LocateImageRequest) GetImage() string {
 
 type LocateImageResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The addresses in the mesh of nodes that have the image, the best first.
-	Addresses []string `protobuf:"bytes,1,rep,name=addresses,proto3" json:"addresses,omitempty"`
 	// What the caller shows to these nodes.
 	Permit string `protobuf:"bytes,2,opt,name=permit,proto3" json:"permit,omitempty"`
-	// Replaces addresses.
+	// The nodes that have the image, the best first.
 	Peers         []*ImagePeer `protobuf:"bytes,3,rep,name=peers,proto3" json:"peers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -288,13 +286,6 @@ func (*LocateImageResponse) Descriptor() ([]byte, []int) {
 	return file_images_proto_rawDescGZIP(), []int{5}
 }
 
-func (x *LocateImageResponse) GetAddresses() []string {
-	if x != nil {
-		return x.Addresses
-	}
-	return nil
-}
-
 func (x *LocateImageResponse) GetPermit() string {
 	if x != nil {
 		return x.Permit
@@ -323,11 +314,10 @@ const file_images_proto_rawDesc = "" +
 	"\x18ResolveElsewhereResponse\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\"*\n" +
 	"\x12LocateImageRequest\x12\x14\n" +
-	"\x05image\x18\x01 \x01(\tR\x05image\"w\n" +
-	"\x13LocateImageResponse\x12\x1c\n" +
-	"\taddresses\x18\x01 \x03(\tR\taddresses\x12\x16\n" +
+	"\x05image\x18\x01 \x01(\tR\x05image\"_\n" +
+	"\x13LocateImageResponse\x12\x16\n" +
 	"\x06permit\x18\x02 \x01(\tR\x06permit\x12*\n" +
-	"\x05peers\x18\x03 \x03(\v2\x14.warren.v1.ImagePeerR\x05peers2Q\n" +
+	"\x05peers\x18\x03 \x03(\v2\x14.warren.v1.ImagePeerR\x05peersJ\x04\b\x01\x10\x022Q\n" +
 	"\x06Images\x12G\n" +
 	"\x06Locate\x12\x1d.warren.v1.LocateImageRequest\x1a\x1e.warren.v1.LocateImageResponse2I\n" +
 	"\n" +

@@ -1773,10 +1773,9 @@ func (x *PullImageRequest) GetRegistry() bool {
 
 type ImageSource struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Image         string                 `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`         // that the permit is for
-	Addresses     []string               `protobuf:"bytes,2,rep,name=addresses,proto3" json:"addresses,omitempty"` // in the mesh, of nodes that have it
+	Image         string                 `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"` // that the permit is for
 	Permit        string                 `protobuf:"bytes,3,opt,name=permit,proto3" json:"permit,omitempty"`
-	Peers         []*ImagePeer           `protobuf:"bytes,4,rep,name=peers,proto3" json:"peers,omitempty"` // replaces addresses.
+	Peers         []*ImagePeer           `protobuf:"bytes,4,rep,name=peers,proto3" json:"peers,omitempty"` // nodes that have it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1816,13 +1815,6 @@ func (x *ImageSource) GetImage() string {
 		return x.Image
 	}
 	return ""
-}
-
-func (x *ImageSource) GetAddresses() []string {
-	if x != nil {
-		return x.Addresses
-	}
-	return nil
 }
 
 func (x *ImageSource) GetPermit() string {
@@ -4190,12 +4182,11 @@ const file_warren_proto_rawDesc = "" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12.\n" +
 	"\x06source\x18\x03 \x01(\v2\x16.warren.v1.ImageSourceR\x06source\x12\x1a\n" +
-	"\bregistry\x18\x04 \x01(\bR\bregistry\"\x85\x01\n" +
+	"\bregistry\x18\x04 \x01(\bR\bregistry\"m\n" +
 	"\vImageSource\x12\x14\n" +
-	"\x05image\x18\x01 \x01(\tR\x05image\x12\x1c\n" +
-	"\taddresses\x18\x02 \x03(\tR\taddresses\x12\x16\n" +
+	"\x05image\x18\x01 \x01(\tR\x05image\x12\x16\n" +
 	"\x06permit\x18\x03 \x01(\tR\x06permit\x12*\n" +
-	"\x05peers\x18\x04 \x03(\v2\x14.warren.v1.ImagePeerR\x05peers\"\xd2\x01\n" +
+	"\x05peers\x18\x04 \x03(\v2\x14.warren.v1.ImagePeerR\x05peersJ\x04\b\x02\x10\x03\"\xd2\x01\n" +
 	"\tImagePeer\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12-\n" +

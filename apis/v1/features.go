@@ -43,9 +43,6 @@ func AnnouncedFeatures(version string) []Feature {
 // Supports reports whether a node is known to have a feature. A node that has not reported yet supports none, and one
 // of a later release all. A worker can tell only for itself and for the managers. See also EffectiveRelease.
 func Supports(n *Node, f Feature) bool {
-	if slices.Contains(going, f) {
-		return n.Status.Version != ""
-	}
 	release := EffectiveRelease(n)
 	if release == meta.Release && len(n.Status.Features) > 0 {
 		return slices.Contains(n.Status.Features, f)
@@ -60,7 +57,7 @@ func Lacks(n *Node, f Feature) bool {
 
 // ManagerLacking returns the first manager that lacks a feature, or nil. Any manager may become the leader. A manager
 // that has just started counts as the release that the store has for it, since that may have started it on trial.
-func ManagerLacking(nodes []*Node, f Feature, _ ...string) *Node {
+func ManagerLacking(nodes []*Node, f Feature) *Node {
 	for _, n := range nodes {
 		if n.Status.Role == RoleManager && Lacks(n, f) {
 			return n

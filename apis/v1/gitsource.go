@@ -129,11 +129,10 @@ const (
 	SyncForce        = " force"
 	// AnnotationRetryAt equals AnnotationSyncAt if that request also retries the failed changes of earlier commits.
 	AnnotationRetryAt = "warren.io/retry-at"
-	// AnnotationAppliedRevision is the applied revision. It is written together with the objects of that revision.
+	// The last release keeps the applied revision in these two. They are removed with the next commit, or its leader
+	// would take the set for outdated.
 	AnnotationAppliedRevision = "warren.io/applied-revision"
-	// AnnotationBeforeRevision is the revision of the store at which that revision replaced the last good one. It is written for
-	// leaders of release 0.2.
-	AnnotationBeforeRevision = "warren.io/before-revision"
+	AnnotationBeforeRevision  = "warren.io/before-revision"
 	// AnnotationPushedAt is when the server last announced a push.
 	AnnotationPushedAt = "warren.io/pushed-at"
 	// AnnotationCompareAt is when somebody last asked what the repository would change.

@@ -255,11 +255,6 @@ func (s *IngressSpec) Hosts() (hosts []string) {
 	return slices.Compact(hosts)
 }
 
-// HasHTTPSBackends reports whether a rule reaches its tasks by HTTPS.
-func (s *IngressSpec) HasHTTPSBackends() bool {
-	return slices.ContainsFunc(s.Rules, func(r IngressRule) bool { return r.Protocol == BackendHTTPS })
-}
-
 // Services returns the services that the rules name, sorted.
 func (s *IngressSpec) Services() (names []string) {
 	for _, r := range s.Rules {

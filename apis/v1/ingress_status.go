@@ -61,7 +61,6 @@ const (
 	IngressCertificateExpired = "CertificateExpired" // or is not valid yet
 	IngressNoNodes            = "NoNodes"            // no node matches
 	IngressNodesDown          = "NodesDown"          // all that do
-	IngressOldNode            = "OldNode"            // a selected node or a manager runs a release without ingress
 	IngressNodeError          = "NodeError"          // a node cannot serve, as when a port is in use
 )
 
@@ -103,7 +102,6 @@ func IngressForNodes(i *Ingress) (IngressSpec, IngressStatus) {
 	for j := range spec.TLS {
 		spec.TLS[j].ACME = ACME{}
 	}
-	spec.Rules = MarkRules(spec.Rules, spec.ProtectedRules())
 	return spec, IngressStatus{Certificates: i.Status.Certificates, Challenges: i.Status.Challenges, Turn: i.Status.Turn,
 		Passwords: i.Status.Passwords}
 }

@@ -173,16 +173,6 @@ func (s *JobSpec) Wanted() int {
 	return *s.Completions
 }
 
-// JobNode returns the node that a constraint node.name == NAME binds a job to, or "".
-func JobNode(s *JobSpec) string {
-	for _, c := range s.Placement.ParseConstraints() {
-		if c.Key == "node.name" && len(c.Values) == 1 && c.Matches(c.Values[0], true) {
-			return c.Values[0]
-		}
-	}
-	return ""
-}
-
 // Kind implements meta.Spec.
 func (*JobSpec) Kind() string { return "Job" }
 

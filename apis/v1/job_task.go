@@ -36,9 +36,6 @@ func JobService(job string) string { return job + jobSuffix }
 // JobOfService is the inverse of JobService. It reports false for the name of a service.
 func JobOfService(service string) (job string, ok bool) { return strings.CutSuffix(service, jobSuffix) }
 
-// JobOf returns the name of a task's job, or "".
-func JobOf(t *Task) string { return t.Spec.Job }
-
 // WorkloadOf returns the service or job of a task.
 func WorkloadOf(t *Task) meta.Key {
 	if t.Spec.Job != "" {

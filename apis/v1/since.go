@@ -57,11 +57,6 @@ func newerValues(o meta.Object) []string {
 	return nil
 }
 
-// RestoreUnsupported restores the fields of a task that a node of an earlier release has dropped.
-func RestoreUnsupported(old, written *Task) {
-	newerFields()[TaskKind.Name].Restore(reflect.ValueOf(&old.Spec).Elem(), reflect.ValueOf(&written.Spec).Elem())
-}
-
 // newerStatusFields are like newerFields, for the status. That of a Node is left out: it describes the program that runs there now, so
 // that a node which was downgraded has to drop what the later release reported.
 var newerStatusFields = sync.OnceValue(func() map[string]meta.NewerFields {

@@ -22,6 +22,7 @@ var Rules = []Rule{
 	{Name: "controllers touch only resources", Check: shipped(checkController)},
 	{Name: "writers are declared", Check: shipped(checkCommits)},
 	{Name: "features, not versions", Check: shipped(checkVersions)},
+	{Name: "no history", Check: shipped(checkReleaseNumbers)},
 	{Name: "reasons, not sentences", Check: shipped(checkErrorTexts)},
 	{Name: "one rule for unset clocks", Check: shipped(checkDates)},
 	{Name: "one file per kind", Check: shipped(checkKindFile)},

@@ -23,7 +23,7 @@ func (l located) Locate(context.Context, *rpc.LocateImageRequest) (*rpc.LocateIm
 	if l.at == "" {
 		return nil, status.Error(codes.Unavailable, "the server is stopping")
 	}
-	return &rpc.LocateImageResponse{Addresses: []string{l.at}}, nil
+	return &rpc.LocateImageResponse{Permit: l.at}, nil
 }
 
 // TestLocateImageMovesOn to another manager, since everybody would go to the registry otherwise.
@@ -43,7 +43,7 @@ func TestLocateImageMovesOn(t *testing.T) {
 		targets = append(targets, "unix://"+path)
 	}
 	found, err := anyOf(t, targets...).LocateImage(t.Context(), "sha256:a")
-	if err != nil || len(found.GetAddresses()) != 1 {
+	if err != nil || found.GetPermit() == "" {
 		t.Errorf("%v, %v", found, err)
 	}
 }

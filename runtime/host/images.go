@@ -51,10 +51,9 @@ type PullRequest struct {
 
 // ImageSource is where to get an image.
 type ImageSource struct {
-	Image     string      // that the permit is for
-	Peers     []ImagePeer // the best first
-	Addresses []string    // unused
-	Permit    string
+	Image  string      // that the permit is for
+	Peers  []ImagePeer // the best first
+	Permit string
 }
 
 // ImagePeer is a route to a node that has an image, or is fetching it.

@@ -32,7 +32,7 @@ func (c *checker) references() {
 		switch o := o.(type) {
 		case *v1.Ingress:
 			for _, rule := range o.Spec.Rules {
-				for _, target := range rule.Unmarked().Targets() {
+				for _, target := range rule.Targets() {
 					c.route(o.Key(), target)
 				}
 			}

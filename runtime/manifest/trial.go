@@ -121,9 +121,3 @@ const suffix = 5
 func TrialName(set string) string {
 	return strings.ToLower(cmp.Or(set, "change") + "-" + rand.Text()[:suffix])
 }
-
-// TrialSet returns the set that a trial has changed.
-func TrialSet(t *v1.Trial) string {
-	name := t.Metadata.Name
-	return name[:max(len(name)-suffix-1, 0)]
-}

@@ -215,7 +215,7 @@ func (f *fakeImages) PullImage(_ context.Context, r host.PullRequest, progress f
 	if err := progress(host.Pull{Name: "docker.io/library/" + r.Image, Phase: host.PullFetching, Done: 1, Total: 2}); err != nil {
 		return host.Image{}, err
 	}
-	return host.Image{Name: r.Image, Digest: r.Digest, Platforms: r.Source.Addresses}, nil
+	return host.Image{Name: r.Image, Digest: r.Digest, Platforms: strings.Fields(r.Source.Permit)}, nil
 }
 
 func (f *fakeImages) RemoveImage(_ context.Context, ref string) error {

@@ -111,7 +111,7 @@ func TestNodeCalls(t *testing.T) {
 		t.Error(err)
 	}
 	var seen []host.Pull
-	pulled, err := s.Host.PullImage(ctx, host.PullRequest{Image: "web:1", Digest: "sha256:a", Source: host.ImageSource{Addresses: []string{"10.0.0.2:7073"}}},
+	pulled, err := s.Host.PullImage(ctx, host.PullRequest{Image: "web:1", Digest: "sha256:a", Source: host.ImageSource{Permit: "permit"}},
 		func(p host.Pull) error { seen = append(seen, p); return nil })
 	if err != nil || len(seen) != 1 || seen[0].Done != 1 || pulled.Digest != "sha256:a" || len(pulled.Platforms) != 1 {
 		t.Errorf("pull: %+v %+v %v", pulled, seen, err)

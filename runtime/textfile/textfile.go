@@ -7,7 +7,6 @@ import (
 	"bytes"
 	"fmt"
 	"os"
-	"strings"
 	"unicode/utf8"
 
 	"golang.org/x/text/encoding/unicode"
@@ -61,10 +60,4 @@ func Read(path string) ([]byte, error) {
 		return text, fmt.Errorf("%s: %w", path, err)
 	}
 	return text, nil
-}
-
-// FirstLine returns the first line of a text, without its newline.
-func FirstLine(text []byte) string {
-	line, _, _ := strings.Cut(string(text), "\n")
-	return line
 }

@@ -66,7 +66,7 @@ func TestRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	text, err := Read(path)
-	if err != nil || FirstLine(text) != "one" {
+	if err != nil || !strings.HasPrefix(string(text), "one\n") {
 		t.Errorf("%q %v", text, err)
 	}
 	if err := os.WriteFile(path, []byte("\xe4"), 0o600); err != nil {

@@ -24,13 +24,6 @@ type Candidate struct {
 	Misdated bool
 }
 
-// NewestIn returns the newest backup of each volume in a directory. The error names the files that cannot be opened: any of them
-// may be newer.
-func NewestIn(dir string, passphrases []string, now time.Time) (map[string]Candidate, error) {
-	all, err := ReadDirectory(dir, passphrases)
-	return all.Newest(now), err
-}
-
 // Directory is the backups in a directory, by the name of the volume.
 type Directory map[string][]Candidate
 

@@ -146,7 +146,6 @@ func (d Dir) save(next upgrade.State) error {
 		if s.Trial.Dir == next.Trial.Dir {
 			next.Trial.Boot, next.Trial.Resets = s.Trial.Boot, s.Trial.Resets
 		}
-		raiseFloor(&next.Confirmed, s.Confirmed.RollbackTo)
 		*s = next
 		return true
 	})

@@ -73,8 +73,7 @@ func isServedByOtherNodes(in health.Input, key meta.Key) bool {
 	if !ok || !ingress.Status.Served {
 		return false
 	}
-	reason := v1.IngressReady(ingress).Reason
-	return reason == v1.IngressNodeError || reason == v1.IngressOldNode
+	return v1.IngressReady(ingress).Reason == v1.IngressNodeError
 }
 
 func keepsClientsOut(f health.Finding) bool {

@@ -1,6 +1,7 @@
 package arch
 
 import (
+	"fmt"
 	"go/ast"
 	"go/token"
 	"go/types"
@@ -8,23 +9,18 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"warren.io/warren/apis/meta"
 )
 
-// releaseReaders may derive a release from a version, besides the files named compat.
-var releaseReaders = []string{
-	// They name the release of the program itself.
-	"cmd/warren/main.go", "cmd/warrenctl/standalone/main.go",
-	// They define the releases, and read them from the comments of fields.
-	"apis/meta/releases.go", "apis/meta/outline.go",
-	// It looks up the fields that a release knows, which the comments of the fields record.
-	"controllers/scheduler/cache.go",
+// releaseNumber matches the number of a release, but no part of an address.
+var releaseNumber = regexp.MustCompile(`(^|[^\d.])0\.2\.\d+($|[^\d.]|\.($|\D))`)
+
+// namesRelease are the files that name a release, besides those that know old data.
+var namesRelease = []string{
+	"apis/meta/releases.go",
+	"cmd/warren/flags.go", // a value of --bypass-firewall is about the ports from before a release
 }
-
-// releaseLookups yield a release, or compare two.
-var releaseLookups = []string{"meta.ReleaseOf", "meta.FirstRelease", "meta.Supports", "v1.EffectiveRelease"}
-
-// releaseLiteral matches a string that is a release, or a comment for meta.Supports.
-var releaseLiteral = regexp.MustCompile(`^"0\.\d+(\.\d+)?"$|Since \d+\.\d`)
 
 // libraryErrors are the texts of errors for which their libraries have no type.
 var libraryErrors = []string{
@@ -32,21 +28,39 @@ var libraryErrors = []string{
 	`"unsupported protocol version"`,
 }
 
-func isCompat(f *File) bool { return strings.HasPrefix(path.Base(f.Path), "compat") }
+// knowsOldData reports whether a file is a migration, or the reader of a format.
+func knowsOldData(f *File) bool {
+	return f.Dir() == "runtime/internal/migrations" || strings.HasPrefix(path.Base(f.Path), "format")
+}
+
+// readsMessages reports whether a file is the one of its package that takes facts from the words of messages.
+func readsMessages(f *File) bool { return strings.HasSuffix(f.Path, "messages.go") }
 
 func isProduct(f *File) bool { return !below(f.Dir(), "hack") && !below(f.Dir(), "e2e") }
+
+// checkReleaseNumbers keeps the history of releases out of code and comments.
+func checkReleaseNumbers(f *File) (findings []string) {
+	if !isProduct(f) || knowsOldData(f) || slices.Contains(namesRelease, f.Path) {
+		return nil
+	}
+	for i, line := range strings.Split(string(f.Source), "\n") {
+		if releaseNumber.MatchString(strings.ReplaceAll(line, "Since "+meta.Release+".", "")) {
+			findings = append(findings, fmt.Sprintf("%s:%d: the number of a release: use meta.LastRelease, or add a migration", f.Path, i+1))
+		}
+	}
+	return findings
+}
 
 // checkVersions finds decisions that depend on the version of a node.
 func checkVersions(f *File) []string {
 	if !isProduct(f) {
 		return nil
 	}
-	readsReleases := isCompat(f) || slices.Contains(releaseReaders, f.Path)
 	findings := inspect(f, func(n ast.Node) string {
 		if ignoresFallback(n) && f.Dir() != "apis/v1" {
 			return f.At(n, "an unconfirmed node counts as an earlier release: ask v1.Supports or v1.EffectiveRelease")
 		}
-		if readsReleases || !testsVersion(n) {
+		if !testsVersion(n) {
 			return ""
 		}
 		return f.At(n, "a check of a version: add a feature to apis/v1/features.go, and ask v1.Supports")
@@ -76,22 +90,16 @@ func isVersion(e ast.Expr) bool {
 
 func testsVersion(n ast.Node) bool {
 	switch n := n.(type) {
-	case *ast.Ident:
-		return n.Name == "KnowsSteps" || n.Name == "IsOldManager"
-	case *ast.SelectorExpr:
-		return slices.Contains(releaseLookups, types.ExprString(n))
-	case *ast.BasicLit:
-		return releaseLiteral.MatchString(n.Value)
 	case *ast.BinaryExpr:
 		isComparison := n.Op.Precedence() == token.EQL.Precedence()
-		return isComparison && isVersion(n.X) && namesRelease(n.Y)
+		return isComparison && isVersion(n.X) && isRelease(n.Y)
 	case *ast.CallExpr:
 		return isTextSearch(n) && isVersion(n.Args[0])
 	}
 	return false
 }
 
-func namesRelease(e ast.Expr) bool {
+func isRelease(e ast.Expr) bool {
 	if literal, ok := e.(*ast.BasicLit); ok {
 		return literal.Value != `""` // a node that has not reported yet
 	}
@@ -101,7 +109,7 @@ func namesRelease(e ast.Expr) bool {
 // checkErrorTexts finds decisions that depend on the wording of an error or of a status.
 func checkErrorTexts(f *File) []string {
 	isTestSupport := strings.HasSuffix(f.Dir(), "test")
-	if !isProduct(f) || isCompat(f) || isTestSupport {
+	if !isProduct(f) || knowsOldData(f) || readsMessages(f) || isTestSupport {
 		return nil
 	}
 	return inspect(f, func(n ast.Node) string {
