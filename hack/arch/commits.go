@@ -25,10 +25,10 @@ var committers = struct {
 		"runtime/internal/trust/browsers",
 	},
 	handlers: []string{
-		"runtime/server/compat_releases.go", "runtime/gitops/webhook.go", "runtime/pki/issuer.go", "runtime/pki/login.go",
+		"runtime/server/writer.go", "runtime/gitops/webhook.go", "runtime/pki/issuer.go", "runtime/pki/login.go",
 		"runtime/node/imagecopies/records.go", "runtime/pki/keylogin.go", "runtime/internal/sites/fleet/revocation.go",
 		"runtime/internal/trust/former/store.go", "runtime/manifest/override.go", "runtime/server/http_write.go",
-		"runtime/pki/invite.go", "runtime/pki/signon.go", "runtime/pki/browser.go", "runtime/membership/removal.go",
+		"runtime/pki/invite.go", "runtime/pki/signon.go", "runtime/pki/browser.go",
 		"runtime/server/http_apply.go", "runtime/server/http_restart.go",
 		"runtime/node/internal/sites/enrollment/finish.go", // the one apply of site approve, which follows it from afar
 	},
@@ -41,7 +41,7 @@ var committers = struct {
 		"sets":         {"runtime/sets/apply.go", "runtime/sets/project.go"},
 		"trials":       {"runtime/trial/trial.go"},
 		"gitops":       {"runtime/sets/submit.go", "runtime/sets/content.go"},
-		"kiosk":        {"runtime/sets/submit.go", "runtime/sets/content.go", "runtime/sets/sets.go", "runtime/sets/compat.go"},
+		"kiosk":        {"runtime/sets/submit.go", "runtime/sets/content.go", "runtime/sets/sets.go"},
 		"bundle-files": {"runtime/node/bundles/bundles.go", "runtime/node/bundles/submit.go"},
 
 		"unapplied-files":    {"runtime/node/internal/sites/enrollment/unapplied.go"},

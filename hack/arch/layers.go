@@ -21,7 +21,8 @@ var layers = []struct {
 		runtime/durable runtime/encryption runtime/mirror runtime/signature runtime/textfile runtime/volumebackup
 		runtime/volumetar runtime/host runtime/host/freezer runtime/host/leases runtime/host/netif
 		runtime/host/volumes runtime/policy/clock runtime/policy/records runtime/policy/imported runtime/policy/ties
-		runtime/policy/checkpoint runtime/policy/provenance runtime/policy/composename runtime/policy/routing`},
+		runtime/policy/checkpoint runtime/policy/provenance runtime/policy/composename runtime/policy/routing
+		runtime/policy/skew`},
 	{"core", `runtime/control/... runtime/store/... runtime/etcd/... runtime/pki/... runtime/backup/...
 		runtime/manifest/... runtime/compose/... runtime/kubernetes/... runtime/loader/... runtime/sops/...
 		runtime/bundle/... runtime/git/... runtime/why/... runtime/policy/... runtime/internal/trust/former
@@ -38,7 +39,7 @@ var layers = []struct {
 // controllerPolicy is the policy that controllers may import. Like them, it works on resources only.
 const controllerPolicy packages = `runtime/policy runtime/policy/clock runtime/policy/health runtime/policy/imagechoice
 	runtime/policy/provenance runtime/policy/ties runtime/policy/fence runtime/policy/projects runtime/policy/imported
-	runtime/policy/composename runtime/policy/checkpoint runtime/policy/routing`
+	runtime/policy/composename runtime/policy/checkpoint runtime/policy/routing runtime/policy/skew`
 
 // bans lists the imports that are wrong although they do not run upward.
 var bans = []struct {

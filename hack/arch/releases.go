@@ -25,7 +25,7 @@ var namesRelease = []string{
 // libraryErrors are the texts of errors for which their libraries have no type.
 var libraryErrors = []string{
 	`"flag provided but not defined"`, `"wrong diff id"`, `"member unknown"`, `"storage cap exceeded"`, `"cap exceeded"`,
-	`"unsupported protocol version"`,
+	`"unsupported protocol version"`, `"did not find expected <document start>"`,
 }
 
 // knowsOldData reports whether a file is a migration, or the reader of a format.
@@ -128,8 +128,8 @@ func checkErrorTexts(f *File) []string {
 	})
 }
 
-// foreignMessages read the log of etcd and the commits of git.
-var foreignMessages = []string{"runtime/etcd/logging.go", "runtime/git/git.go"}
+// foreignMessages read the log of etcd, the commits of git, and the errors of the YAML parser.
+var foreignMessages = []string{"runtime/etcd/logging.go", "runtime/git/git.go", "runtime/manifest/syntax.go"}
 
 // textParser matches the functions that look into their first argument.
 var textParser = regexp.MustCompile(`^strings\.(Contains|Has|Cut|Index|LastIndex|Split|EqualFold)|\.(MatchString|Find\w*String)|^fmt\.Sscan`)
