@@ -36,15 +36,16 @@ func checkBacksUp(m *harness.Node) {
 	m.Ctl("backup", "create", "-o", phrase+".backup", "--passphrase-file", phrase)
 }
 
-// downgradeCommands returns the commands of the help from before and after the section that replaces the program.
+// downgradeCommands returns the commands of the help from before and after the step that replaces the program.
 func downgradeCommands(t *testing.T) (before, after []string) {
 	t.Helper()
-	page, err := os.ReadFile("../../cmd/warrenctl/help/downgrade.md")
+	page, err := os.ReadFile("../../cmd/warrenctl/help/upgrade.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	head, tail, found := strings.Cut(string(page), "\n## Downgrade the nodes\n")
-	if !found || !strings.Contains(head, "\n## Prepare for "+meta.LastRelease) {
+	_, section, _ := strings.Cut(string(page), "\n## Downgrade\n")
+	head, tail, found := strings.Cut(section, "apt install --allow-downgrades")
+	if !found || !strings.Contains(head, "go back only to "+meta.LastRelease) {
 		t.Fatalf("the help does not prepare for %s and then downgrade the nodes", meta.LastRelease)
 	}
 	commandsIn := func(text string) (commands []string) {

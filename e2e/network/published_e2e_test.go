@@ -135,7 +135,7 @@ func TestUpgradeKeepsPortsOpen(t *testing.T) {
 	replace(u.old)
 	awaitOpenTo(m, client, 5432, true)
 	awaitOpenTo(m, client, 6379, true)
-	m.Ctl("annotate", "nodes", "--all", "--overwrite", "downgraded=true") // as help downgrade says
+	m.Ctl("annotate", "nodes", "--all", "--overwrite", "downgraded=true") // as help upgrade says
 	m.Ctl("restart", "service/shop-db", "--wait")
 	m.Ctl("backup", "create", "-o", u.path("downgraded.backup"), "--passphrase-file", u.path("pass"))
 }

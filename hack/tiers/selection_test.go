@@ -243,7 +243,7 @@ func TestSelectionInThisSource(t *testing.T) {
 		{"controllers/floating/a.go", "e2e/network TestFloatingAddressExpires", "e2e/cluster TestDatabaseMoves"},
 		{"controllers/reconciler/a.go", "e2e/secondday TestLongSecondDay", "e2e/ui TestSitesOfARelay"},
 		{"runtime/store/a.go", "e2e/ui TestSitesOfARelay", ""},
-		{"cmd/warrenctl/help/downgrade.md", "e2e/cluster TestDocumentedDowngrade", "e2e/node TestVerbs"},
+		{"cmd/warrenctl/help/upgrade.md", "e2e/cluster TestDocumentedDowngrade", "e2e/node TestVerbs"},
 		{"hack/package/postinstall", "e2e/packages TestPackage", "e2e/node TestVerbs"},
 		{"hack/released/source", "e2e/network TestUpgrade", "e2e/compose TestLikeDocker"},
 		{"manifests/examples/gateway/compose.yaml", "e2e/compose TestGatewayExample", "e2e/network TestUpgrade"},

@@ -58,6 +58,6 @@ warrenctl schema > warren.schema.json  # the JSON Schema, for editors
 A duration is written like ` + "`30s`, `5m` or `1h30m`, and a size like `256Mi`, `1Gi`, `64k` or `1048576`." + ` A field of the
 type "true or false" is false unless its description says otherwise.
 
-A field that is marked with a release, such as "Since 0.2.1", can be used once all managers run that release; see
+A field that is marked with "Since" and a release can be used once all managers run that release; see
 [upgrade](upgrade.md). Maximum sizes and counts are in [limits](limits.md).
 `

@@ -45,6 +45,7 @@ var enforcedBy = map[string]string{
 	"Keys of a map in a Compose file":                     "runtime/compose.maxEntries",
 	"Value of a variable that a Compose or env file uses": "runtime/compose.maxVariable",
 	"Variables like ${A:-b} in one line of such a file":   "runtime/compose.maxDefaults",
+	"Text that invalid variables repeat":                  "runtime/compose.maxRepeated",
 	"Ports in the ranges of a Compose project":            "runtime/compose.maxPorts",
 	"Files that include and extends name":                 "runtime/compose.maxLoads",
 	"Values that are merged for a Compose project":        "runtime/compose.maxMerged",
@@ -190,6 +191,18 @@ func constants(t *testing.T, dir string) map[string]string {
 	return all
 }
 
+var identifier = regexp.MustCompile(`[A-Za-z][\w.]*`)
+
+// expand returns the expression of a constant, with those of the constants that it uses in their place.
+func expand(all map[string]string, name string) string {
+	return identifier.ReplaceAllStringFunc(all[name], func(used string) string {
+		if all[used] == "" {
+			return used
+		}
+		return "(" + expand(all, used) + ")"
+	})
+}
+
 // value returns a product of constants. Durations are in seconds.
 func value(t *testing.T, product string) int64 {
 	t.Helper()
@@ -197,7 +210,7 @@ func value(t *testing.T, product string) int64 {
 	for name := range strings.SplitSeq(product, " * ") {
 		dir, short, _ := strings.Cut(name, ".")
 		text := strings.NewReplacer("time.Hour", "3600", "time.Second", "1", "meta.Duration", "").
-			Replace(constants(t, dir)[short])
+			Replace(expand(constants(t, dir), short))
 		v, err := types.Eval(token.NewFileSet(), nil, token.NoPos, text)
 		if err != nil {
 			t.Fatalf("%s = %q: %v", name, text, err)
@@ -211,7 +224,7 @@ func value(t *testing.T, product string) int64 {
 // figure parses a figure of the page, like 1,000 or 8 MiB.
 func figure(text string) int64 {
 	units := map[string]int64{"": 1, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30,
-		"seconds": 1, "hour": 3600, "hours": 3600, "days": 24 * 3600}
+		"seconds": 1, "hour": 3600, "hours": 3600, "days": 24 * 3600, "years": 365 * 24 * 3600}
 	number, unit, _ := strings.Cut(strings.ReplaceAll(text, ",", ""), " ")
 	n, _ := strconv.ParseInt(number, 10, 64)
 	return n * units[unit]

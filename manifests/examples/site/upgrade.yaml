@@ -5,7 +5,7 @@ kind: Upgrade
 metadata:
   name: warren
 spec:
-  version: 0.2.3
-  image: registry.example.org/warren-release:0.2.3 # leave it out for an image that is imported, or in a bundle
+  version: 0.2.8
+  image: registry.example.org/warren-release:0.2.8 # leave it out for an image that is imported, or in a bundle
   window: {schedule: "0 2 * * *", timeZone: Europe/Berlin, duration: 2h}
   confirmAfter: 72h # until then, going back is one command
