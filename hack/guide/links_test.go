@@ -142,7 +142,7 @@ func (r repository) problem(t *testing.T, from, link string) string {
 	return ""
 }
 
-// isFixture reports whether a file is the input of a test, or belongs to an earlier release.
+// isFixture reports whether a file is the input of a test.
 func isFixture(name string) bool { return strings.Contains(name, "/testdata/") }
 
 func TestLinks(t *testing.T) {

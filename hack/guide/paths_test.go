@@ -44,12 +44,12 @@ func TestScriptsFindTheRoot(t *testing.T) {
 	}
 }
 
-// TestReleasedScriptsStay checks the scripts that the READMEs and examples of releases tell users to run.
-func TestReleasedScriptsStay(t *testing.T) {
+// TestScriptsOfUsersStay checks the scripts that the READMEs and examples tell users to run.
+func TestScriptsOfUsersStay(t *testing.T) {
 	for _, script := range []string{"hack/deps", "hack/gateway-image", "hack/notes-image"} {
 		info, err := os.Stat("../../" + script)
 		if err != nil || !info.Mode().IsRegular() {
-			t.Errorf("%s has to stay a script: users of earlier releases know this path", script)
+			t.Errorf("%s has to stay a script: users know this path", script)
 		}
 	}
 }
