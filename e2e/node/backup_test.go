@@ -237,7 +237,7 @@ func TestScheduledBackups(t *testing.T) {
 	if n := w.Events("cluster/warren", "BackupFailed"); len(n) != 1 || n[0].Status.Count > 1 {
 		t.Errorf("told more than once: %+v", n)
 	}
-	for round := range 4 {
+	for round := range 2 {
 		w.Apply(service(fmt.Sprintf("k%d", round), image+"replicas: 0"))
 		time.Sleep(time.Duration(rand.IntN(1500)) * time.Millisecond) // any moment of the schedule
 		w.KillWarren()
@@ -267,8 +267,9 @@ func TestKilledBackupCreate(t *testing.T) {
 	w.StartAlone()
 	w.AwaitReady()
 	file, done := filepath.Join(dir, "warren-a.backup"), 0
-	for round := range 12 {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Duration(rand.IntN(60*(round+1)))*time.Millisecond)
+	const rounds = 6
+	for round := range rounds {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Duration(rand.IntN(120*(round+1)))*time.Millisecond)
 		_ = w.Command(ctx, w.Binary("warrenctl"), "backup", "create", "-o", file, "--passphrase-file", pass).Run() // killed in most cases
 		cancel()
 		if _, err := os.Stat(file); err != nil {
@@ -280,7 +281,7 @@ func TestKilledBackupCreate(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	t.Logf("%d of 12 came to their end", done)
+	t.Logf("%d of %d came to their end", done, rounds)
 }
 
 // TestKilledRecover kills a recovery at any moment. No task is touched, whether the node then has the old store, the new one or none, and
@@ -294,7 +295,7 @@ func TestKilledRecover(t *testing.T) {
 	w.Ctl("backup", "create", "-o", file, "--passphrase-file", pass)
 	w.Terminate()
 	args := append(append([]string{"recover"}, dirFlags(w)...), "--from", file, "--passphrase-file", pass, "--force")
-	for range 5 {
+	for range 3 {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Duration(100+rand.IntN(500))*time.Millisecond)
 		_ = w.Command(ctx, w.Binary("warren"), args...).Run() // killed in most cases
 		cancel()

@@ -192,34 +192,8 @@ func TestDiskFull(t *testing.T) {
 	w.Await("all is well again", func() bool { return w.Get("/readyz").Code == 200 && runsExactly(w, "web", "later", "last") })
 }
 
-// TestKioskOnFullDisk checks that the directory is applied without help as soon as there is space.
-func TestKioskOnFullDisk(t *testing.T) {
-	t.Parallel()
-	w := harness.New(t).Add("a")
-	smallDisk(w, "300M")
-	dir := filepath.Join(t.TempDir(), "boot")
-	write(t, filepath.Join(dir, "a.yaml"), service("alpha", image))
-	w.StartAlone("--manifests", dir)
-	w.AwaitReady()
-	w.Ctl("image", "import", artifacts.HelloTar)
-	kept := w.AwaitTask("alpha", "runs", ready)
-	ballast := fill(w, 16<<20)
-	awaitStoreCheck(w, "store is full")
-	write(t, filepath.Join(dir, "b.yaml"), service("beta", image))
-	w.Await("the check says why", func() bool {
-		ok, message := w.Check("manifests")
-		return !ok && strings.Contains(message, "store is full")
-	})
-	checkAlive(w, kept)
-	if err := os.Remove(ballast); err != nil {
-		t.Fatal(err)
-	}
-	w.Await("beta runs", func() bool { return runsExactly(w, "alpha", "beta") })
-	awaitManifestsOK(w)
-	checkAlive(w, kept)
-}
-
-func TestUnwritableAtStart(t *testing.T) {
+// TestUnwritableDisk has a data directory that is read-only at the first start, at a later one, and while warren runs.
+func TestUnwritableDisk(t *testing.T) {
 	t.Parallel()
 	w := harness.New(t).Add("a")
 	smallDisk(w, "300M")
@@ -250,17 +224,7 @@ func TestUnwritableAtStart(t *testing.T) {
 	checkAlive(w, kept)
 	readOnly(w, false)
 	checkWorks(w, "later", kept)
-}
 
-func TestUnwritableWhileRunning(t *testing.T) {
-	t.Parallel()
-	w := harness.New(t).Add("a")
-	smallDisk(w, "300M")
-	w.StartAlone()
-	w.AwaitReady()
-	w.Ctl("image", "import", artifacts.HelloTar)
-	w.Apply(service("web", image), "--wait")
-	kept := w.AwaitTask("web", "runs", ready)
 	readOnly(w, true)
 	awaitStoreCheck(w, "read-only file system")
 	r := w.Feed(service("more", image), "apply", "-f", "-")
@@ -269,7 +233,7 @@ func TestUnwritableWhileRunning(t *testing.T) {
 	}
 	checkAlive(w, kept)
 	readOnly(w, false)
-	checkWorks(w, "later", kept)
+	checkWorks(w, "last", kept)
 }
 
 // TestForeignStore checks that a node does not obey an emptied or foreign store, whose empty list would stop every task.

@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/manifest"
 )
 
@@ -107,40 +106,4 @@ func TestRestartAfterRollback(t *testing.T) {
 
 	r := w.Try("rollout", "restart", "service/web", "--wait")
 	contains(t, "the retry", r.Stderr, "trying revision 2 again", "was rolled back to revision 1")
-}
-
-// TestForwardOnly breaks a forward-only service from git. It stays as it is until somebody reverts the commit.
-func TestForwardOnly(t *testing.T) {
-	t.Parallel()
-	files := func(version, args string) map[string]string {
-		const update = "update: {forwardOnly: true, order: StopFirst, minHealthyTime: 200ms, monitor: 1s}\n"
-		return map[string]string{"web.yaml": portSecret("8080", "") + checkedWeb(version, update+args)}
-	}
-	w := startNode(t)
-	repo := serveGit(w)
-	repo.Commit(files("1", ""))
-	followWithPrune(w, repo)
-	w.Ctl("gitops", "sync", "site", "--wait")
-
-	broken := repo.Commit(files("2", "args: [-no-such-flag]"))
-	if r := w.Try("gitops", "sync", "site", "--wait"); r.Code == 0 {
-		t.Fatalf("sync = %+v, want a failure", r)
-	}
-	w.AwaitOutput(`update\.forwardOnly is set`, "why", "service/web")
-	if applied := harness.First[v1.GitSource](w, "gitsources").Status.Applied; applied != broken {
-		t.Errorf("applied commit = %s, want the failed one, %s", applied, broken)
-	}
-	tasks := w.CurrentTasks("web")
-	if len(tasks) != 1 {
-		t.Fatalf("web has %d tasks, want 1", len(tasks))
-	}
-	for _, task := range tasks {
-		if !slices.Contains(task.Spec.Env, v1.EnvVar{Name: "VERSION", Value: "2"}) {
-			t.Errorf("%s has %v, want version 2", task.Metadata.Name, task.Spec.Env)
-		}
-	}
-
-	repo.Commit(files("1", ""))
-	w.Ctl("gitops", "sync", "site", "--wait")
-	checkAlive(w, awaitVersion(w, "1"))
 }

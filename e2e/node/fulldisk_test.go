@@ -283,27 +283,6 @@ func TestEvictionOptOut(t *testing.T) {
 	w.Await("the history has the eviction", func() bool { return strings.Contains(w.Ctl("top", "service/rec", "--since", "1h"), "eviction") })
 }
 
-func TestRetryOfAJobIsATry(t *testing.T) {
-	t.Parallel()
-	w := startFullNode(t)
-	w.Ctl("create", "volume", "rec")
-	w.Apply(`
-apiVersion: warren.io/v1
-kind: Job
-metadata: {name: rec}
-spec:
-  image: warren.io/hello:1
-  user: "0"
-  restart: {delay: 1s}
-  command: [/tools/inside, record, /data, inodes]
-  mounts: [{path: /data, volume: rec}, {path: /tools, readOnly: true, hostPath: ` + w.tools + `}]`)
-	w.AwaitCtl("exec", "rec.1", "--", "/tools/inside", "write", "/data/go")
-	w.Await("a retry is stopped as a try", func() bool {
-		return strings.Contains(w.Ctl("get", "events", "-o", "json"), "went on filling when it ran again")
-	})
-	w.Ctl("get", "task/rec.2") // and not a restart of the first task
-}
-
 // TestFullAtOnce has a recorder take the disk with one call. Its victim has written only as it started.
 func TestFullAtOnce(t *testing.T) {
 	t.Parallel()

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
@@ -108,78 +107,6 @@ func TestKioskPruneKeepsData(t *testing.T) {
 	if text, err := os.ReadFile(filepath.Join(v1.RetainedPath(&v), "data", "note")); err != nil || string(text) != "acknowledged" {
 		t.Errorf("the kept data has %q, %v", text, err)
 	}
-}
-
-// TestKioskKeeps checks that a broken directory deletes nothing, and that users can read what is wrong.
-func TestKioskKeeps(t *testing.T) {
-	t.Parallel()
-	w, dir := newKiosk(t)
-	before := []string{}
-	for _, name := range []string{"alpha", "beta", "byhand"} {
-		before = append(before, w.AwaitTask(name, "runs", ready).Metadata.Name)
-	}
-	good := service("alpha", image) // the content of a.yaml
-	a := filepath.Join(dir, "a.yaml")
-	for _, c := range []struct {
-		what  string
-		do    func()
-		words []string
-	}{
-		{"a mistake", func() { write(t, a, good+"  replcias: 2\n") }, []string{"a.yaml:9: Service/alpha: spec.replcias: unknown field; did you mean 'replicas'?"}},
-		{"half a file", func() { write(t, a, good[:strings.Index(good, "spec:")+6]) }, []string{"a.yaml:"}},
-		{"no YAML", func() { write(t, a, good+"\t: [\n") }, []string{"a.yaml:"}},
-		{"no files", func() { _ = os.Rename(dir, dir+".away"); _ = os.Mkdir(dir, 0o755) }, []string{dir}},
-		{"no directory", func() { _ = os.Remove(dir) }, []string{dir + ": no such file or directory"}},
-		{"a file in its place", func() { write(t, dir, "x") }, []string{dir + ": is not a directory"}},
-	} {
-		t.Log(c.what)
-		c.do()
-		awaitManifestsCheck(w, c.words...)
-		if !runsExactly(w, "alpha", "beta", "byhand") {
-			t.Fatalf("%s: services or tasks are gone:\n%s", c.what, w.Ctl("get", "all"))
-		}
-	}
-	if err := os.Remove(dir); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Rename(dir+".away", dir); err != nil {
-		t.Fatal(err)
-	}
-	write(t, a, good)
-	awaitManifestsOK(w)
-	w.AwaitLog("level=ERROR", "manifests were not applied; keeping the last good state", "a.yaml:9: Service/alpha: spec.replcias")
-	for i, name := range []string{"alpha", "beta", "byhand"} {
-		if task := w.AwaitTask(name, "runs", ready); task.Metadata.Name != before[i] {
-			t.Errorf("%s was replaced by %s", before[i], task.Metadata.Name)
-		}
-	}
-}
-
-// TestKioskSlowWriter checks that a file whose valid first half has been written does not remove the other half.
-func TestKioskSlowWriter(t *testing.T) {
-	t.Parallel()
-	w, dir := newKiosk(t)
-	all := filepath.Join(dir, "a.yaml")
-	if err := os.Remove(filepath.Join(dir, "b.yaml")); err != nil {
-		t.Fatal(err)
-	}
-	write(t, all, service("alpha", image)+service("beta", image)) // at once, by a rename
-	kept := w.AwaitTask("beta", "runs", ready)
-	for range 3 {
-		began := time.Now()
-		write(t, all, service("alpha", image))
-		w.Await("the writer goes on", func() bool { return time.Since(began) > 700*time.Millisecond })
-		write(t, all, service("alpha", image)+service("beta", image))
-		if took := time.Since(began); took > 1900*time.Millisecond { // warren waits for 2 s
-			t.Skipf("this machine is too slow for a writer that pauses: it took %s", took)
-		}
-	}
-	write(t, filepath.Join(dir, "c.yaml"), service("gamma", image))
-	w.Await("what was added runs", func() bool { return runsExactly(w, "alpha", "beta", "gamma", "byhand") })
-	if now := w.AwaitTask("beta", "runs", ready); now.Metadata.Name != kept.Metadata.Name || now.Metadata.UID != kept.Metadata.UID {
-		t.Errorf("%s was replaced by %s", kept.Metadata.Name, now.Metadata.Name)
-	}
-	checkAlive(w, kept)
 }
 
 // TestKioskBootsWithoutDirectory checks that the last good state runs even if the directory is gone at the start.

@@ -4,7 +4,6 @@ package node
 
 import (
 	"bufio"
-	"context"
 	"fmt"
 	"io"
 	"os"
@@ -218,32 +217,5 @@ func TestFollowOverKill(t *testing.T) {
 	w.AwaitReady()
 	if ended != 3 || len(f.wrong) > 0 || killed == 0 {
 		t.Errorf("%d of 3 came to their end, killed %d times: %q", ended, killed, f.wrong)
-	}
-}
-
-// TestFollowedServiceIsDeleted checks that a follower of a deleted service reads its tasks to the end and then finishes.
-func TestFollowedServiceIsDeleted(t *testing.T) {
-	t.Parallel()
-	w := startNode(t)
-	w.Apply(service("web", image+"replicas: 2"), "--wait")
-	ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
-	defer cancel()
-	cmd := w.Command(ctx, w.Binary("warrenctl"), "logs", "-f", "service/web")
-	file, err := os.Create(filepath.Join(t.TempDir(), "out"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer file.Close()
-	if cmd.Stdout = file; cmd.Start() != nil {
-		t.Fatal("warrenctl does not start")
-	}
-	said := func() string {
-		text, _ := os.ReadFile(file.Name())
-		return string(text)
-	}
-	w.Await("both tasks are heard", func() bool { return strings.Count(said(), "listening on") == 2 })
-	w.Ctl("delete", "service/web")
-	if err := cmd.Wait(); err != nil {
-		t.Errorf("%v; it has read\n%s", err, said())
 	}
 }

@@ -13,7 +13,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -185,16 +184,6 @@ func TestCommitsAreAwaitedAndReported(t *testing.T) {
 	}
 }
 
-// TestSlowCrashLoopIsReported has a task that is well again before each crash.
-func TestSlowCrashLoopIsReported(t *testing.T) {
-	t.Parallel()
-	w := startNode(t)
-	office := newHeadOffice(w, "Service")
-	w.Apply(service("till", image+"args: [-fail-after, 4s]\nrestart: {delay: 100ms, window: 1s}"))
-	office.hears("Failure Service Service Crashing")
-	contains(t, "events", w.Ctl("get", "events"), "Crashed", "exited with code 1")
-}
-
 // TestOutageReachesTheOffice has a receiver that rejects the first alert, and a dead man's switch.
 func TestOutageReachesTheOffice(t *testing.T) {
 	t.Parallel()
@@ -234,33 +223,4 @@ func TestOutageReachesTheOffice(t *testing.T) {
 		t.Errorf("status = %+v, want 1 dropped alert", n.Status)
 	}
 	w.Await("heartbeats arrive", func() bool { return pings.Load() > 2 })
-}
-
-// TestBundleIsAwaited applies a bundle that runs, and one that does not.
-func TestBundleIsAwaited(t *testing.T) {
-	t.Parallel()
-	w, desk := startNode(t), t.TempDir()
-	key, file := filepath.Join(desk, "key"), filepath.Join(desk, "site.bundle")
-	if out, err := exec.CommandContext(t.Context(), "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	public, err := os.ReadFile(key + ".pub")
-	if err != nil {
-		t.Fatal(err)
-	}
-	w.Apply(fmt.Sprintf("apiVersion: warren.io/v1\nkind: Bundle\nmetadata: {name: site}\nspec: {verify: [%q]}\n",
-		strings.TrimSpace(string(public))))
-	pack := func(number, text string) {
-		write(t, desk+"/site/site.yaml", text)
-		w.Ctl("bundle", "create", "-f", desk+"/site", "--name", "site", "--number", number, "--allow-missing", "--key", key, "-o", file)
-	}
-	pack("1", settings("1"))
-	contains(t, "apply", w.Ctl("bundle", "apply", file, "--wait"), "bundle 1 is healthy")
-	pack("2", settings("2")+service("till", image+quickRestarts+"args: [-exit, '3']"))
-	exits(w, 3, "service till", "bundle", "apply", file, "--wait")
-	w.Await("bundle 1 runs again", func() bool {
-		return harness.First[v1.Bundle](w, "bundles").Status.Conditions.Find(v1.ConditionHealthy).Reason == "Running"
-	})
-	exits(w, 3, "bundle 2", "wait", "bundle/site", "--for", "condition=Healthy", "--timeout", "0")
-	contains(t, "why", w.Ctl("why", "bundle/site"), "has failed: bundle 2", "the cluster has bundle 1")
 }

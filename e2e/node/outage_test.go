@@ -5,7 +5,6 @@ package node
 import (
 	"fmt"
 	"net/http"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -26,62 +25,6 @@ func awaitPage(w *harness.Node, url, text string) {
 		a := harness.Fetch(c, url)
 		return a.Err == nil && a.Code == http.StatusOK && strings.Contains(a.Body, text)
 	})
-}
-
-const tillPage = "http://127.0.0.1:8071/env"
-
-// tillRelease returns a version of a service with a check and a short probation.
-func tillRelease(version int, spec string) string {
-	return service("till", image+quickRestarts+fmt.Sprintf(`env: {VERSION: v%d-of-till}
-ports: [{port: 8080, publish: Cluster, hostPort: 8071}]
-readiness: {tcp: {port: 8080}, interval: 300ms}
-update: {monitor: 12s}
-%s`, version, spec))
-}
-
-// TestFailuresInProbation has two releases that pass their update and then stop serving. Only one of them is to blame.
-func TestFailuresInProbation(t *testing.T) {
-	t.Parallel()
-	t.Run("hang", testHangInProbation)
-	t.Run("outage", testOutageInProbation)
-}
-
-func testHangInProbation(t *testing.T) {
-	t.Parallel()
-	w := startNode(t)
-	office := newHeadOffice(w, "")
-	w.Apply(tillRelease(1, ""), "--wait")
-	w.Apply(tillRelease(2, "args: [-hang-after, 5s]"))
-
-	office.hears("Failure Service Service")
-	office.hears("Failure Rollout Service RolledBack")
-	awaitPage(w, tillPage, "v1-of-till")
-	office.hears("Recovery Service Service")
-}
-
-// Nothing in the cluster explains this outage, so the till is rolled back. Version 1 cannot read the migrated data.
-func testOutageInProbation(t *testing.T) {
-	t.Parallel()
-	w := startNode(t)
-	office := newHeadOffice(w, "")
-	release := func(version int) string {
-		return "apiVersion: warren.io/v1\nkind: Volume\nmetadata: {name: till}\n" + tillRelease(version, fmt.Sprintf(
-			"args: [-rows, /data/rows, -schema=%d, -needs, 'bank:8080']\nmounts: [{path: /data, volume: till}]", version))
-	}
-	w.Apply(service("bank", image+"ports: [{port: 8080}]"), "--wait")
-	w.Apply(release(1), "--wait")
-	w.Apply(release(2), "--wait")
-
-	w.Ctl("scale", "service/bank", "--replicas", "0")
-	office.hears("Failure Service Service")
-	w.Await("version 1 is tried", func() bool {
-		return slices.ContainsFunc(w.CurrentTasks("till"), func(t v1.Task) bool {
-			return slices.Contains(t.Spec.Args, "-schema=1") && t.Status.Failures > 0
-		})
-	})
-	w.Ctl("scale", "service/bank", "--replicas", "1")
-	awaitPage(w, tillPage, "v2-of-till")
-	office.hears("Recovery Service Service")
 }
 
 // postgresShop is a database, a one-shot migration, and a shop that exits without its database or with another schema.

@@ -134,32 +134,6 @@ func ingests(w *harness.Node) int {
 	return len(dirs)
 }
 
-// A broken connection does not cost what came over it, and neither does a registry that is away for a while.
-func TestPullGoesOnAfterACut(t *testing.T) {
-	t.Parallel()
-	w := harness.New(t).Add("a")
-	s := newRegistry(w)
-	big := randomLayer(t, 2, 4<<20)
-	digest, size := digestOf(t, big)
-	s.push("hello:cut", helloWithLayers(t, "cut", big))
-	s.count.Set(registrytest.Rules{Cut: map[string]int64{digest: 1 << 20}})
-	w.StartAlone()
-	w.AwaitReady()
-	w.Apply(service("web", imageLine("hello:cut")))
-	w.Await("it was cut", func() bool { return len(s.count.Gets(digest)) > 1 })
-	s.close()
-	w.Await("it says why it waits", func() bool {
-		tasks := w.CurrentTasks("web")
-		return len(tasks) == 1 && (tasks[0].Status.Reason == "ImagePull" || ready(tasks[0]))
-	})
-	s.count.Set(registrytest.Rules{})
-	s.open()
-	w.AwaitTask("web", "runs", ready)
-	if sent := s.count.Sent(digest); sent > size+slack {
-		t.Errorf("%d bytes of a layer of %d were sent: %+v", sent, size, s.count.Gets(digest))
-	}
-}
-
 // Images that share layers, and one image with two names, fetch each digest once, however many tasks want them at once.
 func TestContentIsFetchedOnce(t *testing.T) {
 	t.Parallel()

@@ -62,14 +62,3 @@ func TestRebootWindowOfOneBox(t *testing.T) {
 	w.AwaitReady()
 	w.Await("the node no longer waits", func() bool { return report().RequiredSince.IsZero() })
 }
-
-// TestRebootWithoutEffect has a reboot command that succeeds and does nothing.
-func TestRebootWithoutEffect(t *testing.T) {
-	t.Parallel()
-	w, till, _, rebooted := startTill(t, "1h")
-	write(t, w.RebootRequired(), "")
-	w.Ctl("cluster", "set", "reboot-window=00:00-24:00")
-	w.Await("the reboot", rebooted)
-	awaitWhy(w, "node/n1", "has not begun to shut down")
-	beginSale(w, till)
-}

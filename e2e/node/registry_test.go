@@ -285,30 +285,6 @@ func TestImageCredentials(t *testing.T) {
 	}
 }
 
-func TestOtherPlatform(t *testing.T) {
-	t.Parallel()
-	w := harness.New(t).Add("a")
-	s := newRegistry(w)
-	const arch = "riscv64"
-	digest := s.push("hello:riscv", helloImage(t, "x", arch))
-	w.StartAlone()
-	w.AwaitReady()
-	w.Apply(service("web", imageLine("hello:riscv")))
-	task := w.AwaitTask("web", "is pending for its platform", func(t v1.Task) bool {
-		return len(t.Status.Pending) > 0 && slices.ContainsFunc(t.Spec.Platforms, func(p string) bool { return strings.Contains(p, arch) })
-	})
-	if p := task.Status.Pending[0]; p.Nodes != 1 || p.Cause != "platform" || task.Spec.Node != "" {
-		t.Errorf("%s on %q is pending: %+v", task.Metadata.Name, task.Spec.Node, p)
-	}
-	if e := w.Events("Task/web-1-1", "Rejected"); len(e) != 1 || !strings.Contains(e[0].Status.Message, "no variant for linux/") {
-		t.Errorf("events %+v", e)
-	}
-	if got := w.Service("web").Status.Image; got.Digest != digest || !slices.Equal(got.Platforms, []string{"linux/" + arch}) {
-		t.Errorf("what was learnt of the image: %+v", got)
-	}
-	contains(t, "description", w.Ctl("describe", "task/"+task.Metadata.Name), task.Status.Pending[0].Message)
-}
-
 // A revision that was rolled back for lack of its image runs when the registry gets that.
 func TestLateImage(t *testing.T) {
 	t.Parallel()

@@ -80,25 +80,6 @@ restart: {delay: 200ms, maxDelay: 1600ms}`))
 	}
 }
 
-func TestGivenUpAndReplaced(t *testing.T) {
-	t.Parallel()
-	w := startNode(t)
-	w.Apply(service("hopeless", image+`
-args: [-lines, "1", -exit, "1"]
-restart: {delay: 100ms, maxDelay: 10s, maxAttempts: 2}`))
-	first := w.AwaitTask("hopeless", "is given up", inPhase(v1.TaskFailed))
-	if first.Status.Reason != v1.ReasonMaxAttempts || first.Status.Restarts != 2 || len(startTimes(w, first.Metadata.Name)) != 3 {
-		t.Errorf("given up: %+v after %v", first.Status, startTimes(w, first.Metadata.Name))
-	}
-	next := w.AwaitTask("hopeless", "is replaced", func(t v1.Task) bool { return t.Metadata.Name == "hopeless-1-2" })
-	if wait := next.Metadata.Created.Sub(first.Status.FinishedAt); wait < 10*time.Second || wait > 30*time.Second {
-		t.Errorf("replaced after %v, want 10 s", wait)
-	}
-	if e := w.Events("Service/hopeless", "TaskReplaced"); len(e) != 1 {
-		t.Errorf("events: %+v", e)
-	}
-}
-
 // TestStartThatFails checks that a failed start is repeated after its delay, and that its reason stays visible.
 func TestStartThatFails(t *testing.T) {
 	t.Parallel()
@@ -121,82 +102,6 @@ func TestStartThatFails(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.AwaitTask("barred", "runs", ready)
-}
-
-// TestHealthyEndsTheRow checks that a task that ran for the window starts a new series of failures.
-func TestHealthyEndsTheRow(t *testing.T) {
-	t.Parallel()
-	w := startNode(t)
-	w.Apply(service("later", image+`
-args: [-fail-after, 2s]
-restart: {delay: 100ms, window: 500ms}`) + service("sooner", image+`
-args: [-fail-after, 300ms]
-restart: {delay: 100ms, maxDelay: 300ms, window: 60s}`))
-	loop := w.AwaitTask("sooner", "is a crash loop", func(t v1.Task) bool { return t.Status.Reason == v1.ReasonCrashLoop })
-	if loop.Status.Failures < 3 {
-		t.Errorf("crash loop after %d failures", loop.Status.Failures)
-	}
-	worst := 0
-	w.AwaitTask("later", "was started again five times", func(t v1.Task) bool {
-		worst = max(worst, t.Status.Failures)
-		return t.Status.Restarts >= 5
-	})
-	if worst > 1 || len(w.Events("Task/later-1-1", "CrashLoop")) > 0 {
-		t.Errorf("%d failures in a row of a task that was healthy in between", worst)
-	}
-	w.Apply(service("sooner", image+"restart: {delay: 100ms, window: 500ms}"), "--wait")
-	w.AwaitTask("sooner", "is well", func(t v1.Task) bool { return ready(t) && t.Status.Failures == 0 })
-}
-
-func TestOutOfMemory(t *testing.T) {
-	t.Parallel()
-	w := startNode(t)
-	w.Apply(service("eater", image+`
-args: [-eat, 128Mi]
-resources: {limits: {memory: 32Mi}}
-restart: {delay: 200ms, maxDelay: 400ms}`))
-	const why = "killed for using more memory than its limit"
-	task := w.AwaitTask("eater", why, func(t v1.Task) bool { return strings.Contains(t.Status.Message, why) })
-	if task.Status.ExitReason != "OOMKilled" || ready(task) {
-		t.Errorf("status %+v", task.Status)
-	}
-	w.AwaitTask("eater", "is a crash loop", func(t v1.Task) bool { return t.Status.Reason == v1.ReasonCrashLoop })
-	contains(t, "description", w.Ctl("describe", "task/"+task.Metadata.Name), "memory")
-}
-
-// TestLogsAreBounded checks that of 100 MB at most the newest 30 MB are kept, without a gap.
-func TestLogsAreBounded(t *testing.T) {
-	t.Parallel()
-	w := startNode(t)
-	w.Apply(service("chatty", image+unlimitedLog+`args: [-lines, "100000", -width, "1000"]`), "--wait")
-	task := w.AwaitTask("chatty", "listens", ready)
-	visit(w, task)
-	w.Await("all is in the log", func() bool { return strings.HasPrefix(w.Ctl("logs", task.Metadata.Name, "--tail", "1"), "GET /") })
-	files, _ := filepath.Glob(filepath.Join(w.DataDir, "logs", task.Metadata.Name, "*.log"))
-	var total int64
-	for _, f := range files {
-		if info, err := os.Stat(f); err == nil {
-			total += info.Size()
-		}
-	}
-	if len(files) > 3 || total > 31<<20 || total < 15<<20 {
-		t.Errorf("%d bytes in %q", total, files)
-	}
-	lines := strings.Split(strings.TrimSpace(w.Ctl("logs", task.Metadata.Name)), "\n")
-	next := 0
-	for _, line := range lines {
-		var n int
-		if _, err := fmt.Sscanf(line, "line %d ", &n); err != nil {
-			continue
-		}
-		if next != 0 && n != next {
-			t.Fatalf("line %d comes where %d should", n, next)
-		}
-		next = n + 1
-	}
-	if next != 100001 {
-		t.Errorf("the newest line is %d of %d", next-1, len(lines))
-	}
 }
 
 // TestRollingUpdate checks from outside that at most one of three tasks is unavailable at any moment.

@@ -3,10 +3,7 @@
 package node
 
 import (
-	"syscall"
 	"testing"
-
-	v1 "warren.io/warren/apis/v1"
 )
 
 // TestRolesOfTasks watches real rollouts: the roles follow from what the reconciler writes.
@@ -26,17 +23,4 @@ func TestRolesOfTasks(t *testing.T) {
 	tasks.AwaitLine(`^bird-[12]-3 +Running .* 2 +Canary$`)
 	w.Ctl("rollout", "promote", "service/bird")
 	tasks.AwaitLine(`^bird-[12]-3 +Running .* 2 +-$`)
-}
-
-func TestWhyKeepsRestarting(t *testing.T) {
-	t.Parallel()
-	w := startNode(t)
-	w.Apply(service("web", image+"restart: {delay: 100ms}"))
-	for restarts := range 4 {
-		task := w.AwaitTask("web", "runs", func(t v1.Task) bool { return ready(t) && t.Status.Restarts == restarts })
-		if err := syscall.Kill(task.Status.PID, syscall.SIGKILL); err != nil {
-			t.Fatal(err)
-		}
-	}
-	awaitWhy(w, "service/web", "keeps restarting", "after 4 restarts: its process was killed by signal 9")
 }

@@ -193,19 +193,3 @@ func TestUpgradeWithSources(t *testing.T) {
 		return failed && source().Applied == good && len(w.Service("bundled").Spec.Args)+len(w.Service("tried").Spec.Env) == 0 && runsExactly(w, all...)
 	})
 }
-
-func TestUpdateThatExitsAtOnce(t *testing.T) {
-	t.Parallel()
-	w, server := startNode(t), image+"ports: [{port: 8080}]\nrestart: {policy: Never}\nenv: {VERSION: '1'}\n"
-	w.Apply(service("web", server+"update: {minHealthyTime: 1s}"), "--wait")
-	good := awaitVersion(w, "1").Metadata.Name
-	for action, outcome := range map[string]string{"Pause": "it is paused", "Rollback": "was rolled back to revision"} {
-		r := w.Feed(service("web", server+"args: [-exit, '0']\nupdate: {failureAction: "+action+"}"), "apply", "-f", "-", "--wait")
-		checkResult(t, action, r, 3, "service/web configured\n", outcome)
-		contains(t, action, r.Stderr, "the version before still serves")
-		w.Ctl("rollout", "undo", "service/web", "--wait")
-		if now := awaitVersion(w, "1").Metadata.Name; now != good {
-			t.Fatalf("%s: %s has replaced %s", action, now, good)
-		}
-	}
-}

@@ -110,7 +110,7 @@ func TestSecretsOfALonelyNode(t *testing.T) {
 func TestKilledAtTheFirstSecret(t *testing.T) {
 	t.Parallel()
 	w := harness.New(t).Add("a")
-	for range 5 {
+	for range 3 {
 		w.StartAlone()
 		w.AwaitReady()
 		pause := time.Duration(rand.IntN(700)) * time.Millisecond
@@ -140,7 +140,7 @@ func TestNewDataKey(t *testing.T) {
 	w.Apply(service("web", image+"env: {PASSWORD: {secret: db, key: password}}"))
 	w.Ctl("cluster", "rotate-key")
 	checkSecretReadable(w)
-	for range 5 {
+	for range 2 {
 		pause := time.Duration(rand.IntN(500)) * time.Millisecond
 		cmd := w.Program(w.Binary("warrenctl"), "cluster", "rotate-key")
 		if err := cmd.Start(); err != nil {

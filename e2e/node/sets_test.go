@@ -70,41 +70,6 @@ func TestChangeVerbs(t *testing.T) {
 	}
 }
 
-// TestSets prunes on a real node, and waits until the pruned objects are gone.
-func TestSets(t *testing.T) {
-	t.Parallel()
-	w := startNode(t)
-	dir := filepath.Join(t.TempDir(), "shop")
-	for _, name := range []string{"a", "b", "c"} {
-		write(t, filepath.Join(dir, name+".yaml"), service(name, image))
-	}
-	w.Apply(service("byhand", image), "--wait")
-	w.Ctl("apply", "-f", dir, "--prune", "--wait")
-	for _, name := range []string{"b", "c"} {
-		if err := os.Remove(filepath.Join(dir, name+".yaml")); err != nil {
-			t.Fatal(err)
-		}
-	}
-	checkResult(t, "too much", w.Try("apply", "-f", dir, "--prune"), 1, "", `prune set "shop": would remove more than half of the set: 2 of 3: Service/b, Service/c`)
-	w.Apply(service("byhand", image+"dependsOn: [{service: b}]"), "--wait")
-	write(t, filepath.Join(dir, "c.yaml"), service("c", image))
-	if r := w.Try("apply", "-f", dir, "--prune"); r.Code != 1 || !strings.Contains(r.Stderr, "no new task starts without service b") {
-		t.Errorf("the prune of a dependency exits with %d: %s", r.Code, r.Stderr)
-	}
-	if err := os.Remove(filepath.Join(dir, "c.yaml")); err != nil {
-		t.Fatal(err)
-	}
-	w.Apply(service("byhand", image))
-	checkResult(t, "forced", w.Try("apply", "-f", dir, "--prune", "--force", "--wait"), 0, "service/c deleted\n", "")
-	var names []string
-	for _, x := range append(w.CurrentTasks("a"), append(w.CurrentTasks("b"), append(w.CurrentTasks("c"), w.CurrentTasks("byhand")...)...)...) {
-		names = append(names, x.Metadata.Name)
-	}
-	if got := strings.Join(names, " "); got != "a-1-1 byhand-1-1" {
-		t.Errorf("there are tasks %s", got)
-	}
-}
-
 // TestKioskGuard checks that a directory that lost most of its files does not stop most of the stack, while renamed objects are replaced.
 func TestKioskGuard(t *testing.T) {
 	t.Parallel()

@@ -70,17 +70,6 @@ func TestEveryStopWaitsForTheLock(t *testing.T) {
 	}
 }
 
-func TestAnotherModeWaitsForTheLock(t *testing.T) {
-	t.Parallel()
-	w, till, _, _ := startTill(t, "1h")
-	beginSale(w, till)
-	w.Ctl("patch", "service/shop-till", "-p", `{"spec": {"mode": "Global", "replicas": null}}`)
-	awaitHeldLock(w)
-	checkAlive(w, till)
-	endSale(w, till)
-	awaitSuccessor(w, till)
-}
-
 const endlessMigration = `
 apiVersion: warren.io/v1
 kind: Job

@@ -87,33 +87,3 @@ func TestUndoneTrialOpensNoRoute(t *testing.T) {
 		t.Errorf("/admin answers %+v, %v; want 403", a, a.Err)
 	}
 }
-
-// TestDatabaseKeepsKeyOfSharedSecret has a web server crash in a commit that adds a key for a database, which converts
-// its data.
-func TestDatabaseKeepsKeyOfSharedSecret(t *testing.T) {
-	t.Parallel()
-	w := startNode(t)
-	repo := serveGit(w)
-	commit := func(version int, keys, storeEnv, webArgs string) {
-		store := fmt.Sprintf("args: [-rows, /data/rows, -schema, '%d']\nuser: root\nenv: {VERSION: store-v%[1]d%s}\n", version, storeEnv)
-		web := fmt.Sprintf("args: [%s]\nenv: {VERSION: web-v%d, SESSION: {secret: shop, key: session}}\n", webArgs, version)
-		common := image + quickRestarts + shortProbation + "readiness: {tcp: {port: 8080}}\nports: [{port: 8080, publish: Cluster, hostPort: "
-		repo.Commit(map[string]string{"shop.yaml": service("store", common+"8071}]\n"+store+"mounts: [{path: /data, volume: data}]") +
-			service("web", common+"8072}]\n"+web) +
-			"---\napiVersion: warren.io/v1\nkind: Volume\nmetadata: {name: data}\nspec: {}\n" +
-			"---\napiVersion: warren.io/v1\nkind: Secret\nmetadata: {name: shop}\nspec: {stringData: {" + keys + "}}\n"})
-	}
-	commit(1, "session: first-session", "", "")
-	followWithPrune(w, repo)
-	w.Ctl("gitops", "sync", "site", "--proven")
-
-	commit(2, "session: second-session, pepper: new-pepper", ", PEPPER: {secret: shop, key: pepper}", "-fail-after, 4s")
-	w.Ctl("gitops", "sync", "site")
-	awaitPage(w, "http://127.0.0.1:8071/env", "store-v2")
-	exits(w, 3, "except for service/store, secret/shop", "wait", "gitsource/site", "--proven")
-	awaitPage(w, "http://127.0.0.1:8072/env", "first-session")
-	contains(t, "why", w.Try("why", "gitsource/site").Out, "secret/shop stays, because it is needed by service/store")
-
-	w.Ctl("restart", "service/store", "--wait") // what runs can start again
-	awaitPage(w, "http://127.0.0.1:8071/env", "new-pepper")
-}

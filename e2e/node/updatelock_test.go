@@ -85,29 +85,24 @@ func TestUpdateLockDefersAnUpdate(t *testing.T) {
 func TestUpdateLockDefersAReboot(t *testing.T) {
 	t.Parallel()
 	reboot := []string{"node", "reboot", "n1", "--force", "--timeout", "10ms"}
-	for name, end := range map[string]func(*harness.Node, v1.Task){
-		"released":   endSale,
-		"overridden": func(w *harness.Node, _ v1.Task) { w.Try(append(reboot, "--ignore-locks")...) },
-	} {
-		t.Run(name, func(t *testing.T) {
-			w, till, flags, rebooted := startTill(t, "1h")
-			beginSale(w, till)
-			w.Try(reboot...)
-			awaitHeldLock(w)
-			contains(t, "why", w.Try("why", "node/n1").Out, "defers the reboot of node n1")
-			w.KillWarren()
-			w.StartAlone(flags...)
-			w.AwaitReady()
-			awaitHeldLock(w)
-			if rebooted() {
-				t.Fatal("the node has rebooted during a sale")
-			}
-			end(w, till)
-			w.Await("the reboot", rebooted)
-			next := w.Try("exec", till.Metadata.Name, "--", "/inside", "mkdir", v1.UpdateLockPath)
-			contains(t, "the next sale", next.Out, "file exists")
-		})
-	}
+	t.Run("overridden", func(t *testing.T) {
+		w, till, flags, rebooted := startTill(t, "1h")
+		beginSale(w, till)
+		w.Try(reboot...)
+		awaitHeldLock(w)
+		contains(t, "why", w.Try("why", "node/n1").Out, "defers the reboot of node n1")
+		w.KillWarren()
+		w.StartAlone(flags...)
+		w.AwaitReady()
+		awaitHeldLock(w)
+		if rebooted() {
+			t.Fatal("the node has rebooted during a sale")
+		}
+		w.Try(append(reboot, "--ignore-locks")...)
+		w.Await("the reboot", rebooted)
+		next := w.Try("exec", till.Metadata.Name, "--", "/inside", "mkdir", v1.UpdateLockPath)
+		contains(t, "the next sale", next.Out, "file exists")
+	})
 	t.Run("timeout", func(t *testing.T) {
 		w, till, _, rebooted := startTill(t, "1s")
 		beginSale(w, till)

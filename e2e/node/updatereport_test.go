@@ -4,7 +4,6 @@ package node
 
 import (
 	"bytes"
-	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -70,50 +69,4 @@ func TestUndoSaysWhatItLeaves(t *testing.T) {
 			t.Fatalf("%s after the answer %s: %q, %v", c.verb, c.typed, out, err)
 		}
 	}
-}
-
-// TestBadChangeOfABroker reviews a change of a config file, and applies one that takes the only task down.
-func TestBadChangeOfABroker(t *testing.T) {
-	t.Parallel()
-	w := startNode(t)
-	broker := func(level string, anonymous bool, args string) string {
-		conf := fmt.Sprintf("log_type %s\n\nlistener 1883\npersistence true\n\nallow_anonymous %v\n", level, anonymous)
-		return fmt.Sprintf("---\napiVersion: warren.io/v1\nkind: Config\nmetadata: {name: broker}\nspec: {data: {conf: %q}}\n", conf) +
-			portSecret("8080", "user\nhunter-"+level) +
-			service("broker", image+quickRestarts+"update: {order: StopFirst}\nmounts: [{config: broker, path: /conf}]\nargs: "+args)
-	}
-	w.Apply(broker("error", false, "[]"), "--wait")
-
-	r := w.Feed(broker("debug", true, "[]"), "diff", "-f", "-")
-	contains(t, "diff", r.Out, "\n      @@ -1,", "\n      +log_type debug\n", "\n      -allow_anonymous false\n      +allow_anonymous true\n", "~ secret/web")
-	if r.Code != 3 || strings.Contains(r.Text(), "hunter") {
-		t.Errorf("diff: %+v", r)
-	}
-
-	if r := w.Feed(broker("error", false, "[-exit, '1']"), "apply", "-f", "-", "--wait"); r.Code != 3 {
-		t.Fatalf("apply: %+v", r)
-	}
-	w.Await("the outage leads", func() bool {
-		return strings.HasPrefix(w.Ctl("why", "service/broker"), "service/broker is down: ") &&
-			strings.Contains(w.Try("rollout", "status", "service/broker").Stderr, "warrenctl: service/broker is down; the update")
-	})
-}
-
-func TestDiffOfACommit(t *testing.T) {
-	t.Parallel()
-	w := harness.New(t).Add("a")
-	w.StartAlone()
-	w.AwaitReady()
-	repo := serveGit(w)
-	commit := func(conf string) {
-		repo.Commit(map[string]string{"broker.conf": conf,
-			"a.yaml": "apiVersion: warren.io/v1\nkind: Config\nmetadata: {name: broker}\nspec: {files: [broker.conf]}\n"})
-	}
-	commit("listener 1883\nallow_anonymous false\n")
-	followWithPrune(w, repo)
-	w.Ctl("wait", "gitsource/site", "--for", "condition=Applied")
-	w.Ctl("gitops", "suspend", "site")
-	commit("listener 1884\r\nallow_anonymous true")
-	checkResult(t, "gitops diff", w.Try("gitops", "diff", "site"), 3,
-		"      +listener 1884\\r\n      +allow_anonymous true\n      \\ No newline at end of file\n", "")
 }

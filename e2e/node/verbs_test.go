@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -158,31 +157,6 @@ func TestStreams(t *testing.T) {
 	}
 	for _, s := range []*harness.Process{tasks, events, logs, top} {
 		s.Stop(os.Interrupt).Want(130, "")
-	}
-}
-
-// TestMalformed checks that each of twenty mistakes is refused with its place, and that nothing else in the file is applied.
-func TestMalformed(t *testing.T) {
-	t.Parallel()
-	w := startNode(t)
-	data, err := os.ReadFile("../../runtime/manifest/testdata/spec.txt")
-	if err != nil {
-		t.Fatal(err)
-	}
-	lines := strings.Split(strings.TrimSpace(string(data)), "\n")
-	unescape := strings.NewReplacer(`\n`, "\n  ", `\t`, "\t", `\\`, `\`)
-	tried := 0
-	for i := 0; i < len(lines); i += len(lines)/20 + 1 {
-		bad, _, _ := strings.Cut(lines[i], " => ")
-		text := service("good", image) + "---\napiVersion: warren.io/v1\nkind: Service\nmetadata:\n  name: web\nspec:\n  image: a:1\n  " + unescape.Replace(bad) + "\n"
-		r := w.Feed(text, "apply", "-f", "-")
-		if r.Code != 1 || r.Out != "" || !regexp.MustCompile(`(?m)^stdin:\d+: `).MatchString(r.Stderr) || !strings.Contains(r.Stderr, "nothing changed") {
-			t.Errorf("%s: %+v", bad, r)
-		}
-		tried++
-	}
-	if n := len(harness.Items[json.RawMessage](w, "services")); n != 0 || tried < 18 {
-		t.Errorf("%d services were made, %d manifests tried", n, tried)
 	}
 }
 

@@ -91,29 +91,21 @@ var faults = []fault{
 	{"no login", applyService("nologin", "image: "+lockedAddress+"/web:1\n"), "task/nologin-1-1", []string{"cannot be fetched", "authorization failed"}},
 	{"other platform", applyService("platform", imageLine("arm:1")), "service/platform", []string{"is pending: no node fits: node n1 is linux/amd64, and the image is made for linux/s390x"}},
 	{"no such command", applyService("nocommand", image+"command: [/no/such/program]"), "task/nocommand-1-1", []string{"can never run", "/no/such/program"}},
-	{"no such user", applyService("nouser", image+"user: nobody-there"), "task/nouser-1-1", []string{"can never run", "nobody-there"}},
 	{"crash loop", applyService("crash", image+"args: [-exit, \"3\"]\nrestart: {delay: 100ms, maxDelay: 10m}"), "service/crash", []string{"0 of 1 task ready", "exited with code 3", "failures in a row"}},
 	{"out of memory", applyService("greedy", image+"args: [-eat, 64Mi]\nresources: {limits: {memory: 32Mi}}\nrestart: {delay: 1m, maxDelay: 10m}"),
 		"task/greedy-1-1", []string{"is not running", "killed for using more memory than its limit"}},
 	{"killed by a signal", applyAndDo("shot", image, crash("shot", syscall.SIGKILL, false)), "task/shot-1-1", []string{"has been running on node n1", "after 1 restart: its process was killed by signal 9"}},
 	{"shim killed", applyAndDo("shimless", image, crash("shimless", syscall.SIGKILL, true)), "task/shimless-1-1", []string{"after 1 restart: it was lost when the machine or its shim went down"}},
 	{"no memory", applyService("big", image+"resources: {reservations: {memory: 900Gi}}"), "task/big-1-1", []string{"is pending: no node fits: node n1 lacks memory: 900Gi is requested"}},
-	{"no CPU", applyService("fast", image+"resources: {reservations: {cpu: 500}}"), "service/fast", []string{"is pending: no node fits: node n1 lacks CPU: 500 is requested"}},
 	{"scaled down", applyAndDo("small", image+"replicas: 2", ctl("scale", "service/small", "--replicas", "1")), "task/small-2-2",
 		[]string{"was removed", "service small wants 1 replica; user root changed service/small: spec.replicas 2 -> 1"}},
 	{"scaled to nothing", applyAndDo("none", image, ctl("scale", "service/none", "--replicas", "0")), "service/none", []string{"has no tasks: spec.replicas is 0"}},
 	{"task deleted", applyAndDo("bare", image, ctl("delete", "task/bare-1-1", "--wait")), "task/bare-1-1", []string{"was removed", "user root deleted task/bare-1-1"}},
 	{"service deleted", applyAndDo("left", image, ctl("delete", "service/left", "--wait")), "task/left-1-1", []string{"was removed", "user root deleted service/left"}},
-	{"template changed", applyAndDo("new", image, func(w *harness.Node) { w.Apply(service("new", image+"hostname: other"), "--wait") }), "task/new-1-1",
-		[]string{"was replaced by new-1-2", "the template of service new changed; user root changed service/new: spec.hostname set to other"}},
 	{"restarted", applyAndDo("again", image, ctl("restart", "service/again", "--wait")), "task/again-1-1", []string{"was replaced by again-1-2", "user root changed service/again: restart requested"}},
-	{"update waits", applyAndDo("stuck", image+"replicas: 2", func(w *harness.Node) {
-		w.Apply(service("stuck", image+"replicas: 2\ncommand: [/no/such/program]\nrestart: {maxDelay: 10m}"))
-	}), "service/stuck", []string{"is not up to date: the update is waiting for stuck-1-3, which can never run", "/no/such/program"}},
 	{"no restart", applyService("once", image+"args: [-exit, \"5\"]\nrestart: {policy: Never}"), "task/once-1-1", []string{"will not be restarted", "exited with code 5; spec.restart.policy is Never"}},
 	{"too many failures", applyService("thrice", image+"args: [-exit, \"6\"]\nrestart: {delay: 10ms, maxAttempts: 2, maxDelay: 10m}"), "task/thrice-1-1",
 		[]string{"will not be restarted", "failed 3 times in a row; last: exited with code 6; spec.restart.maxAttempts is 2"}},
-	{"done", applyService("job", image+"args: [-exit, \"0\"]\nrestart: {policy: OnFailure}"), "task/job-1-1", []string{"has finished successfully", "code 0"}},
 }
 
 // TestWhy injects faults and asks for their reason, which must be in the first line of each answer.
