@@ -2,5 +2,6 @@
 //
 // TestProbe compares what a program can see under each key of the specification. It fails for a difference that the
 // help topic "differences" does not list, and for an entry there that is no difference any more. The other tests have
-// real programs do their jobs. To run one of those alone: -run TestFieldPrograms/warren/modbus.
+// real programs do their jobs under Warren. To run one of those alone: -run TestPrograms/modbus. They expect what
+// Docker does; after changing an expectation, check that with ENGINE=docker.
 package compose

@@ -93,32 +93,29 @@ var afterDownAndUp = []observation{
 // TestLikeDocker starts, updates and recreates a project of nginx, PostgreSQL, Redis and mosquitto.
 func TestLikeDocker(t *testing.T) {
 	image := build(t, "../../hack/fixtures/stack-image", "stack.tar")
-	for _, name := range []string{"docker", "warren"} {
-		t.Run(name, func(t *testing.T) {
-			cluster, nodeDir := harness.New(t), t.TempDir()
-			p := &platform{Node: cluster.Add(name), dir: writeProject(t)}
-			outside := serveOutside(cluster.Add("outside"))
-			variables := fmt.Sprintf("OUTSIDE=%s\nMACHINE=%s\nNODE_DIR=%s\nPROJECT=%s\n", outside, p.Address.Addr(), nodeDir, p.dir)
-			up := func(greeting string, then []observation) {
-				write(t, filepath.Join(p.dir, "site.env"), variables+"GREETING="+greeting+"\n")
-				p.must(p.up...)
-				for _, o := range then {
-					p.observe(variables, o)
-				}
-			}
-			if name == "docker" {
-				p.useDocker(image)
-			} else {
-				p.useWarren(image, nodeDir)
-			}
-			up("one", afterFirstUp)
-			write(t, filepath.Join(p.dir, "app/added"), "later")
-			write(t, filepath.Join(p.dir, "html/added"), "later")
-			up("two", afterUpdate)
-			p.must(p.down...)
-			up("two", afterDownAndUp)
-		})
+	name := chosenEngine()
+	cluster, nodeDir := harness.New(t), t.TempDir()
+	p := &platform{Node: cluster.Add(name), dir: writeProject(t)}
+	outside := serveOutside(cluster.Add("outside"))
+	variables := fmt.Sprintf("OUTSIDE=%s\nMACHINE=%s\nNODE_DIR=%s\nPROJECT=%s\n", outside, p.Address.Addr(), nodeDir, p.dir)
+	up := func(greeting string, then []observation) {
+		write(t, filepath.Join(p.dir, "site.env"), variables+"GREETING="+greeting+"\n")
+		p.must(p.up...)
+		for _, o := range then {
+			p.observe(variables, o)
+		}
 	}
+	if name == "docker" {
+		p.useDocker(image)
+	} else {
+		p.useWarren(image, nodeDir)
+	}
+	up("one", afterFirstUp)
+	write(t, filepath.Join(p.dir, "app/added"), "later")
+	write(t, filepath.Join(p.dir, "html/added"), "later")
+	up("two", afterUpdate)
+	p.must(p.down...)
+	up("two", afterDownAndUp)
 }
 
 // observe repeats an observation until it has its result, since programs take their time to start.

@@ -32,6 +32,14 @@ type platform struct {
 	boot, shutDown func()
 }
 
+// chosenEngine returns the name of the platform for tests that need only one.
+func chosenEngine() string {
+	if os.Getenv("ENGINE") == "docker" {
+		return "docker"
+	}
+	return "warren"
+}
+
 func (p *platform) files() []string {
 	return []string{"-f", filepath.Join(p.dir, "compose.yaml"), "--env-file", filepath.Join(p.dir, "site.env")}
 }

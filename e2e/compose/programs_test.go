@@ -15,39 +15,29 @@ import (
 	"warren.io/warren/e2e/harness"
 )
 
-func TestProgramsWithData(t *testing.T) {
-	runPrograms(t, programs{"rabbitmq": rabbitMQ, "cups": cups, "till": till, "mosquitto": mosquitto,
-		"certbot": certbot})
-}
-
-func TestFieldPrograms(t *testing.T) {
-	runPrograms(t, programs{"modbus": modbus, "dds": dds, "bacnet": bacnet, "serial": serial, "display": display,
-		"sudo": sudo})
-}
-
-func TestNetworkPrograms(t *testing.T) {
-	runPrograms(t, programs{"sentinel": sentinel, "dnsmasq": dnsmasq, "vpn": vpn, "lan": lan, "plant": plant})
+func TestPrograms(t *testing.T) {
+	runPrograms(t, programs{
+		"rabbitmq": rabbitMQ, "cups": cups, "till": till, "mosquitto": mosquitto, "certbot": certbot,
+		"modbus": modbus, "dds": dds, "bacnet": bacnet, "serial": serial, "display": display, "sudo": sudo,
+		"sentinel": sentinel, "dnsmasq": dnsmasq, "vpn": vpn, "lan": lan, "plant": plant,
+	})
 }
 
 // programs has what to do with projects of testdata/programs, by their names.
 type programs map[string]func(*site)
 
 // runPrograms runs the projects one after the other. They share a machine, since the image is large.
-func runPrograms(t *testing.T, all programs) {
-	image := build(t, "../../hack/gateway-image", "gateway.tar")
-	for _, engine := range []string{"docker", "warren"} {
-		t.Run(engine, func(machine *testing.T) {
-			s := newSite(machine, engine)
-			s.install(image, "--device", "net-tun=/dev/net/tun", "--device", "ptmx=/dev/ptmx")
-			for _, name := range slices.Sorted(maps.Keys(all)) {
-				machine.Run(name, func(t *testing.T) {
-					s.T, s.outside.T = t, t
-					defer func() { s.T, s.outside.T = machine, machine }()
-					s.unpack("programs/" + name)
-					defer s.remove()
-					all[name](s)
-				})
-			}
+func runPrograms(machine *testing.T, all programs) {
+	image := build(machine, "../../hack/gateway-image", "gateway.tar")
+	s := newSite(machine, chosenEngine())
+	s.install(image, "--device", "net-tun=/dev/net/tun", "--device", "ptmx=/dev/ptmx")
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		machine.Run(name, func(t *testing.T) {
+			s.T, s.outside.T = t, t
+			defer func() { s.T, s.outside.T = machine, machine }()
+			s.unpack("programs/" + name)
+			defer s.remove()
+			all[name](s)
 		})
 	}
 }

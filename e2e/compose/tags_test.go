@@ -138,42 +138,39 @@ func TestPullPolicyLikeDocker(t *testing.T) {
 		}
 		return services
 	}
-	for _, engine := range []string{"docker", "warren"} {
-		t.Run(engine, func(t *testing.T) {
-			r := withRegistry(t, engine)
-			push := func(version string) {
-				for _, p := range policies {
-					r.push(p.tag, version, "")
-				}
-			}
-			expect := func(when, kept, followed string) {
-				t.Helper()
-				for i, p := range policies {
-					r.expect(when+", "+p.tag, 8000+i, map[bool]string{false: kept, true: followed}[p.follows])
-				}
-			}
-			push("16")
-			r.mustUp(project("info"))
-			push("17")
-			said := r.mustUp(project("debug"))
-			expect("after an edit", "16", "17")
-			if n := strings.Count(said, " changes from sha256:"); engine == "warren" && n != 2 {
-				t.Errorf("apply names %d changes of content, want 2:\n%s", n, said)
-			}
-			push("18")
-			r.mustUp(project("debug"))
-			expect("after the same file", "16", "18")
-			r.must(append(r.down, map[string][]string{"warren": {"--wait"}}[engine]...)...)
-			r.mustUp(project("debug"))
-			expect("after down and up", "16", "18")
-			for _, p := range policies {
-				r.must(append(map[string][]string{"docker": {"docker"}, "warren": {r.Binary("warrenctl"), "image"}}[engine],
-					"pull", localRegistry+"/"+p.tag)...)
-			}
-			r.mustUp(project("warn"))
-			expect("after a pull and an edit", "18", "18")
-		})
+	engine := chosenEngine()
+	r := withRegistry(t, engine)
+	push := func(version string) {
+		for _, p := range policies {
+			r.push(p.tag, version, "")
+		}
 	}
+	expect := func(when, kept, followed string) {
+		t.Helper()
+		for i, p := range policies {
+			r.expect(when+", "+p.tag, 8000+i, map[bool]string{false: kept, true: followed}[p.follows])
+		}
+	}
+	push("16")
+	r.mustUp(project("info"))
+	push("17")
+	said := r.mustUp(project("debug"))
+	expect("after an edit", "16", "17")
+	if n := strings.Count(said, " changes from sha256:"); engine == "warren" && n != 2 {
+		t.Errorf("apply names %d changes of content, want 2:\n%s", n, said)
+	}
+	push("18")
+	r.mustUp(project("debug"))
+	expect("after the same file", "16", "18")
+	r.must(append(r.down, map[string][]string{"warren": {"--wait"}}[engine]...)...)
+	r.mustUp(project("debug"))
+	expect("after down and up", "16", "18")
+	for _, p := range policies {
+		r.must(append(map[string][]string{"docker": {"docker"}, "warren": {r.Binary("warrenctl"), "image"}}[engine],
+			"pull", localRegistry+"/"+p.tag)...)
+	}
+	r.mustUp(project("warn"))
+	expect("after a pull and an edit", "18", "18")
 }
 
 // TestImageHealthcheckLikeDocker checks that the HEALTHCHECK of an image decides about up --wait, and about a rollback.
@@ -182,26 +179,23 @@ func TestImageHealthcheckLikeDocker(t *testing.T) {
 		return "  web:\n    image: " + localRegistry + "/web:" + tag + "\n    ports: ['8000:8080']\n" +
 			"    deploy: {update_config: {failure_action: rollback, monitor: 1ms}}\n    " + more + "\n"
 	}
-	for _, engine := range []string{"docker", "warren"} {
-		t.Run(engine, func(t *testing.T) {
-			r := withRegistry(t, engine)
-			r.push("web:unchecked", "1", "")
-			r.push("web:good", "2", "8080")
-			r.push("web:broken", "3", "9")
-			r.mustUp(web("unchecked", ""))
-			r.mustUp(web("good", ""))
-			awaited := "\n  client: {image: '" + localRegistry + "/web:unchecked', depends_on: {web: {condition: service_healthy}}}"
-			for _, more := range []string{"", "healthcheck: {retries: 1}", awaited,
-				`healthcheck: {test: [CMD, /missing], interval: 1s, retries: 2}`} {
-				if out, err := r.up(web("broken", more)); err == nil {
-					t.Fatalf("the broken version with %q has come up:\n%s", more, out)
-				}
-				if engine == "warren" { // only a swarm rolls back
-					r.expect("after the rollback", 8000, "2")
-				}
-			}
-			r.mustUp(web("broken", "healthcheck: {disable: true}"))
-			r.expect("without the check", 8000, "3")
-		})
+	engine := chosenEngine()
+	r := withRegistry(t, engine)
+	r.push("web:unchecked", "1", "")
+	r.push("web:good", "2", "8080")
+	r.push("web:broken", "3", "9")
+	r.mustUp(web("unchecked", ""))
+	r.mustUp(web("good", ""))
+	awaited := "\n  client: {image: '" + localRegistry + "/web:unchecked', depends_on: {web: {condition: service_healthy}}}"
+	for _, more := range []string{"", "healthcheck: {retries: 1}", awaited,
+		`healthcheck: {test: [CMD, /missing], interval: 1s, retries: 2}`} {
+		if out, err := r.up(web("broken", more)); err == nil {
+			t.Fatalf("the broken version with %q has come up:\n%s", more, out)
+		}
+		if engine == "warren" { // only a swarm rolls back
+			r.expect("after the rollback", 8000, "2")
+		}
 	}
+	r.mustUp(web("broken", "healthcheck: {disable: true}"))
+	r.expect("without the check", 8000, "3")
 }

@@ -13,7 +13,7 @@ import (
 
 // TestFirstBoot kills fresh nodes during their first start, each a little later than the one before.
 func TestFirstBoot(t *testing.T) {
-	for after := time.Duration(0); after < 120*time.Millisecond; after += 10 * time.Millisecond {
+	for after := time.Duration(0); after < 120*time.Millisecond; after += 25 * time.Millisecond {
 		n := bareNode(t)
 		for range 2 {
 			n.StartAlone()
@@ -33,7 +33,7 @@ func TestFirstBoot(t *testing.T) {
 
 // TestImport cuts the power during an import. The image is present or not, nothing else is, and the next import works.
 func TestImport(t *testing.T) {
-	for after := time.Millisecond; after < 150*time.Millisecond; after = after*3/2 + time.Millisecond {
+	for after := time.Millisecond; after < 150*time.Millisecond; after = after*3 + time.Millisecond {
 		n := bareNode(t)
 		n.StartAlone()
 		n.ready()

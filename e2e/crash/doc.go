@@ -3,7 +3,7 @@
 // nothing may be there twice or too much, and no task that was left alone may have been started again.
 //
 //	make build hello
-//	go test -tags e2e -count=1 -v ./e2e/crash                    # 60 rounds, as root
+//	go test -tags e2e -count=1 -v ./e2e/crash                    # as root; ROUNDS=200 for a soak
 //	SEED=7 ROUNDS=20 go test -tags e2e -count=1 -v ./e2e/crash   # one life of a node, as a failure prints it
 //
 // The seed decides what is done and when; how far the node has come by then differs from run to run.

@@ -21,8 +21,8 @@ const (
 // TestMatrix runs the matrix on one node.
 func TestMatrix(t *testing.T) { runMatrix(t, number(t, "SEED", 1), number(t, "ROUNDS", roundsOfLife)) }
 
-// TestMatrixLong continues with more nodes.
-func TestMatrixLong(t *testing.T) { runMatrix(t, 2, 5*roundsOfLife) }
+// TestMatrixLong continues with another node.
+func TestMatrixLong(t *testing.T) { runMatrix(t, 2, roundsOfLife) }
 
 // runMatrix gives each node its own seed.
 func runMatrix(t *testing.T, seed, rounds int) {

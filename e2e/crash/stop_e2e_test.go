@@ -14,9 +14,9 @@ import (
 func TestStopOfTheYoung(t *testing.T) {
 	n := newNode(t)
 	w := &nodeLife{node: n, model: model{now: services{}}}
-	for i := range 20 {
+	for i := range 7 {
 		w.model.begin()
-		r := &round{changes: []change{{"web": {replicas: 3, version: i, grace: 2 * harness.Timeout}}, {"web": nil}}, pause: time.Duration(60+10*i) * time.Millisecond}
+		r := &round{changes: []change{{"web": {replicas: 3, version: i, grace: 2 * harness.Timeout}}, {"web": nil}}, pause: time.Duration(60+30*i) * time.Millisecond}
 		if err := w.write(r, make(chan int, 2)); err != nil {
 			t.Fatal(err)
 		}

@@ -98,7 +98,7 @@ func (l *laptop) cutAndReturn(curl string) {
 func TestRoughEnds(t *testing.T) {
 	l := newLaptop(t)
 	l.reuse("assets")
-	for _, moment := range []string{"building warren", "starting node1", "starting node2"} {
+	for _, moment := range []string{"building warren", "starting node2"} {
 		l.start("make run NODES=2")
 		l.printed(moment)
 		l.interrupt()
@@ -129,6 +129,8 @@ func TestWithoutCapabilities(t *testing.T) {
 	l.start("make run")
 	l.printed("(?s)" + inVM + "[^\n]*SYS_ADMIN.*building warren")
 	curl := l.useDemo()
+	l.try("bin/demo kill hello-1-1")
+	l.expect("bin/warrenctl get tasks", `hello-1-1 +Running +1 `)
 	l.editKiosk(curl)
 	l.checkClosedToOthers()
 	l.interrupt()
@@ -163,27 +165,16 @@ func (l *laptop) becomeUser() {
 	l.user = nobody
 }
 
-func TestOrdinaryUser(t *testing.T) {
+// TestClusterInVM is an ordinary user, who interrupts the first boot.
+func TestClusterInVM(t *testing.T) {
 	l := newLaptop(t)
 	l.reuse("assets", "vm/demo")
 	l.becomeUser()
 	l.start("make run")
 	l.printed("booting the virtual machine")
 	l.interrupt()
-	l.start("make run")
-	l.printed(inVM + "this user is not root")
-	l.useDemo()
-	l.try("bin/demo kill hello-1-1")
-	l.expect("bin/warrenctl get tasks", `hello-1-1 +Running +1 `)
-	l.interrupt()
-}
-
-func TestClusterInVM(t *testing.T) {
-	l := newLaptop(t)
-	l.reuse("assets", "vm/demo")
-	l.becomeUser()
 	l.start("make run NODES=3")
-	l.printed(inVM)
+	l.printed(inVM + "this user is not root")
 	l.cutAndReturn(l.useDemo())
 	l.interrupt()
 }

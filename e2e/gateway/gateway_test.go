@@ -8,7 +8,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -53,7 +52,13 @@ func TestGateway(t *testing.T) {
 	t.Parallel()
 	node, machine := twin(t, "1200M")
 	shop := Open(t, machine)
-	all := slices.Concat(Neighbours("memory", 15), Neighbours("disk", 60), Neighbours("inodes", 6000), Neighbours("processes", 80))
+	// Each resource goes in the gentlest way and in the harshest.
+	all := []Neighbour{
+		{Resource: "memory", Rate: 15}, {Resource: "memory", Many: true},
+		{Resource: "disk", Rate: 60}, {Resource: "disk", Many: true},
+		{Resource: "inodes", Rate: 6000}, {Resource: "inodes", Many: true},
+		{Resource: "processes", Rate: 80}, {Resource: "processes", Many: true},
+	}
 	for _, n := range all {
 		if !t.Run(n.String(), func(t *testing.T) { shop.Exhaust(t, n) }) {
 			return

@@ -42,32 +42,23 @@ var workloads = []struct {
 	{"pool", writeToPool}, // last, since the pool outlasts it
 }
 
-// TestWorkloads runs each workload on a twin with eviction and on one without. What fits completes on both, and no
-// service stays down. SEED draws other sizes, rates and bystanders. For one workload: -run TestWorkloads/queue.
+// TestWorkloads runs each workload on a twin. What fits completes, and no service stays down. EVICTION=off shows that
+// a workload does so without eviction, too. SEED draws other sizes, rates and bystanders. For one workload:
+// -run TestWorkloads/queue.
 func TestWorkloads(t *testing.T) {
 	t.Parallel()
 	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("SEED"), "1"), 10, 64)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var twins []experiment
-	for _, eviction := range []string{"auto", "off"} {
-		node, machine := twin(t, "8G", "--eviction", eviction)
-		twins = append(twins, experiment{Machine: machine, node: node, eviction: eviction})
-	}
+	eviction := cmp.Or(os.Getenv("EVICTION"), "auto")
+	node, machine := twin(t, "8G", "--eviction", eviction)
 	for i, workload := range workloads {
 		t.Run(workload.name, func(t *testing.T) {
-			var both sync.WaitGroup
-			for _, x := range twins {
-				both.Go(func() {
-					t.Run("eviction "+x.eviction, func(t *testing.T) {
-						x.t, x.rng = t, rand.New(rand.NewPCG(seed, uint64(i)))
-						defer x.clear()
-						workload.run(&x)
-					})
-				})
-			}
-			both.Wait()
+			x := experiment{Machine: machine, node: node, eviction: eviction, t: t}
+			x.rng = rand.New(rand.NewPCG(seed, uint64(i)))
+			defer x.clear()
+			workload.run(&x)
 		})
 	}
 }

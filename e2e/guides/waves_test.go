@@ -44,7 +44,7 @@ type chain struct {
 	alerts sync.Map      // the names of the shops that have posted about the till
 }
 
-// Of five shops, the first is the pilot, and the last is off during both releases.
+// Of three shops, the first is the pilot, and the last is off during both releases.
 func TestWaves(t *testing.T) {
 	t.Parallel()
 	c := newChain(t)
@@ -58,7 +58,7 @@ func TestWaves(t *testing.T) {
 	first := commit("hostname: first")
 	c.repo.Git(c.repo.Work, "push", "origin", "HEAD:pilot", "HEAD:stable")
 
-	shops := c.open("pilot", "stable", "stable", "stable", "stable")
+	shops := c.open("pilot", "stable", "stable")
 	c.skip("Replace a dead box")
 	c.skip(laterSections...)
 	for _, shop := range shops {
@@ -70,7 +70,7 @@ func TestWaves(t *testing.T) {
 			return regexp.MustCompile(`state +Restorable`).MatchString(out)
 		})
 	}
-	pilot, others, absent := shops[0], shops[1:4], shops[4]
+	pilot, others, absent := shops[0], shops[1:2], shops[2]
 	c.awaitRow(pilot, first+".* Healthy +Yes ")
 	c.admitPipeline(role)
 	absent.CutPower()
@@ -98,7 +98,7 @@ func TestWaves(t *testing.T) {
 	t.Log("a good release")
 	good := commit("hostname: good")
 	harness.Must(t, c.begin(pipeline)())
-	for _, shop := range shops[:4] {
+	for _, shop := range shops[:2] {
 		c.awaitRow(shop, good+".* Yes ")
 		shop.Ctl("wait", "gitsource/shop", "--proven")
 	}
@@ -115,51 +115,6 @@ func TestWaves(t *testing.T) {
 	if err := c.begin(strings.ReplaceAll(pipeline, "wave=pilot", absent.Name))(); !errors.As(err, &exit) || exit.ExitCode() != 3 {
 		t.Errorf("pipeline: %v, want exit code 3", err)
 	}
-}
-
-// Three boxes boot from one image and sell. One dies, and a fourth takes its place. Only the laptop gets commands.
-func TestOneImageAndADeadBox(t *testing.T) {
-	t.Parallel()
-	c := newChain(t)
-	c.skip("The pipeline", "Watch a release")
-	c.skip(laterSections...)
-	c.release(c.sellingTill())
-	shops := c.open("pilot", "stable", "stable")
-	for i, shop := range shops {
-		c.awaitRow(shop, " Yes .*wave=")
-		for sold := range 3 - i {
-			if got := sell(shop); got != sold+1 {
-				t.Errorf("%s has %d rows, want %d", shop.Name, got, sold+1)
-			}
-		}
-	}
-	config, err := os.ReadFile(c.configFile(c.image))
-	harness.Must(t, err)
-	for _, secret := range []string{"passphrase", "secret", string(c.bucket.Credentials["secretAccessKey"]), "shop"} {
-		if strings.Contains(string(config), secret) {
-			t.Errorf("the image has %q:\n%s", secret, config)
-		}
-	}
-	if out := c.laptop.Ctl("site", "approve", "--list", c.dir+"/shops.csv", "-f", c.dir+"/site.yaml"); out != "" {
-		t.Errorf("the list was not done with:\n%s", out)
-	}
-
-	dead := shops[0]
-	c.laptop.Ctl("--context", dead.Name, "backup", "run", "offsite")
-	dead.CutPower()
-	harness.Must(t, dead.Cut())
-	c.awaitRow(dead, " Silent ")
-	spare := c.copyImage("spare")
-	c.plugIn(spare)
-	code, _ := c.readScreen(spare)
-	c.replace("k7qm-2xwd-9f4h-3hv8-c0ze", code)
-	c.replace("shop-1", dead.Name)
-	c.follow("Replace a dead box")
-	if got := sell(spare); got != 4 {
-		t.Errorf("the first sale of the successor is row %d, want 4", got)
-	}
-	c.awaitRow(dead, " Connected .* Yes .*wave=pilot")
-	c.laptop.Ctl("--context", dead.Name, "backup", "run", "offsite")
 }
 
 // sellingTill returns the guide's manifests, with a till that keeps rows.

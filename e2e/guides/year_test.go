@@ -36,6 +36,7 @@ func TestAYearOfTheChain(t *testing.T) {
 		y.awaitRow(shop, " Yes .*wave=")
 	}
 	y.sellAt(shops...)
+	y.checkOpening()
 
 	y.rotateKeys(shops, shops[1])
 	y.prune()
@@ -48,6 +49,20 @@ func TestAYearOfTheChain(t *testing.T) {
 
 	y.sellAt(shops...)
 	y.laptop.Ctl("site", "each", "all", "--", "backup", "run", "offsite")
+}
+
+// checkOpening checks that the image has nothing of a shop, and that the list is done with.
+func (y *year) checkOpening() {
+	config, err := os.ReadFile(y.configFile(y.image))
+	harness.Must(y.T, err)
+	for _, secret := range []string{"passphrase", "secret", string(y.bucket.Credentials["secretAccessKey"]), "shop"} {
+		if strings.Contains(string(config), secret) {
+			y.T.Errorf("the image has %q:\n%s", secret, config)
+		}
+	}
+	if out := y.laptop.Ctl("site", "approve", "--list", y.dir+"/shops.csv", "-f", y.dir+"/site.yaml"); out != "" {
+		y.T.Errorf("the list was not done with:\n%s", out)
+	}
 }
 
 // sellAt also checks that no earlier row is missing.
@@ -215,6 +230,7 @@ func (y *year) loseInReboot(box *harness.Node) *harness.Node {
 		"KEY_ID", string(y.nextKey.Credentials["accessKeyID"]), "SECRET_KEY", string(y.nextKey.Credentials["secretAccessKey"]),
 	}, y.examples...)
 	y.follow("Replace a dead box")
+	y.awaitRow(box, " Connected .* Yes .*wave=pilot")
 	y.rows[spare] = y.rows[box]
 	return spare
 }

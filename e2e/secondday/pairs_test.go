@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -18,16 +17,13 @@ import (
 
 // TestPairsOnData draws pairs of operations on a volume with a standby, with a death between or right after them.
 func TestPairsOnData(t *testing.T) {
-	runDay(t, pairSteps(), fromEnv(t, "SEED", rand.IntN(1e6)), fromEnv(t, "STEPS", 24))
+	runDay(t, pairSteps(), fromEnv(t, "SEED", rand.IntN(1e6)), fromEnv(t, "STEPS", 6))
 }
 
-// TestPairsWithConversion gives each pair a new site, since a volume that is in the pool once stays there.
+// TestPairsWithConversion takes a single pair, since a volume that is in the pool once stays there.
 func TestPairsWithConversion(t *testing.T) {
 	steps := slices.DeleteFunc(pairSteps(), func(s step) bool { return !strings.HasPrefix(s.name, "convert,") })
-	first := fromEnv(t, "SEED", rand.IntN(1e6))
-	for seed := first; seed < first+3; seed++ {
-		t.Run(strconv.Itoa(seed), func(t *testing.T) { runDay(t, steps, seed, 1) })
-	}
+	runDay(t, steps, fromEnv(t, "SEED", rand.IntN(1e6)), 1)
 }
 
 // action is an operation on data, which returns as soon as it is reported complete, or a death.

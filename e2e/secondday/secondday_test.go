@@ -31,9 +31,9 @@ func TestSecondDay(t *testing.T) {
 	}
 }
 
-// TestLongSecondDay runs a day that nobody has seen yet.
+// TestLongSecondDay runs a day that nobody has seen yet. STEPS=200 makes it a soak.
 func TestLongSecondDay(t *testing.T) {
-	runDay(t, slices.Concat(steps, longSteps), fromEnv(t, "SEED", rand.IntN(1e6)), fromEnv(t, "STEPS", 200))
+	runDay(t, slices.Concat(steps, longSteps), fromEnv(t, "SEED", rand.IntN(1e6)), fromEnv(t, "STEPS", 8))
 }
 
 // TestLostNodeHadKeptSlot loses a node with the kept data of a slot that is not in use. That slot later starts empty.

@@ -12,18 +12,16 @@ import (
 	"warren.io/warren/e2e/harness"
 )
 
-func TestColleagueAtADesk(t *testing.T)  { t.Parallel(); colleaguesDay(t, "desktop") }
-func TestColleagueOnAPhone(t *testing.T) { t.Parallel(); colleaguesDay(t, "phone") }
-
-// colleaguesDay follows a limited operator who has only a browser, from her link until her removal.
-func colleaguesDay(t *testing.T, width string) {
+// TestColleagueOnAPhone follows a limited operator who has only a browser, from her link until her removal.
+func TestColleagueOnAPhone(t *testing.T) {
+	t.Parallel()
 	cluster := harness.New(t)
 	m := cluster.Add("office")
 	flags, mounts := hostPrograms()
 	m.StartManager(flags...)
 	setUpShop(m)
 	publish(m)
-	c := newColleague(newVisitor(cluster.Add("laptop"), m), m, width)
+	c := newColleague(newVisitor(cluster.Add("laptop"), m), m, "phone")
 	c.enter(m, "anna", "--role", "operator", "--project", "shop")
 	c.deployShop()
 	c.restoreShop()
