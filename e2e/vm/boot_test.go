@@ -10,7 +10,6 @@ import (
 	"io/fs"
 	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"runtime"
 	"strings"
@@ -26,15 +25,10 @@ const patience = 8 * time.Minute
 
 // payload packs what a machine needs: programs, the demo image, manifests.
 func payload(dir, arch string, more map[string]string) (string, error) {
-	files := map[string]string{"bin/warren": artifacts.Warren, "writer": filepath.Join(dir, "writer"), "hello.tar": artifacts.HelloTar}
+	files := map[string]string{"bin/warren": artifacts.Warren, "hello.tar": artifacts.HelloTar}
 	maps.Copy(files, more)
 	if arch != runtime.GOARCH {
 		files["bin/warren"], files["hello.tar"] = "../../bin/"+arch+"/warren", "../../.build/hello-"+arch+".tar"
-	}
-	writer := exec.Command("go", "build", "-o", files["writer"], "./writer")
-	writer.Env, writer.Stderr = append(os.Environ(), "GOARCH="+arch), os.Stderr
-	if err := writer.Run(); err != nil {
-		return "", err
 	}
 	f, err := os.Create(filepath.Join(dir, "payload.tar"))
 	if err != nil {

@@ -39,7 +39,7 @@ func (m *machine) heals(what, command string) {
 }
 
 // TestWrongClocks runs a manager, a worker and a user through clocks that are 100 days ahead, at a start and while they run, and then
-// two managers through a boot in 1970. It runs alone, since its two machines need a processor each.
+// two managers through a boot in 1970. The two machines take turns, so that they need one processor.
 func TestWrongClocks(t *testing.T) {
 	const (
 		anna   = "HOME=/root/anna warrenctl --context c "

@@ -30,7 +30,6 @@ done
 
 // TestCopiesSurvivePowerCuts runs the property test of changed blocks on a machine whose power is cut again and again.
 func TestCopiesSurvivePowerCuts(t *testing.T) {
-	t.Parallel()
 	m := newTestMachine(t, "pool", "blocks")
 	rounds, _ := strconv.Atoi(os.Getenv("WARREN_POWER_CUTS"))
 	seed, _ := strconv.ParseUint(os.Getenv("SEED"), 10, 64)

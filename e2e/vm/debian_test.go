@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"warren.io/warren/e2e/harness"
 )
 
 // running is a command that succeeds when the demo stack runs: both services, and hello answers on its published port.
@@ -24,9 +26,10 @@ func answers(address, text string) string {
 
 // TestDebian is the life of one machine with systemd.
 func TestDebian(t *testing.T) {
-	t.Parallel()
+	writer := filepath.Join(t.TempDir(), "writer")
+	harness.Local(t, "go", "build", "-o", writer, "./writer").Must()
 	m := kiosk(t, Config{Name: "debian", Arch: "amd64", Wire: filepath.Join(t.TempDir(), "wire"), First: true,
-		Files: map[string]string{"needrestart.conf": "../../hack/package/needrestart.conf"}})
+		Files: map[string]string{"needrestart.conf": "../../hack/package/needrestart.conf", "writer": writer}})
 	for _, part := range []struct {
 		name string
 		test func(*machine)
@@ -40,10 +43,8 @@ func TestDebian(t *testing.T) {
 	}
 }
 
-// TestNoMemoryGroup runs a machine as Raspberry Pi OS comes: memory limits have no effect, tasks run all the same, and users are told.
-func TestNoMemoryGroup(t *testing.T) {
-	t.Parallel()
-	m := kiosk(t, Config{Name: "pi", Arch: "amd64", Kernel: "cgroup_disable=memory"})
+// checkNoMemoryGroup checks that users are told if memory limits have no effect.
+func checkNoMemoryGroup(m *machine) {
 	const mend = "cgroup_enable=memory"
 	for name, command := range map[string]string{
 		"/readyz":               "warrenctl debug bundle -o r.tar.gz >&2 && tar -xzOf r.tar.gz --wildcards '*/ready.txt' | grep 'containers.*warning'",
@@ -52,7 +53,7 @@ func TestNoMemoryGroup(t *testing.T) {
 		"an event about a task": "warrenctl events --for task/hello-1-1 | grep NotEnforced",
 	} {
 		if said := m.Sh(command); !strings.Contains(said, mend) {
-			t.Errorf("%s does not name %s: %s", name, mend, said)
+			m.T.Errorf("%s does not name %s: %s", name, mend, said)
 		}
 	}
 }

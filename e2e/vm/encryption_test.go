@@ -22,7 +22,6 @@ cryptsetup() { printf %s $PASSWORD | command cryptsetup -q --pbkdf pbkdf2 --pbkd
 
 // TestDiskEncryption follows `warrenctl help disk-encryption`, and moves the disks to a machine with another TPM.
 func TestDiskEncryption(t *testing.T) {
-	t.Parallel()
 	text, err := os.ReadFile("../../cmd/warrenctl/help/disk-encryption.md")
 	if err != nil {
 		t.Fatal(err)

@@ -5,7 +5,6 @@ package vm
 import (
 	"context"
 	"net"
-	"slices"
 	"strconv"
 	"testing"
 
@@ -42,56 +41,59 @@ func (m *machine) number(script string) int {
 	return n
 }
 
-// TestGatewayWithSwap has swap on the card. A Raspberry Pi also comes without the memory controller.
-func TestGatewayWithSwap(t *testing.T) {
-	for _, c := range []struct{ name, kernel string }{{"debian", ""}, {"pi", "cgroup_disable=memory"}} {
-		t.Run(c.name, func(t *testing.T) {
-			m, shop := openShop(t, c.kernel)
-			m.Sh("fallocate -l 256M /swap && chmod 600 /swap && mkswap /swap && swapon /swap")
-			for _, n := range []gateway.Neighbour{{Resource: "memory", Rate: 3}, {Resource: "memory", Many: true}} {
-				if !t.Run(n.String(), func(t *testing.T) { shop.Exhaust(t, n) }) {
-					return
-				}
-			}
-			if m.number("awk '/^pswpout/ { print $2 }' /proc/vmstat") == 0 {
-				t.Error("the machine has never swapped")
-			}
-		})
+// exhaust lets one neighbour after the other try the shop.
+func exhaust(t *testing.T, shop *gateway.Shop, neighbours ...gateway.Neighbour) {
+	t.Helper()
+	for _, n := range neighbours {
+		if !t.Run(n.String(), func(t *testing.T) { shop.Exhaust(t, n) }) {
+			t.FailNow()
+		}
 	}
 }
 
-// TestGateway has no swap, and a small disk. It runs alone, since it measures how long the customer waits.
+// exhaustWithSwap puts swap on the card, and lets neighbours take all memory.
+func exhaustWithSwap(m *machine, shop *gateway.Shop) {
+	m.Sh("fallocate -l 256M /swap && chmod 600 /swap && mkswap /swap && swapon /swap")
+	exhaust(m.T, shop, gateway.Neighbour{Resource: "memory", Rate: 3}, gateway.Neighbour{Resource: "memory", Many: true})
+	if m.number("awk '/^pswpout/ { print $2 }' /proc/vmstat") == 0 {
+		m.T.Error("the machine has never swapped")
+	}
+}
+
+// TestGatewayAsRaspberryPi has swap, and no memory controller.
+func TestGatewayAsRaspberryPi(t *testing.T) {
+	exhaustWithSwap(openShop(t, "cgroup_disable=memory"))
+}
+
+// TestGateway has a small disk, and swap only at the end. It tries the limits of a whole machine; its twin in
+// e2e/gateway has each neighbour in all variants.
 func TestGateway(t *testing.T) {
 	m, shop := openShop(t, "")
 	if n := m.number("cat /proc/sys/net/netfilter/nf_conntrack_max"); n < 131072 {
 		t.Errorf("the kernel tracks %d connections, want at least 131072", n)
 	}
 	m.Sh("fallocate -l $(($(df -BM --output=avail / | tr -dc 0-9) - 500))M /filler")
-	exhaust := func(neighbours ...gateway.Neighbour) {
-		for _, n := range neighbours {
-			if !t.Run(n.String(), func(t *testing.T) { shop.Exhaust(t, n) }) {
-				t.FailNow()
-			}
-		}
-	}
 	m.Sh("echo 1000 >/proc/sys/kernel/threads-max") // with more, memory ends first
-	// The disk has too many inodes to use them up in an emulated machine. The twin does that.
-	exhaust(slices.Concat(gateway.Neighbours("memory", 2), gateway.Neighbours("disk", 20), gateway.Neighbours("processes", 30))...)
+	exhaust(t, shop, gateway.Neighbour{Resource: "memory", Rate: 2}, gateway.Neighbour{Resource: "memory", Many: true},
+		gateway.Neighbour{Resource: "disk"}, gateway.Neighbour{Resource: "processes", Many: true})
 
 	// Many guides advise a limit of open files. At first the node cannot lift it, as in a container.
 	const fileMax = "/proc/sys/fs/file-max"
 	m.Sh("mount --bind -o ro " + fileMax + " " + fileMax + " && unshare --mount-proc sh -c 'echo 20000 >" + fileMax + "'")
-	exhaust(gateway.Neighbour{Resource: "files", Rate: 1000}, gateway.Neighbour{Resource: "files", Rate: 1000, Many: true})
+	exhaust(t, shop, gateway.Neighbour{Resource: "files", Rate: 1000},
+		gateway.Neighbour{Resource: "files", Rate: 1000, Many: true})
 	m.Sh("umount " + fileMax)
 	m.AwaitSh("grep -vx 20000 " + fileMax)
 	t.Run("files at once in one", func(t *testing.T) { shop.Hoard(t, 40000) })
 	// These go on until memory ends.
-	exhaust(gateway.Neighbour{Resource: "files", Many: true}, gateway.Neighbour{Resource: "sockets", Rate: 4000})
+	exhaust(t, shop, gateway.Neighbour{Resource: "files", Many: true}, gateway.Neighbour{Resource: "sockets", Rate: 4000})
 
-	for _, n := range []gateway.Neighbour{{Resource: "processor", Many: true}, {Resource: "bandwidth", Many: true}} {
-		t.Run(n.String(), func(t *testing.T) { shop.Share(t, n) })
-	}
+	slowCard := gateway.Neighbour{Resource: "bandwidth", Many: true}
+	t.Run(slowCard.String(), func(t *testing.T) { shop.Share(t, slowCard) })
 	t.Run("full but steady", shop.Fill)
+
+	m.Sh("rm /filler")
+	t.Run("with swap", func(t *testing.T) { exhaustWithSwap(m.in(t), shop) })
 }
 
 func freeAddress(t *testing.T) string {

@@ -6,7 +6,6 @@ import "testing"
 
 // TestInotify needs a machine with only version 2 of control groups, and one whose limits it may change.
 func TestInotify(t *testing.T) {
-	t.Parallel()
 	const limit = "/proc/sys/fs/inotify/max_user_instances"
 	m := boot(t, Config{Name: "inotify", Arch: "amd64"})
 	m.Sh("mkdir /payload && cd /payload && tar -xf /dev/vdb && cp bin/warren /bin/ && ln -s warren /bin/warrenctl")

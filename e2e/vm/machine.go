@@ -212,6 +212,7 @@ func (m *Machine) Stream(ctx context.Context, script string, each func(line stri
 	mark := "@" + m.Name + strconv.Itoa(m.commands) + " "
 	line := fmt.Sprintf("echo; echo '%sbegins'; sh -c \"$(echo %s | base64 -d)\" </dev/null 2>&1; code=$?; echo; echo '%s'$code\n",
 		mark, base64.StdEncoding.EncodeToString([]byte(script)), mark)
+	_ = m.shell.SetReadDeadline(time.Time{}) // an earlier script may have timed out; if it is closed, the write fails
 	defer context.AfterFunc(ctx, func() { _ = m.shell.SetReadDeadline(time.Now()) })()
 	if _, err := io.WriteString(m.shell, line); err != nil {
 		return fmt.Errorf("%s: %w", m.Name, err)

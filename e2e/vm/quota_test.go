@@ -9,7 +9,6 @@ import (
 
 // TestQuota runs a smaller machine of its own, with disks that enforce quotas.
 func TestQuota(t *testing.T) {
-	t.Parallel()
 	script := exec.Command("../../hack/vm/test-quota")
 	if !kvmWorks() {
 		script.Env = append(script.Environ(), "WARREN_KVM=no")

@@ -8,9 +8,11 @@ import (
 )
 
 // TestRebootWindow has a site of one box reboot through systemd, for the file that Debian's updates leave.
+// As with Raspberry Pi OS, the box has no memory controller, and runs its tasks all the same.
 func TestRebootWindow(t *testing.T) {
-	t.Parallel()
-	m := kiosk(t, Config{Name: "window", Arch: "amd64"})
+	m := kiosk(t, Config{Name: "window", Arch: "amd64", Kernel: "cgroup_disable=memory"})
+	checkNoMemoryGroup(m)
+
 	const describe, bootID = "warrenctl describe node/$(hostname)", "cat /proc/sys/kernel/random/boot_id"
 	before := m.Sh(bootID)
 	m.Sh("touch /run/reboot-required")

@@ -19,7 +19,6 @@ WARREN_POOL_DIR=/mnt/pool WARREN_STEPS=%d /xfsimage.test -test.run '^TestResizes
 
 // TestResizeSurvivesPowerCuts matters on this machine's Linux 6.1, which cannot replay every log of an XFS that has grown.
 func TestResizeSurvivesPowerCuts(t *testing.T) {
-	t.Parallel()
 	const cuts = 6
 	m, random, last := newTestMachine(t, "xfsimage"), rand.New(rand.NewPCG(1, 1)), 0
 	for boot := range cuts + 1 {

@@ -74,7 +74,6 @@ ip netns exec nas sh -ec 'mount -t tmpfs run /run; mkdir /run/rpcbind; rpcbind; 
 
 // TestVersion3 mounts shares of a server without NFS version 4, on a node that has nothing installed for it.
 func TestVersion3(t *testing.T) {
-	t.Parallel()
 	m := boot(t, Config{Name: "nfs3", Arch: "amd64"})
 	m.Sh("cd / && tar -xf /dev/vdb && ln -s warren bin/warrenctl")
 	m.Sh(oldNAS)
@@ -116,7 +115,6 @@ END
 // TestServers lets tasks on two nodes write to real NFS and SMB servers. While these are away, tasks and nodes can be stopped, and users
 // are told; afterwards everything continues. Unused shares are unmounted, even by a warren that did not mount them.
 func TestServers(t *testing.T) {
-	t.Parallel()
 	m := boot(t, Config{Name: "servers", Arch: "amd64"})
 	m.Sh("cd / && tar -xf /dev/vdb && ln -s warren bin/warrenctl")
 	m.Sh(nas)
@@ -187,7 +185,6 @@ func TestServers(t *testing.T) {
 // TestRestartDuringHungUnmount kills and starts a node while the kernel keeps one of its unmounts waiting, beyond the reach of SIGKILL.
 // The share's own server answers; the unmount waits for a deferred close on another one.
 func TestRestartDuringHungUnmount(t *testing.T) {
-	t.Parallel()
 	m := boot(t, Config{Name: "unmount", Arch: "amd64"})
 	m.Sh("cd / && tar -xf /dev/vdb && ln -s warren bin/warrenctl")
 	m.Sh(nas)

@@ -6,7 +6,6 @@ import "testing"
 
 // TestSmall runs a machine with a kernel, busybox and warren, and nothing else.
 func TestSmall(t *testing.T) {
-	t.Parallel()
 	m := boot(t, Config{Name: "small", Arch: "arm64"})
 	m.Sh("cd / && tar -xf /dev/vdb && ln -s warren bin/warrenctl")
 	m.Sh("warren run --manifests /manifests/kiosk >/root/warren.log 2>&1 &")

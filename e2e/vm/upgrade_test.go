@@ -20,7 +20,6 @@ import (
 // TestSelfUpgrade upgrades a machine that was installed from the package. It is its own manager, so that nobody can
 // help it while a bad program runs.
 func TestSelfUpgrade(t *testing.T) {
-	t.Parallel()
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
 	u := &upgradeStory{
@@ -216,7 +215,8 @@ func (u *upgradeStory) confirm() {
 func (u *upgradeStory) cutPowerUnderBadRelease() {
 	u.Sh("warrenctl cluster upgrade bad.release --no-wait")
 	isOnTrial := `grep -q '"trial"' ` + stateFile
-	u.AwaitSh(`grep -q '"boot"' ` + stateFile + " && " + guardedPID) // the guard gives it 10 s
+	// The guard gives it 10 s, which can pass between two looks from outside.
+	u.Sh(`until grep -qs '"boot"' ` + stateFile + " && " + guardedPID + "; do sleep 0.5; done")
 	u.cut(u.random)
 	u.AwaitSh("! " + isOnTrial)
 	u.awaitProgram(u.good.Version, "")
