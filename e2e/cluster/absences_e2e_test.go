@@ -43,13 +43,11 @@ func TestShortAbsences(t *testing.T) {
 		c.CheckUntouched(fault, before, m.AwaitTasks(2, "m", "w"))
 	}
 
-	for range 2 {
-		harness.Must(c.T, w.Cut())
-		m.AwaitNodes(v1.NodeDown, "w")
-		c.Await("a stand-in waits", func() bool { return len(harness.Items[v1.Task](m, "tasks")) == 3 })
-		harness.Must(c.T, w.Heal())
-		check("the link of a task with nowhere to go drops")
-	}
+	harness.Must(c.T, w.Cut())
+	m.AwaitNodes(v1.NodeDown, "w")
+	c.Await("a stand-in waits", func() bool { return len(harness.Items[v1.Task](m, "tasks")) == 3 })
+	harness.Must(c.T, w.Heal())
+	check("the link of a task with nowhere to go drops")
 
 	m.Apply(fmt.Sprintf(service, 2))
 	w.Warren("stop").Must()

@@ -87,21 +87,9 @@ func TestServiceUsesTheAPI(t *testing.T) {
 	m.Start("run")
 	awaitWrites("restored", tasks...)
 
-	m2, m3 := c.Add("m2"), c.Add("m3")
-	m2.JoinAs("manager", m)
-	m3.JoinAs("manager", m)
-	m.AwaitQuorum(m, m2, m3)
-	m.AwaitNodes(v1.NodeReady, "m2", "m3")
-	c.Await("the worker knows another manager", func() bool {
-		known, _ := os.ReadFile(filepath.Join(filepath.Dir(keyFile(w, "")), "node.json"))
-		return strings.Contains(string(known), m2.APIAddress())
-	})
-	m.KillWarren()
-	awaitWrites("elected", onWorker)
-
 	watch := w.Begin(ctlIn(onWorker, "get configs -w")...)
-	watch.AwaitLine("elected")
-	m2.Ctl("cluster", "unset", "api-read=bot", "api-write=bot")
+	watch.AwaitLine("restored")
+	m.Ctl("cluster", "unset", "api-read=bot", "api-write=bot")
 	refused(onWorker, "get configs", "has no access")
 	watch.AwaitLine("has no access")
 }

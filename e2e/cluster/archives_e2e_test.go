@@ -55,6 +55,12 @@ func TestIndexesOfOtherTools(t *testing.T) {
 		m.Apply(strings.NewReplacer("name: web", "name: "+name, "replicas: 3", "mode: Global", "warren.io/hello:1", "shop/"+name+":1").Replace(web))
 	}
 	m.AwaitTasks(4, "m", "a")
+
+	// A node that has the files of these layers gets them all the same. Otherwise it could not pass the image on.
+	m.Ctl("image", "import", "--all", recompressed(t, "other.example/hello:1"))
+	if found := imageStates(m, "other.example/hello:1"); len(found) != 1 || found[0].on() != "a m" {
+		t.Errorf("with recompressed layers: %+v", found)
+	}
 }
 
 // indexFolder writes an OCI layout with an index of the image and another one, named as docker and containerd do it.
@@ -74,20 +80,6 @@ func indexFolder(t *testing.T, name string, image, other ggcr.Image, system, arc
 		t.Fatal(err)
 	}
 	return dir
-}
-
-// TestRecompressedLayers: a node that has the files of all layers, from another tool's archive, gets the layers of the second one all the same. Otherwise
-// it could not pass the image on.
-func TestRecompressedLayers(t *testing.T) {
-	t.Parallel()
-	c := harness.New(t)
-	m, a := c.Add("m"), c.Add("a")
-	m.StartCluster(a)
-	m.Ctl("image", "import", "--all", artifacts.HelloTar)
-	m.Ctl("image", "import", "--all", recompressed(t, "other.example/hello:1"))
-	if found := imageStates(m, "other.example/hello:1"); len(found) != 1 || found[0].on() != "a m" {
-		t.Errorf("%+v", found)
-	}
 }
 
 // recompressed writes an archive of the demo's image whose layers have other digests and the same files.

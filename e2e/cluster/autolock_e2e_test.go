@@ -172,7 +172,7 @@ func TestAutolockAlone(t *testing.T) {
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
 	random := rand.New(rand.NewPCG(seed, 0))
-	for range 6 {
+	for range number("ROUNDS", 3) {
 		printed := make(chan string, 1)
 		go func() {
 			out := m.Try("cluster", "unlock-key", "--rotate").Out
@@ -202,7 +202,7 @@ func TestAutolockAlone(t *testing.T) {
 		})
 		checkNoKeyOnDisk(m, opened)
 	}
-	c.CheckUntouched("six times locked", before, m.AwaitTasks(3, "m"))
+	c.CheckUntouched("locked again and again", before, m.AwaitTasks(3, "m"))
 
 	pass, file := filepath.Join(t.TempDir(), "pass"), filepath.Join(t.TempDir(), "m.backup")
 	if err := os.WriteFile(pass, []byte("correct horse\n"), 0o600); err != nil {

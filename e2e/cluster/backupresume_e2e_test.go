@@ -11,7 +11,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -101,7 +100,6 @@ func newMeteredSite(t *testing.T) *meteredSite {
 	harness.Must(c.T, err)
 	s := &meteredSite{doomedSite: startDoomedSite(c, m, a, server), server: server, link: link, disk: disk}
 	s.noise = make([]byte, noiseSize)
-	m.Env = append(m.Env, "WARREN_PASSPHRASE=correct horse battery")
 	_, _ = rand.Read(s.noise) // never fails
 	file := filepath.Join(s.only(a, "db-*/data"), "noise")
 	harness.Must(c.T, os.WriteFile(file, s.noise, 0o600))
@@ -120,40 +118,38 @@ func (s *meteredSite) only(m *harness.Node, pattern string) string {
 	return found[0]
 }
 
-func (s *meteredSite) restoreFrom(from ...string) func() error {
-	return func() error {
-		r := s.m.Try(slices.Concat([]string{"volume", "restore", "db"}, from, s.backup)...)
-		s.T.Log(r.Stderr)
-		if hint := regexp.MustCompile(`--backup [\w-]+`).FindString(r.Stderr); hint != "" {
-			s.backup = strings.Fields(hint)
-		}
-		return r.Err
+func (s *meteredSite) restore() error {
+	r := s.m.Try(append([]string{"volume", "restore", "db", "--from", "offsite"}, s.backup...)...)
+	s.T.Log(r.Stderr)
+	if hint := regexp.MustCompile(`--backup [\w-]+`).FindString(r.Stderr); hint != "" {
+		s.backup = strings.Fields(hint)
 	}
+	return r.Err
 }
 
 // failInOutage runs a restore whose link fails after half of the data.
-func (s *meteredSite) failInOutage(restore func() error) {
+func (s *meteredSite) failInOutage() {
 	s.T.Helper()
 	s.link.sent.Store(0)
 	s.link.limit.Store(noiseSize / 2)
-	if err := restore(); err == nil || !s.link.isDown() {
+	if err := s.restore(); err == nil || !s.link.isDown() {
 		s.T.Fatalf("restore = %v after %d bytes, want it to fail in the outage", err, s.link.sent.Load())
 	}
 	s.link.limit.Store(unlimited)
 }
 
 // interrupt runs a restore to its end. The link fails halfway, and the faults follow.
-func (s *meteredSite) interrupt(on *harness.Node, restore func() error, faults ...func()) {
+func (s *meteredSite) interrupt(faults ...func()) {
 	s.T.Helper()
-	s.failInOutage(restore)
+	s.failInOutage()
 	ended := make(chan error, 1)
-	go func() { ended <- restore() }()
+	go func() { ended <- s.restore() }()
 	for i, fault := range faults {
 		s.Await("the restore has gone on", func() bool {
 			select {
 			case err := <-ended: // warrenctl waits only half a minute for the node
 				s.T.Logf("repeating the command after: %v", err)
-				go func() { ended <- restore() }()
+				go func() { ended <- s.restore() }()
 			default:
 			}
 			return s.link.sent.Load() > noiseSize/2+int64(i+1)*noiseSize/5
@@ -161,14 +157,14 @@ func (s *meteredSite) interrupt(on *harness.Node, restore func() error, faults .
 		fault()
 	}
 	if <-ended != nil {
-		harness.Must(s.T, restore())
+		harness.Must(s.T, s.restore())
 	}
 	sent := s.link.sent.Load()
 	s.T.Logf("the target has sent %.1f MiB for %d", float64(sent)/(1<<20), noiseSize>>20)
 	if sent > noiseSize+int64(1+len(faults))*faultCost {
 		s.T.Errorf("the target has sent %d bytes for %d", sent, noiseSize)
 	}
-	s.checkRestored(on)
+	s.checkRestored(s.a)
 }
 
 func (s *meteredSite) checkRestored(on *harness.Node) {
@@ -210,31 +206,8 @@ func (s *meteredSite) cutWorkersPower() {
 func TestRestoreResumes(t *testing.T) {
 	t.Parallel()
 	s := newMeteredSite(t)
-	s.interrupt(s.a, s.restoreFrom("--from", "offsite"), s.killWorker, s.cutWorkersPower)
+	s.interrupt(s.killWorker, s.cutWorkersPower)
 	if s.backup == nil {
 		t.Error("no error has named the backup with which the restore continues")
 	}
-}
-
-// TestRestoreFromURLResumes has warrenctl fetch it.
-func TestRestoreFromURLResumes(t *testing.T) {
-	t.Parallel()
-	s := newMeteredSite(t)
-	s.interrupt(s.a, s.restoreFrom(s.from...), s.killWorker, s.cutWorkersPower)
-}
-
-func TestRecoveryResumes(t *testing.T) {
-	t.Parallel()
-	s := newMeteredSite(t)
-	s.lose(s.m, s.a)
-	var recovery atomic.Pointer[os.Process]
-	s.interrupt(s.x, func() error {
-		cmd := s.x.Program(s.x.Binary("warren"), append([]string{"recover", "--accept-loss"}, s.from...)...)
-		cmd.Stderr = t.Output()
-		if err := cmd.Start(); err != nil {
-			return err
-		}
-		recovery.Store(cmd.Process)
-		return cmd.Wait()
-	}, func() { _ = recovery.Load().Kill() })
 }

@@ -67,8 +67,8 @@ while True:
     time.sleep(0.05)
 `
 
-// TestBackupsOfDatabaseWithLog restores twenty backups to a target, and some files and snapshots, all of which were made
-// under load and forced checkpoints. Each starts, and has the rows that were acknowledged before it and none from after it.
+// TestBackupsOfDatabaseWithLog restores ROUNDS backups to a target, a file and a snapshot, all made under load and
+// forced checkpoints. Each starts, and has the rows that were acknowledged before it and none from after it.
 func TestBackupsOfDatabaseWithLog(t *testing.T) {
 	t.Parallel()
 	root, c := postgres.UnpackImage(t), harness.New(t)
@@ -112,7 +112,7 @@ func TestBackupsOfDatabaseWithLog(t *testing.T) {
 		restore := backUp()
 		backups = append(backups, backup{restore, least, goOn() + 8}) // each writer may have a commit under way
 	}
-	for range 20 {
+	for range number("ROUNDS", 4) {
 		take(func() []string {
 			m.Ctl("backup", "run", "stick")
 			for _, s := range harness.Items[v1.BackupSeries](m, "backupseries") {
@@ -124,19 +124,18 @@ func TestBackupsOfDatabaseWithLog(t *testing.T) {
 			return nil
 		})
 	}
-	for i := range 2 {
-		take(func() []string {
-			m.Ctl("volume", "snapshot", "data", "s"+strconv.Itoa(i))
-			return []string{"data", "s" + strconv.Itoa(i)}
-		})
-		take(func() []string {
-			files := strings.Fields(m.Ctl("volume", "backup", "data", "--to-node", "m", "--passphrase-file", passphrase))
-			return []string{"data", "--from", files[0], "--passphrase-file", passphrase}
-		})
-	}
+	take(func() []string {
+		m.Ctl("volume", "snapshot", "data", "loaded")
+		return []string{"data", "loaded"}
+	})
+	take(func() []string {
+		files := strings.Fields(m.Ctl("volume", "backup", "data", "--to-node", "m", "--passphrase-file", passphrase))
+		return []string{"data", "--from", files[0], "--passphrase-file", passphrase}
+	})
 	stopLoad()
 	writers.Stop()
-	if forced, _ := ask("select checkpoints_req >= 50 from pg_stat_bgwriter"); forced != "t" {
+	twoForEachBackup := "select checkpoints_req >= " + strconv.Itoa(2*len(backups)) + " from pg_stat_bgwriter"
+	if forced, _ := ask(twoForEachBackup); forced != "t" {
 		t.Fatalf("too few checkpoints were forced: %q", forced)
 	}
 

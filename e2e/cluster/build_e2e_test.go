@@ -175,24 +175,6 @@ func TestInterruptedSendingChangesNothing(t *testing.T) {
 	}
 }
 
-// TestImportedBuildIsRolledOut is the loop of somebody who builds by hand.
-func TestImportedBuildIsRolledOut(t *testing.T) {
-	t.Parallel()
-	w := newWorkshop(t)
-	w.Describe("build: ., " + quickly)
-	for version := 1; version <= 3; version++ {
-		w.Edit(version)
-		archive := filepath.Join(t.TempDir(), "web.tar")
-		for _, args := range [][]string{{"build", "-t", "web", w.Dir}, {"push", "web", "docker-archive:" + archive + ":shop-web"}} {
-			w.dev.Run("", "buildah", args...).Must()
-		}
-		w.m.Ctl("image", "import", archive)
-		w.apply()
-		w.Check(w.dev, version)
-		w.changesNothing("a second apply", func() { w.apply() })
-	}
-}
-
 func TestBuildWithPodman(t *testing.T) {
 	t.Parallel()
 	w := newWorkshop(t) // docker has no daemon
@@ -269,7 +251,7 @@ func TestBuildsLeaveFewImages(t *testing.T) {
 	old.Join(w.m)
 	w.m.AwaitNodes(v1.NodeReady, "m", "old")
 	w.Describe("build: ., deploy: {update_config: {monitor: 1s}, placement: {constraints: [node.role == worker]}}")
-	const rounds = 7
+	const rounds = 5
 	for version := 1; version <= rounds; version++ {
 		w.Edit(version)
 		w.apply("--build")

@@ -28,7 +28,8 @@ func TestJournalDiskFull(t *testing.T) {
 	}
 	a.Join(m)
 	m.AwaitNodes(v1.NodeReady, "a")
-	testImages(c, m, a)
+	m.ImportImage(m)
+	a.ImportImage(m)
 	full := func(status meta.ConditionStatus) {
 		t.Helper()
 		c.Await("the node says of its disk: "+string(status), func() bool {

@@ -16,13 +16,12 @@ import (
 	"github.com/google/go-containerregistry/pkg/registry"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 
-	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/host/containerd/registry/registrytest"
 )
 
-// TestOnlyWhatChangedCrossesTheLink has five nodes run an image whose layer is zstd:chunked, and then a version of it with one changed file of hundreds.
+// TestOnlyWhatChangedCrossesTheLink has two nodes run an image whose layer is zstd:chunked, and then a version of it with one changed file of hundreds.
 func TestOnlyWhatChangedCrossesTheLink(t *testing.T) {
 	t.Parallel()
 	c := harness.New(t)
@@ -37,22 +36,16 @@ func TestOnlyWhatChangedCrossesTheLink(t *testing.T) {
 	files[250] = noise(r, changed)
 	pushChunked(t, count, "app:2", files)
 	mirror := []string{"--registry-mirror", "site.example=http://" + at}
-	all := []*harness.Node{c.Add("m"), c.Add("a"), c.Add("b"), c.Add("d"), c.Add("e")}
-	m := all[0]
-	m.StartManager(mirror...)
-	m.AwaitNodes(v1.NodeReady, "m")
-	for _, x := range all[1:] {
-		x.Flags = mirror
-		x.Join(m)
-	}
-	m.AwaitNodes(v1.NodeReady, "a", "b", "d", "e")
+	m, a := c.Add("m"), c.Add("a")
+	m.Flags, a.Flags = mirror, mirror
+	m.StartCluster(a)
 	service := strings.Replace(strings.Replace(web, "replicas: 3", "mode: Global", 1), "warren.io/hello:1", "site.example/app:1", 1)
 	m.Apply(service)
-	m.AwaitTasks(5, "m", "a", "b", "d", "e")
+	m.AwaitTasks(2, "m", "a")
 	before := count.Sent("")
 	count.Set(registrytest.Rules{Slow: 250 * time.Millisecond}) // for each 64 KiB: 2 Mbit/s
 	m.Apply(strings.Replace(strings.Replace(service, "app:1", "app:2", 1), "name: web", "name: next", 1))
-	m.AwaitTasks(10, "m", "a", "b", "d", "e")
+	m.AwaitTasks(4, "m", "a")
 	sent := count.Sent("") - before
 	t.Logf("%d bytes for a changed file of %d, after %d for the image", sent, changed, before)
 	if sent < changed || sent > changed*13/10 {

@@ -35,7 +35,7 @@ func TestWorkers(t *testing.T) {
 	b.Join(m)
 	m.AwaitNodes(v1.NodeReady, "a", "b")
 	t.Logf("two workers were ready %s after their first command", time.Since(began).Round(time.Millisecond))
-	testImages(c, m, a, b)
+	testImages(c, m, a)
 	bePatient(m)
 	m.Apply(web)
 	tasks := m.AwaitTasks(3, "m", "a", "b")
@@ -62,7 +62,8 @@ func TestNodesGo(t *testing.T) {
 	c := harness.New(t)
 	m, a := c.Add("m"), c.Add("a")
 	m.StartCluster(a)
-	testImages(c, m, a)
+	m.ImportImage(m)
+	a.ImportImage(m)
 	m.Apply(strings.Replace(web, "replicas: 3", "replicas: 2", 1))
 	before := m.AwaitTasks(2, "m", "a")
 	m.Ctl("node", "drain", "a", "--timeout", "1m")
@@ -108,8 +109,8 @@ func imageLines(m *harness.Node, args ...string) string {
 }
 
 // testImages imports the image to all machines through the manager.
-func testImages(c *harness.Cluster, m, a *harness.Node, more ...*harness.Node) {
-	for _, x := range append([]*harness.Node{m, a}, more...) {
+func testImages(c *harness.Cluster, m, a *harness.Node) {
+	for _, x := range c.Nodes {
 		x.ImportImage(m)
 	}
 	const hello = "warren.io/hello:1"

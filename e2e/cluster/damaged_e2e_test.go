@@ -40,10 +40,10 @@ func TestDamagedFiles(t *testing.T) {
 		says  string   // of the files that cannot be recreated
 	}
 	tests := []test{
-		{m, []string{"audit/audit.log", "keys/admin.crt", "keys/ca.crt", "keys/clock", "keys/clock.floor", "keys/mesh.key", "keys/secrets.key", "keys/node.crt", "keys/node.key", "keys/server.crt", "lock", "node.json", "reserve", "settings.json", "unclean"}, ""},
+		{m, []string{"audit/audit.log", "keys/admin.crt", "keys/ca.crt", "keys/clock", "keys/clock.floor", "keys/mesh.key", "keys/secrets.key", "keys/node.crt", "keys/node.key", "keys/server.crt", "lock", "node.json", "reserve", "settings.json", "unclean", "version"}, ""},
 		{m, []string{"keys/admin.key", "keys/ca.sealed", "keys/server.key", "node.copy.json"}, ""},
 		{m, []string{"keys/unlock.key"}, "warren run --unlock-key-file FILE"},
-		{w, []string{"journal/journal", "keys/clock", "keys/clock.floor", "keys/mesh.key", "keys/secrets.key", "lock", "node.json", "reserve", "settings.json", "unclean"}, ""},
+		{w, []string{"journal/journal", "keys/clock", "keys/clock.floor", "keys/mesh.key", "keys/secrets.key", "lock", "node.json", "reserve", "settings.json", "unclean", "version"}, ""},
 		{w, []string{"node.copy.json"}, ""},
 		{w, []string{"keys/ca.crt"}, "restore them and restart warren"},
 		{w, []string{"keys/node.crt"}, "restore them and restart warren"},

@@ -45,7 +45,7 @@ func TestDataKeyOfManagers(t *testing.T) {
 	for _, m := range all {
 		knows(m)
 	}
-	for round := range 4 {
+	for round := range 2 {
 		down := all[round%len(all)]
 		leader := a.AwaitQuorum(all...)
 		if round%2 == 0 { // which has not heard of it

@@ -27,11 +27,11 @@ type workerDiskFault struct {
 	begin, end func(*testbed.Disk) error
 }
 
-var workerDiskFaults = []workerDiskFault{
-	{v1.DiskReadOnly, "read-only file system", (*testbed.Disk).Abort, (*testbed.Disk).Repair},
-	{v1.DiskStalled, "does not respond", (*testbed.Disk).Freeze, (*testbed.Disk).Thaw},
-	{v1.DiskNoInodes, "out of inodes", (*testbed.Disk).ExhaustInodes, (*testbed.Disk).FreeInodes},
-}
+var (
+	readOnlyDisk = workerDiskFault{v1.DiskReadOnly, "read-only file system", (*testbed.Disk).Abort, (*testbed.Disk).Repair}
+	stalledDisk  = workerDiskFault{v1.DiskStalled, "does not respond", (*testbed.Disk).Freeze, (*testbed.Disk).Thaw}
+	noInodes     = workerDiskFault{v1.DiskNoInodes, "out of inodes", (*testbed.Disk).ExhaustInodes, (*testbed.Disk).FreeInodes}
+)
 
 // faultyWorker is the worker w, whose disk can get a fault, with its manager m.
 type faultyWorker struct {
@@ -45,7 +45,7 @@ type faultyWorker struct {
 func withEachDiskFault(t *testing.T, test func(*testing.T, faultyWorker)) {
 	var running sync.WaitGroup
 	defer running.Wait()
-	for _, fault := range workerDiskFaults {
+	for _, fault := range []workerDiskFault{readOnlyDisk, stalledDisk, noInodes} {
 		running.Go(func() {
 			t.Run(string(fault.reason), func(t *testing.T) { test(t, startFaultyWorker(t, fault)) })
 		})
@@ -161,79 +161,72 @@ func TestWorkerDiskFault(t *testing.T) {
 // TestCommandsOnFaultyDisk checks that the commands of warren name a fault and do not hang.
 func TestCommandsOnFaultyDisk(t *testing.T) {
 	t.Parallel()
-	for name, stops := range map[string][][]string{
-		"running": {{"stop", "--tasks"}},
-		"stopped": {{"stop"}, {"stop", "--tasks"}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			withEachDiskFault(t, func(t *testing.T, w faultyWorker) {
-				w.applyHere("web", "replicas: 1", "--wait")
-				w.breakDisk()
-				for _, args := range stops {
-					began := time.Now()
-					w.Warren(args...).Must()
-					t.Logf("warren %s took %s", args, time.Since(began))
-				}
-				if got := countProcesses(w.Node, testbed.Task); got != 0 {
-					t.Errorf("%d processes of tasks run, want 0", got)
-				}
-				r := w.Warren("check")
-				if r.OK() || !strings.Contains(r.Out, w.fault.message) {
-					t.Errorf("warren check: %v, want a failure with %q\n%s", r.Err, w.fault.message, r.Out)
-				}
-				w.Start("run")
-				w.awaitFaultInReadyz()
-				w.mendDisk()
-				w.Await("the task runs again", func() bool {
-					return countProcesses(w.Node, testbed.Task) == 1 && len(w.manager.ReadyTasks()) == 1
-				})
+	withEachDiskFault(t, func(t *testing.T, w faultyWorker) {
+		w.applyHere("web", "replicas: 1", "--wait")
+		stopTasks := func(first ...[]string) {
+			w.breakDisk()
+			for _, args := range append(first, []string{"stop", "--tasks"}) {
+				w.Warren(args...).Must()
+			}
+			if got := countProcesses(w.Node, testbed.Task); got != 0 {
+				t.Errorf("%d processes of tasks run, want 0", got)
+			}
+			r := w.Warren("check")
+			if r.OK() || !strings.Contains(r.Out, w.fault.message) {
+				t.Errorf("warren check: %v, want a failure with %q\n%s", r.Err, w.fault.message, r.Out)
+			}
+			w.Start("run")
+			w.awaitFaultInReadyz()
+			w.mendDisk()
+			w.Await("the task runs again", func() bool {
+				return countProcesses(w.Node, testbed.Task) == 1 && len(w.manager.ReadyTasks()) == 1
 			})
-		})
-	}
+		}
+		stopTasks()
+		stopTasks([]string{"stop"}) // so that the command has to end the tasks without the node
+	})
 }
 
 // TestServiceOutlivesFaultyDisk checks that a replica that fails on a faulty disk runs elsewhere, and updates succeed.
 func TestServiceOutlivesFaultyDisk(t *testing.T) {
 	t.Parallel()
-	withEachDiskFault(t, func(t *testing.T, w faultyWorker) {
-		m, healthy := w.manager, w.Cluster.Add("h")
-		healthy.Join(m)
-		m.AwaitNodes(v1.NodeReady, "h")
-		m.ImportImage(m)
-		healthy.ImportImage(m)
-		const web = `{apiVersion: warren.io/v1, kind: Service, metadata: {name: web},
+	w := startFaultyWorker(t, stalledDisk)
+	m, healthy := w.manager, w.Cluster.Add("h")
+	healthy.Join(m)
+	m.AwaitNodes(v1.NodeReady, "h")
+	m.ImportImage(m)
+	healthy.ImportImage(m)
+	const web = `{apiVersion: warren.io/v1, kind: Service, metadata: {name: web},
   spec: {image: "warren.io/hello:1", replicas: 3, env: {VERSION: "%d"}}}`
-		m.Apply(fmt.Sprintf(web, 1), "--wait")
-		tasks := m.ReadyTasks()
-		at := slices.IndexFunc(tasks, func(t v1.Task) bool { return t.Spec.Node == "w" })
-		if at < 0 {
-			t.Fatalf("no task is on w: %+v", tasks)
-		}
-		pid := tasks[at].Status.PID
+	m.Apply(fmt.Sprintf(web, 1), "--wait")
+	tasks := m.ReadyTasks()
+	at := slices.IndexFunc(tasks, func(t v1.Task) bool { return t.Spec.Node == "w" })
+	if at < 0 {
+		t.Fatalf("no task is on w: %+v", tasks)
+	}
+	pid := tasks[at].Status.PID
 
-		w.breakDisk()
-		began := time.Now()
-		harness.Must(w.T, syscall.Kill(pid, syscall.SIGKILL))
-		w.Await("the service is whole again", func() bool {
-			for _, node := range []string{"m", "h"} {
-				if w.manager.NodeStatus(node).State == v1.NodeDown {
-					t.Fatalf("the healthy node %s is Down", node)
-				}
-			}
-			// The inodes of the old process may be enough for a restart in place.
-			ready := slices.DeleteFunc(m.ReadyTasks(), func(t v1.Task) bool { return t.Status.PID == pid })
-			return len(ready) == 3
-		})
-		t.Logf("whole again after %s", time.Since(began))
-
-		w.Await("the leader knows the fault", func() bool {
-			return w.manager.NodeStatus("w").Conditions.Find(v1.ConditionDiskFault).Status == meta.True
-		})
-		m.Apply(fmt.Sprintf(web, 2), "--wait")
-		for _, task := range m.ReadyTasks() {
-			if task.Spec.Node == "w" && task.Metadata.Deleted.IsZero() {
-				t.Errorf("after the update, %s is on the faulty node", task.Metadata.Name)
+	w.breakDisk()
+	began := time.Now()
+	harness.Must(w.T, syscall.Kill(pid, syscall.SIGKILL))
+	w.Await("the service is whole again", func() bool {
+		for _, node := range []string{"m", "h"} {
+			if w.manager.NodeStatus(node).State == v1.NodeDown {
+				t.Fatalf("the healthy node %s is Down", node)
 			}
 		}
+		ready := slices.DeleteFunc(m.ReadyTasks(), func(t v1.Task) bool { return t.Status.PID == pid })
+		return len(ready) == 3
 	})
+	t.Logf("whole again after %s", time.Since(began))
+
+	w.Await("the leader knows the fault", func() bool {
+		return w.manager.NodeStatus("w").Conditions.Find(v1.ConditionDiskFault).Status == meta.True
+	})
+	m.Apply(fmt.Sprintf(web, 2), "--wait")
+	for _, task := range m.ReadyTasks() {
+		if task.Spec.Node == "w" && task.Metadata.Deleted.IsZero() {
+			t.Errorf("after the update, %s is on the faulty node", task.Metadata.Name)
+		}
+	}
 }

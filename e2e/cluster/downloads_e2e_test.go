@@ -4,8 +4,6 @@ package cluster
 
 import (
 	"fmt"
-	"io"
-	"log"
 	"net"
 	"net/http"
 	"regexp"
@@ -14,12 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/google/go-containerregistry/pkg/registry"
-
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/git/gittest"
-	"warren.io/warren/runtime/host/containerd/registry/registrytest"
 )
 
 const workersRelease = `apiVersion: warren.io/v1
@@ -48,9 +43,7 @@ func TestDownloadFirst(t *testing.T) {
 		return l
 	}
 	l := listen(outside.Do, outside.Address.Addr().String())
-	s := &slowSite{registry: registrytest.New(registry.New(registry.Logger(log.New(io.Discard, "", 0))))}
-	s.size = pushHello(t, s.registry)
-	s.rest = newGate(s.registry, 1<<20)
+	s := newSlowRegistry(t)
 	server := &http.Server{Handler: withLogin(s.rest), ReadHeaderTimeout: 5 * time.Second}
 	go func() { _ = server.Serve(l) }()
 	t.Cleanup(func() { _ = server.Close() })

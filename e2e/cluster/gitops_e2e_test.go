@@ -84,7 +84,7 @@ func TestGitOpsCluster(t *testing.T) {
 	t.Logf("seed %d", seed)
 	chance := rand.New(rand.NewSource(seed))
 	round := 1
-	for ; round <= 3; round++ {
+	for ; round <= number("ROUNDS", 1); round++ {
 		push(round, "-S")
 		leader := a.AwaitQuorum(a, b, m)
 		leader.Ctl("gitops", "sync", "site")

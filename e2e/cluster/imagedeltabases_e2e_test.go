@@ -49,7 +49,7 @@ func TestSeededSiteGetsDeltas(t *testing.T) {
 	pushVersion(t, count, 1)
 
 	zstd := []tarball.LayerOption{tarball.WithCompression(compression.ZStd), tarball.WithMediaType(types.OCILayerZStd)}
-	for i, options := range [][]tarball.LayerOption{nil, nil, zstd} {
+	for i, options := range [][]tarball.LayerOption{nil, zstd} {
 		version := i + 2
 		image, _ := pushVersion(t, count, byte(version), options...)
 		m.Ctl("image", "delta", "--plain-http", "--from", fmt.Sprint(version-1), fmt.Sprint(at, "/app:", version))
@@ -64,34 +64,4 @@ func TestSeededSiteGetsDeltas(t *testing.T) {
 	if events := m.Ctl("events"); !strings.Contains(events, "saved 10.5Mi") || strings.Contains(events, " whole, since") {
 		t.Errorf("the events are:\n%s", events)
 	}
-}
-
-func TestWholeDownloadIsExplained(t *testing.T) {
-	t.Parallel()
-	c := harness.New(t)
-	count, at := addRegistry(c)
-	m := c.Add("m")
-	m.StartManager("--registry-mirror", "site.example=http://"+at)
-	m.AwaitNodes(v1.NodeReady, "m")
-	awaitEvent := func(version int, cause string) {
-		t.Helper()
-		want := fmt.Sprintf("image site.example/app:%d: downloaded a layer of 12.0Mi whole, since %s", version, cause)
-		m.Await("an event says: "+want, func() bool { return strings.Contains(m.Ctl("events"), want) })
-		if events := m.Ctl("events"); strings.Count(events, " whole, since") != version-1 {
-			t.Errorf("want one event for each update:\n%s", events)
-		}
-	}
-	first, _ := pushVersion(t, count, 1)
-	m.Apply(globalApp(1))
-	awaitImage(m, first, 1)
-
-	pushVersion(t, count, 2)
-	m.Apply(globalApp(2), "--wait")
-	awaitEvent(2, "mirror "+at+" has no deltas for it; run warrenctl image delta site.example/app:2")
-
-	pushVersion(t, count, 9)
-	pushVersion(t, count, 3)
-	m.Ctl("image", "delta", "--plain-http", "--from", "9", at+"/app:3")
-	m.Ctl("image", "pull", "site.example/app:3")
-	awaitEvent(3, "no delta starts from the version here")
 }

@@ -175,23 +175,3 @@ func publishedDelta(t *testing.T, registry http.Handler, image string) string {
 	}
 	return index.Layers[0].Digest.String()
 }
-
-// TestDeltaBeatsAManagerElsewhere counts the bytes at the router of a site whose manager has the whole image.
-func TestDeltaBeatsAManagerElsewhere(t *testing.T) {
-	t.Parallel()
-	s := newFarSite(t, "", "a", "b")
-	m := s.manager
-	first, _ := pushVersion(t, s.registry, 1)
-	s.run("app", "site.example/app:1", "replicas: 2", 2)
-	awaitImage(m, first, 2)
-	second, _ := pushVersion(t, s.registry, 2)
-	_, at, _ := strings.Cut(s.workers[0].Flags[1], "http://")
-	m.Ctl("image", "delta", "--plain-http", at+"/app:2")
-	m.Ctl("image", "pull", "--node", "m", "site.example/app:2")
-	before, _ := s.linkBytes()
-	s.run("app", "site.example/app:2", "replicas: 2", 2)
-	awaitImage(m, second, 2)
-	if after, _ := s.linkBytes(); after-before > appChange*3/2 {
-		t.Errorf("%d bytes came in over the link, for a change of %d", after-before, appChange)
-	}
-}

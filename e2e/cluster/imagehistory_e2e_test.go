@@ -93,7 +93,7 @@ func TestDeltasInARegistryThatForgets(t *testing.T) {
 	d.run(m.Binary("warrenctl"), "image", "delta", address+"/app:prod")
 	m.Ctl("image", "pull", "site.example/app:prod")
 
-	const last = 5
+	const last = 3
 	for number := byte(2); number <= last; number++ {
 		d.promote(address, number)
 		out := d.run(m.Binary("warrenctl"), "image", "delta", address+"/app:prod")

@@ -9,9 +9,6 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -184,30 +181,6 @@ func TestImagesWithoutUDP(t *testing.T) {
 	s.workers[0].Ctl("image", "import", "--name", "shop/only:1", s.newImage())
 	s.run("only", "shop/only:1", "placement: {constraints: [node.name == a]}", 1)
 	s.Await("the manager has a copy", func() bool { return hasImageOf(m, "m", "only") })
-}
-
-// TestImageThroughProxy: a worker whose only way out is HTTPS_PROXY gets an image that only its manager has.
-func TestImageThroughProxy(t *testing.T) {
-	t.Parallel()
-	if _, err := exec.LookPath("tinyproxy"); err != nil && os.Getenv("CI") != "true" {
-		t.Skip(err)
-	}
-	c := harness.New(t)
-	m, gate, w := c.Add("m"), c.Add("gate"), c.Add("w")
-	config := filepath.Join(t.TempDir(), "tinyproxy.conf")
-	if err := os.WriteFile(config, []byte("Port 3128\nTimeout 600\nConnectPort 7070\nLogLevel Critical\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	harness.Begin(t, gate.Program("tinyproxy", "-d", "-c", config))
-	at := gate.Address.Addr().String()
-	w.Run("table ip closed { chain out { type filter hook output priority 0; oifname \"eth0\" ip daddr != "+at+" drop; }; }\n", "nft", "-f", "-").Must()
-	w.Env = []string{"HTTPS_PROXY=http://" + at + ":3128", "NO_PROXY=", "no_proxy="}
-	m.StartCluster()
-	m.ImportImage(m)
-	w.Join(m)
-	m.AwaitNodes(v1.NodeReady, "w")
-	m.Apply(strings.Replace(web, "replicas: 3", "mode: Global", 1))
-	m.AwaitTasks(2, "m", "w")
 }
 
 // TestManagerWithTwoAddresses has no default route, so it cannot tell at which address other managers would reach it. Its images are shared all

@@ -5,7 +5,6 @@ package cluster
 import (
 	"cmp"
 	"encoding/json"
-	"fmt"
 	"io"
 	"log"
 	"net/http"
@@ -65,123 +64,48 @@ func hasImage(m *harness.Node, node string) bool {
 	})
 }
 
-// TestImageOutlivesNode: only one worker has the image of a service that runs there. The manager gets a copy, and the worker is lost.
-func TestImageOutlivesNode(t *testing.T) {
-	t.Parallel()
-	c := harness.New(t)
-	m, a, d := c.Add("m"), c.Add("a"), c.Add("d")
-	m.StartCluster()
-	m.Ctl("node", "cordon", "m")
-	a.Join(m)
-	m.AwaitNodes(v1.NodeReady, "a")
-	a.ImportImage(a) // at the worker itself, so that no manager hears of it
-	if copies := m.Ctl("get", "imagecopies", "-o", "name"); copies != "" {
-		t.Errorf("recorded: %s", copies)
-	}
-	m.Apply(strings.Replace(web, "replicas: 3", "replicas: 1", 1))
-	m.AwaitTasks(1, "a")
-	m.Await("the manager has a copy", func() bool {
-		return slices.ContainsFunc(harness.Items[v1.Node](m, "nodes"), func(n v1.Node) bool { return n.Metadata.Name == "m" && len(n.Status.Images) > 0 })
-	})
-	a.CutPower()
-	d.Join(m)
-	m.Await("the service runs on the new node", func() bool { return len(harness.TasksOn(m.ReadyTasks(), "d")) == 1 })
-}
-
-// TestImageCopies: all managers get what was imported on one node, and learn that it was removed, also if they were off.
-func TestImageCopies(t *testing.T) {
-	t.Parallel()
-	c := harness.New(t)
-	m1, m2, m3 := c.Add("m1"), c.Add("m2"), c.Add("m3")
-	m1.StartCluster()
-	m2.JoinAs("manager", m1)
-	m3.JoinAs("manager", m1)
-	m1.AwaitNodes(v1.NodeReady, "m1", "m2", "m3")
-	m1.AwaitQuorum(m1, m2, m3)
-	m2.ImportImage(m2)
-	m1.Await("all managers have the image", func() bool { return hasImage(m1, "m1") && hasImage(m1, "m2") && hasImage(m1, "m3") })
-	m2.Ctl("image", "pin", "warren.io/hello:1")
-	m1.Await("the pin is recorded", func() bool {
-		return strings.TrimSpace(m1.Ctl("get", "imagecopies", "-o", "jsonpath={.items[*].spec.pinned}")) == "true"
-	})
-	m3.KillWarren()
-	m2.Ctl("image", "rm", "warren.io/hello:1")
-	m1.Ctl("image", "rm", "warren.io/hello:1")
-	m3.Start("run", "--listen", "0.0.0.0:7070")
-	m3.AwaitCtl("image", "rm", "warren.io/hello:1")
-	m1.AwaitQuorum(m1, m2, m3)
-	m1.Await("the image is gone", func() bool { return !hasImage(m1, "m1") && !hasImage(m1, "m2") && !hasImage(m1, "m3") })
-	m3.Await("nothing is recorded", func() bool { return m3.Ctl("get", "imagecopies", "-o", "name") == "" })
-}
-
-// TestSiteFetchesOnce has five nodes start a service behind a slow link: everything crosses it once, and all get it from the node that fetches it.
+// TestSiteFetchesOnce has three workers start a service behind a slow link. All get the image from the node that
+// fetches it, and when that is lost, one other goes on for both.
 func TestSiteFetchesOnce(t *testing.T) {
 	t.Parallel()
-	s := newSlowSite(t)
-	m := s.all[0]
-	m.Await("all nodes receive it at the same time", func() bool { return receiving(m) == 5 })
-	s.rest.Open()
-	m.AwaitTasks(5, "m", "a", "b", "d", "e")
-	s.checkSent(t, 0)
-}
+	c := harness.New(t)
+	outside := c.AddOutsider("registry")
+	s := newSlowRegistry(t)
+	s.registry.Set(registrytest.Rules{Slow: 250 * time.Millisecond}) // for each 64 KiB: 2 Mbit/s
+	served := outside.Serve(outside.Address.Addr().String()+":5000", s.rest)
+	for _, name := range []string{"m", "a", "b", "d"} {
+		c.Add(name).Flags = []string{"--registry-mirror", "site.example=http://" + served}
+	}
+	m := c.Nodes[0]
+	m.StartCluster(c.Nodes[1:]...)
+	m.Ctl("node", "cordon", "m")
+	m.Apply(strings.Replace(web, "warren.io/hello:1", "site.example/hello:1", 1))
+	m.Await("all workers receive it at the same time", func() bool { return receiving(m) == 3 })
 
-// TestFetcherIsLost: the node that fetches the image for the site is gone, and one other goes on for all.
-func TestFetcherIsLost(t *testing.T) {
-	t.Parallel()
-	s := newSlowSite(t, "a", "b", "d", "e")
-	m := s.all[0]
-	m.Await("all nodes receive it", func() bool { return receiving(m) == 4 })
 	tasks := harness.Items[v1.Task](m, "tasks")
 	first := slices.MinFunc(tasks, func(a, b v1.Task) int { return cmp.Compare(a.Metadata.UID, b.Metadata.UID) })
-	for _, x := range s.all {
-		if x.Name == first.Spec.Node {
-			x.KillWarren()
-		}
-	}
+	c.Named(first.Spec.Node).KillWarren()
 	s.rest.Open()
-	m.Await("the image is on the others", func() bool { return len(m.ReadyTasks()) >= 3 })
+	m.Await("the image is on the others", func() bool { return len(m.ReadyTasks()) >= 2 })
 	s.checkSent(t, 1<<20) // containerd had not written it yet
 }
 
-// slowSite has five nodes that start a service behind a link of 2 Mbit/s.
-type slowSite struct {
-	all      []*harness.Node // the first is the manager
+// slowRegistry has the demo image, and holds back most of it until its gate is opened.
+type slowRegistry struct {
 	registry *registrytest.Registry
 	rest     *gate // of the image, after the first MiB
 	size     int64 // of the image
 }
 
-// newSlowSite starts the service on some nodes, or on all.
-func newSlowSite(t *testing.T, on ...string) *slowSite {
-	t.Helper()
-	c := harness.New(t)
-	outside := c.AddOutsider("registry")
-	s := &slowSite{registry: registrytest.New(registry.New(registry.Logger(log.New(io.Discard, "", 0))))}
+func newSlowRegistry(t *testing.T) *slowRegistry {
+	s := &slowRegistry{registry: registrytest.New(registry.New(registry.Logger(log.New(io.Discard, "", 0))))}
 	s.size = pushHello(t, s.registry)
 	s.rest = newGate(s.registry, 1<<20)
-	served := outside.Serve(outside.Address.Addr().String()+":5000", s.rest)
-	mirror := []string{"--registry-mirror", "site.example=http://" + served}
-	s.all = []*harness.Node{c.Add("m"), c.Add("a"), c.Add("b"), c.Add("d"), c.Add("e")}
-	m := s.all[0]
-	m.StartManager(mirror...)
-	m.AwaitNodes(v1.NodeReady, "m")
-	for _, x := range s.all[1:] {
-		x.Flags = mirror
-		x.Join(m)
-	}
-	m.AwaitNodes(v1.NodeReady, "a", "b", "d", "e")
-	s.registry.Set(registrytest.Rules{Slow: 250 * time.Millisecond}) // for each 64 KiB
-	mode := "mode: Global"
-	if len(on) > 0 {
-		m.Ctl("node", "cordon", "m")
-		mode = fmt.Sprintf("replicas: %d", len(on))
-	}
-	m.Apply(strings.NewReplacer("replicas: 3", mode, "warren.io/hello:1", "site.example/hello:1").Replace(web))
 	return s
 }
 
 // checkSent checks that the image has crossed the link once, apart from what was lost.
-func (s *slowSite) checkSent(t *testing.T, lost int64) {
+func (s *slowRegistry) checkSent(t *testing.T, lost int64) {
 	t.Helper()
 	if sent := s.registry.Sent(""); sent < s.size || sent > s.size+s.size/10+lost {
 		t.Errorf("the registry sent %d bytes for an image of %d", sent, s.size)

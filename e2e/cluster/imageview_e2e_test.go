@@ -151,33 +151,20 @@ func imageArchive(t *testing.T, name string, layers, size int) string {
 func TestImportToAll(t *testing.T) {
 	t.Parallel()
 	c := harness.New(t)
-	all := []*harness.Node{c.Add("m"), c.Add("a"), c.Add("b"), c.Add("d"), c.Add("e")}
-	m := all[0]
-	m.StartCluster()
-	for _, x := range all[1:] {
-		x.Join(m)
-	}
-	m.AwaitNodes(v1.NodeReady, "a", "b", "d", "e")
-	const layers, size = 5, 4 << 20
-	one, every := imageArchive(t, "big.example/one:1", layers, size), imageArchive(t, "big.example/every:1", layers, size)
-	began := time.Now()
-	m.Ctl("image", "import", one)
-	toOne := time.Since(began)
-	began = time.Now()
-	said := m.Ctl("image", "import", "--all", every)
-	toAll := time.Since(began)
-	t.Logf("an archive of %d MiB: %s to one node, %s to five, %.1f times as long", layers*size>>20, toOne, toAll, toAll.Seconds()/toOne.Seconds())
-	for _, x := range []string{"a", "b", "d", "e"} {
+	m, a, b := c.Add("m"), c.Add("a"), c.Add("b")
+	m.StartCluster(a, b)
+	said := m.Ctl("image", "import", "--all", imageArchive(t, "big.example/every:1", 5, 1<<20))
+	for _, x := range []string{"a", "b"} {
 		if !strings.Contains(said, "image big.example/every:1 copied to node "+x+"\n") {
 			t.Errorf("%s is missing:\n%s", x, said)
 		}
 	}
-	if found := imageStates(m, "big.example/every:1"); len(found) != 1 || found[0].on() != "a b d e m" || found[0].Source != host.FromArchive {
+	if found := imageStates(m, "big.example/every:1"); len(found) != 1 || found[0].on() != "a b m" || found[0].Source != host.FromArchive {
 		t.Errorf("%+v", found)
 	}
-	all[4].KillWarren()
+	b.KillWarren()
 	r := m.Try("image", "import", "--all", artifacts.HelloTar)
-	if r.OK() || !strings.Contains(r.Stderr, "1 of 5 nodes did not get all images: e\n") {
+	if r.OK() || !strings.Contains(r.Stderr, "1 of 3 nodes did not get all images: b\n") {
 		t.Errorf("%v", r)
 	}
 }

@@ -32,23 +32,15 @@ import (
 	"warren.io/warren/runtime/store"
 )
 
-// TestImageWatch runs hack/examples/imagewatch as a task on a worker, through the loss of the leader and a restore.
+// TestImageWatch runs hack/examples/imagewatch as a task on a worker, also through a restore.
 func TestImageWatch(t *testing.T) {
 	t.Parallel()
 	s := newWatchedSite(t)
-	managers := []*harness.Node{s.Add("m1"), s.Add("m2"), s.Add("m3")}
-	m1, worker := managers[0], s.Add("a")
+	m, worker := s.Add("m"), s.Add("a")
 	worker.Flags = []string{"--registry-mirror", s.registry + "=http://" + s.registry}
-	s.at = m1
-	s.at.StartCluster()
-	managers[1].JoinAs("manager", s.at)
-	managers[2].JoinAs("manager", s.at)
-	worker.Join(s.at)
-	s.at.AwaitQuorum(managers...)
-	s.at.AwaitNodes(v1.NodeReady, "m2", "m3", "a")
-	for _, m := range managers {
-		s.at.Ctl("node", "cordon", m.Name)
-	}
+	s.at = m
+	m.StartCluster(worker)
+	m.Ctl("node", "cordon", "m")
 
 	first := s.moveTag("first")
 	s.at.Ctl("cluster", "set", "api-write=imagewatch:ImageWatch,Service")
@@ -71,21 +63,13 @@ func TestImageWatch(t *testing.T) {
 	harness.Must(s.T, os.WriteFile(phrase, []byte("correct horse\n"), 0o600))
 	s.at.Ctl("backup", "create", "-o", file, "--passphrase-file", phrase)
 
-	t.Log("the leader is lost")
-	leader := s.at.AwaitQuorum(managers...)
-	leader.KillWarren()
-	managers = without(managers, leader)
-	s.at = managers[0]
 	s.awaitWeb(s.moveTag("third"), "UpToDate")
 
 	t.Log("the backup is restored, while the controller keeps running")
-	for _, x := range managers {
-		x.KillWarren()
-	}
-	m1.Warren("recover", "--from", file, "--passphrase-file", phrase, "--force").Must()
-	m1.Start("run")
-	s.at = m1
-	s.at.AwaitNodes(v1.NodeReady, "m1")
+	m.KillWarren()
+	m.Warren("recover", "--from", file, "--passphrase-file", phrase, "--force").Must()
+	m.Start("run")
+	m.AwaitNodes(v1.NodeReady, "m")
 	s.awaitWeb(s.moveTag("fourth"), "UpToDate")
 	s.at.Ctl("get", "service/owned")
 
@@ -109,7 +93,7 @@ var webWatch = meta.CustomKey("ImageWatch", "web")
 // watchedSite is a cluster with a registry that has the controller's image.
 type watchedSite struct {
 	*harness.Cluster
-	at       *harness.Node // the manager to ask
+	at       *harness.Node // the manager
 	registry string        // its address for the cluster
 	pushTo   string        // and for the test
 	polls    atomic.Int64

@@ -86,8 +86,7 @@ func TestThroughProxy(t *testing.T) {
 	w.Join(m)
 	m.AwaitNodes(v1.NodeReady, "w", "near")
 
-	w.ImportImage(m)
-	m.ImportImage(m)
+	m.ImportImage(m) // w has to fetch it through the proxy
 	m.Ctl("create", "volume", "db")
 	m.Ctl("volume", "move", "db", "--to", "w")
 	m.Apply(rows)

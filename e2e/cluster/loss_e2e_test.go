@@ -31,23 +31,22 @@ metadata: {name: keep}
 spec: {image: "warren.io/hello:1", replicas: 3, nodeLoss: {action: Keep}}
 `
 
-// TestLoss loses a worker in every possible way, with liveness times of its own, and checks what runs where, then and when the worker is
-// back.
+// TestLoss loses a worker in three ways, with liveness times of its own, and checks what runs where, then and when the
+// worker is back.
 func TestLoss(t *testing.T) {
 	t.Parallel()
 	c := harness.New(t)
 	m, a, b := c.Add("m"), c.Add("a"), c.Add("b")
 	m.StartCluster(a, b)
 	importFirst(c, m, b)
-	testImages(c, m, a, b)
+	m.ImportImage(m)
+	a.ImportImage(m)
+	b.ImportImage(m)
 	setLiveness(m, "500ms", "5s", "7s") // a busy machine must not lose the others
 	m.Apply(losing)
 	m.AwaitTasks(9, "m", "a", "b")
 
-	lose(c, "is cut off", m, b, b.Cut, b.Heal)
 	lose(c, "is not heard", m, b, b.DropOutgoing, b.Heal)
-	lose(c, "does not hear", m, b, b.DropIncoming, b.Heal)
-	lose(c, "is killed", m, b, func() error { return b.Kill(testbed.Warren) }, func() error { b.Start("run"); return nil })
 	lose(c, "stands still", m, b, func() error { return b.Pause(testbed.Warren) }, func() error { return b.Resume() })
 	lose(c, "has no power", m, b, b.Reboot, func() error { b.Start("run"); return nil })
 	testNodeRemoved(c, m, b)

@@ -8,7 +8,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -80,13 +79,24 @@ func leaderOnDisk(c *harness.Cluster) (m1, m2, m3, w *harness.Node, disk *testbe
 }
 
 // testSickLeader damages the disk of the leader of three managers. Only that one goes down, and it comes back.
+// A replica that fails on it runs elsewhere.
 func testSickLeader(t *testing.T, damage func(*testbed.Disk) error, mend func(m1, m2 *harness.Node, d *testbed.Disk) error) {
 	t.Parallel()
 	c := harness.New(t)
 	m1, m2, m3, w, disk := leaderOnDisk(c)
+	m1.ImportImage(m1)
+	m1.Apply(web, "--wait")
+	onLeader := harness.TasksOn(m1.ReadyTasks(), m1.Name)
+	if len(onLeader) == 0 {
+		t.Fatal("no task is on m1")
+	}
 	checkNeverDown := watchDowns(c, m2)
+
 	harness.Must(c.T, damage(disk))
+	m1.KillTask(onLeader[0])
 	awaitFollowing(w, m2)
+	hasFailed := func(t v1.Task) bool { return t.Status.PID == onLeader[0].Status.PID }
+	c.Await("the service is whole again", func() bool { return len(slices.DeleteFunc(m2.ReadyTasks(), hasFailed)) == 3 })
 	m2.AwaitNodes(v1.NodeDown, "m1")
 	c.Await("the event of a node that is down", func() bool { return downEvent.MatchString(m2.Ctl("events")) })
 	awaitFollowing(w, m2)
@@ -156,35 +166,4 @@ func TestOnlyManagerStalls(t *testing.T) {
 	c.Add("late").Join(m)
 	m.AwaitNodes(v1.NodeReady, "late") // so the controllers are at work again
 	checkNeverDown(m, w)
-}
-
-// TestServiceOutlivesSickLeader checks that a replica that fails on the disk of the leader runs elsewhere.
-func TestServiceOutlivesSickLeader(t *testing.T) {
-	t.Parallel()
-	for _, fault := range workerDiskFaults {
-		t.Run(string(fault.reason), func(t *testing.T) {
-			c := harness.New(t)
-			m1, m2, m3, w, disk := leaderOnDisk(c)
-			m1.ImportImage(m1)
-			m1.Apply(`{apiVersion: warren.io/v1, kind: Service, metadata: {name: web},
-  spec: {image: "warren.io/hello:1", replicas: 3}}`, "--wait")
-			tasks := m1.ReadyTasks()
-			at := slices.IndexFunc(tasks, func(t v1.Task) bool { return t.Spec.Node == m1.Name })
-			if at < 0 {
-				t.Fatalf("no task is on m1: %+v", tasks)
-			}
-			pid := tasks[at].Status.PID
-			checkNeverDown := watchDowns(c, m2)
-
-			harness.Must(c.T, fault.begin(disk))
-			began := time.Now()
-			harness.Must(c.T, syscall.Kill(pid, syscall.SIGKILL))
-			awaitFollowing(w, m2)
-			c.Await("the service is whole again", func() bool {
-				return len(slices.DeleteFunc(m2.ReadyTasks(), func(t v1.Task) bool { return t.Status.PID == pid })) == 3
-			})
-			t.Logf("whole again after %s", time.Since(began))
-			checkNeverDown(m2, m3, w)
-		})
-	}
 }

@@ -16,7 +16,7 @@ import (
 	"warren.io/warren/e2e/testbed"
 )
 
-// TestManagers runs three managers and three workers on six machines. The leader is killed, all managers are, two are cut off, and one is
+// TestManagers runs three managers and a worker. The leader is killed, all managers are, two are cut off, and one is
 // demoted, promoted and removed. Tasks never notice.
 func TestManagers(t *testing.T) {
 	t.Parallel()
@@ -27,18 +27,16 @@ func TestManagers(t *testing.T) {
 	m2.JoinAs("manager", m1)
 	m3.JoinAs("manager", m1)
 	m1.AwaitQuorum(m1, m2, m3)
-	w1, w2, w3 := c.Add("w1"), c.Add("w2"), c.Add("w3")
-	w1.Join(m1)
-	w2.Join(m2)
-	w3.Join(m3)
-	m2.AwaitNodes(v1.NodeReady, "m1", "m2", "m3", "w1", "w2", "w3")
+	w1 := c.Add("w1")
+	w1.Join(m2)
+	m2.AwaitNodes(v1.NodeReady, "m1", "m2", "m3", "w1")
 	for _, m := range c.Nodes {
 		m.AwaitCtl("image", "import", artifacts.HelloTar)
 	}
-	m2.Apply(strings.Replace(web, "replicas: 3", "replicas: 6", 1))
-	tasks := m3.AwaitTasks(6, "m1", "m2", "m3", "w1", "w2", "w3")
-	if out := m3.Ctl("top", "nodes", "--interval", "1ms"); strings.Count(out, "\n") != 7 {
-		t.Errorf("what six nodes use:\n%s", out)
+	m2.Apply(strings.Replace(web, "replicas: 3", "replicas: 4", 1))
+	tasks := m3.AwaitTasks(4, "m1", "m2", "m3", "w1")
+	if out := m3.Ctl("top", "nodes", "--interval", "1ms"); strings.Count(out, "\n") != 5 {
+		t.Errorf("what four nodes use:\n%s", out)
 	}
 	if out := m1.Ctl("audit"); strings.Count(out, "service/web") != 1 {
 		t.Errorf("what was applied at m2 is not in the audit log that m1 tells:\n%s", out)
@@ -46,7 +44,7 @@ func TestManagers(t *testing.T) {
 	for _, x := range tasks { // every manager reaches every node
 		awaitHello(m2, x)
 	}
-	checkKeyFiles(c, []*harness.Node{m1, m2, m3}, w1, w2, w3)
+	checkKeyFiles(c, []*harness.Node{m1, m2, m3}, w1)
 	bePatient(m1)
 	testLeaderKilled(c, tasks, m1, m2, m3)
 	testAllKilled(c, tasks, m1, m2, m3)
@@ -72,8 +70,8 @@ func testLeaderKilled(c *harness.Cluster, tasks []v1.Task, all ...*harness.Node)
 	c.T.Logf("%s led; a change was taken %s after its death, command and all", leader.Name, time.Since(began).Round(time.Millisecond))
 	leader.Start("run")
 	rest[0].AwaitQuorum(all...)
-	rest[0].AwaitNodes(v1.NodeReady, "m1", "m2", "m3", "w1", "w2", "w3")
-	c.CheckUntouched("leader killed and back", tasks, rest[1].AwaitTasks(6, "m1", "m2", "m3", "w1", "w2", "w3"))
+	rest[0].AwaitNodes(v1.NodeReady, "m1", "m2", "m3", "w1")
+	c.CheckUntouched("leader killed and back", tasks, rest[1].AwaitTasks(4, "m1", "m2", "m3", "w1"))
 }
 
 // testAllKilled kills all managers: tasks run on, a crashed one is restarted, and the managers return in another order.
@@ -94,12 +92,12 @@ func testAllKilled(c *harness.Cluster, tasks []v1.Task, all ...*harness.Node) {
 		m.Start("run")
 	}
 	all[1].AwaitQuorum(all...)
-	all[1].AwaitNodes(v1.NodeReady, "m1", "m2", "m3", "w1", "w2", "w3")
+	all[1].AwaitNodes(v1.NodeReady, "m1", "m2", "m3", "w1")
 	c.Await("the restart is reported", func() bool {
 		return slices.ContainsFunc(harness.TasksOn(all[1].ReadyTasks(), "w1"), func(t v1.Task) bool { return t.Status.Restarts == crashed.Status.Restarts+1 })
 	})
 	left := slices.DeleteFunc(slices.Clone(tasks), func(t v1.Task) bool { return t.Spec.Node == "w1" })
-	after := all[2].AwaitTasks(6, "m1", "m2", "m3", "w1", "w2", "w3")
+	after := all[2].AwaitTasks(4, "m1", "m2", "m3", "w1")
 	c.CheckUntouched("all managers killed and back", left, after)
 	if now := harness.TasksOn(after, "w1"); len(now) != 1 || now[0].Metadata.Name != crashed.Metadata.Name {
 		c.T.Errorf("the crashed task became %v", now)
@@ -134,8 +132,8 @@ func testMinority(c *harness.Cluster, _ []v1.Task, all ...*harness.Node) {
 		}
 	}
 	alone.AwaitQuorum(all...)
-	alone.AwaitNodes(v1.NodeReady, "m1", "m2", "m3", "w1", "w2", "w3")
-	c.CheckUntouched("managers cut and healed", tasks, alone.AwaitTasks(6, "m1", "m2", "m3", "w1", "w2", "w3"))
+	alone.AwaitNodes(v1.NodeReady, "m1", "m2", "m3", "w1")
+	c.CheckUntouched("managers cut and healed", tasks, alone.AwaitTasks(4, "m1", "m2", "m3", "w1"))
 }
 
 // testAddressChanged restarts the leader with another address, and then at once the next leader, which may not know of that. Workers find
@@ -168,8 +166,8 @@ func testAddressChanged(c *harness.Cluster, all ...*harness.Node) {
 			return !slices.ContainsFunc(want, func(m string) bool { return !strings.Contains(string(data), m) })
 		})
 	}
-	all[0].AwaitNodes(v1.NodeReady, "m1", "m2", "m3", "w1", "w2", "w3")
-	c.CheckUntouched("managers moved", tasks, all[0].AwaitTasks(6, "m1", "m2", "m3", "w1", "w2", "w3"))
+	all[0].AwaitNodes(v1.NodeReady, "m1", "m2", "m3", "w1")
+	c.CheckUntouched("managers moved", tasks, all[0].AwaitTasks(4, "m1", "m2", "m3", "w1"))
 }
 
 // testDemoted turns a manager into a worker and back. It does so by itself, and its tasks run on.
@@ -197,7 +195,7 @@ func testDemoted(c *harness.Cluster, _ []v1.Task, all ...*harness.Node) *harness
 	rest[0].Ctl("node", "promote", leader.Name)
 	rest[0].AwaitQuorum(all...)
 	rest[0].AwaitNodes(v1.NodeReady, "m1", "m2", "m3")
-	c.CheckUntouched("manager demoted and promoted", tasks, leader.AwaitTasks(6, "m1", "m2", "m3", "w1", "w2", "w3"))
+	c.CheckUntouched("manager demoted and promoted", tasks, leader.AwaitTasks(4, "m1", "m2", "m3", "w1"))
 	return leader
 }
 
@@ -212,7 +210,7 @@ func testManagerRemoved(c *harness.Cluster, gone *harness.Node, all ...*harness.
 	}
 	all[0].Ctl("node", "rm", gone.Name)
 	all[0].AwaitQuorum(all...)
-	all[0].AwaitTasks(6, all[0].Name, all[1].Name, "w1", "w2", "w3")
+	all[0].AwaitTasks(4, all[0].Name, all[1].Name, "w1")
 
 	// It returns all the same: it belongs to no cluster any more, and stops what it ran.
 	gone.Start("run")

@@ -20,7 +20,9 @@ func TestVolumeMoves(t *testing.T) {
 	c := harness.New(t)
 	m, a, b := c.Add("m"), c.Add("a"), c.Add("b")
 	m.StartCluster(a, b)
-	testImages(c, m, a, b)
+	m.ImportImage(m)
+	a.ImportImage(m)
+	b.ImportImage(m)
 	m.Apply(strings.Replace(rows, "metadata: {name: db}\n---", "metadata: {name: db}\nspec: {node: a}\n---", 1))
 	on := func(at *harness.Node, want string) {
 		t.Helper()
@@ -85,7 +87,8 @@ func TestMovedBeforeRecovery(t *testing.T) {
 	c, dir := harness.New(t), t.TempDir()
 	m, a := c.Add("m"), c.Add("a")
 	m.StartCluster(a)
-	testImages(c, m, a)
+	m.ImportImage(m)
+	a.ImportImage(m)
 	file, phrase := filepath.Join(dir, "backup"), filepath.Join(dir, "passphrase")
 	if err := os.WriteFile(phrase, []byte("correct horse\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -149,7 +152,8 @@ func TestMovesWithReleasedNode(t *testing.T) {
 	m.StartCluster()
 	old.Join(m)
 	m.AwaitNodes(v1.NodeReady, "a")
-	testImages(c, m, old)
+	m.ImportImage(m)
+	old.ImportImage(m)
 	for i, to := range []*harness.Node{m, old, m} {
 		pinned := "metadata: {name: db}\nspec: {node: " + to.Name + "}\n---"
 		m.Apply(strings.Replace(rows, "metadata: {name: db}\n---", pinned, 1))

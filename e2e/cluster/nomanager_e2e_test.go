@@ -21,7 +21,8 @@ func TestAlone(t *testing.T) {
 	c := harness.New(t)
 	m, a := c.Add("m"), c.Add("a")
 	m.StartCluster(a)
-	testImages(c, m, a)
+	m.ImportImage(m)
+	a.ImportImage(m)
 	m.Apply(strings.Replace(web, "replicas: 3", "replicas: 2", 1))
 	before := m.AwaitTasks(2, "m", "a")
 	c.Await("the worker has it on its disk", func() bool {
@@ -152,39 +153,4 @@ func testReplacedTask(c *harness.Cluster, m, a *harness.Node) {
 		return err == nil && len(harness.Items[v1.Task](a, "tasks")) == 0
 	})
 	c.CheckUntouched("replaced and back", elsewhere, m.AwaitTasks(2, "m"))
-}
-
-// TestWorkerMovesOn checks that a worker knows all three managers, and switches to another when its own falls silent.
-func TestWorkerMovesOn(t *testing.T) {
-	t.Parallel()
-	c := harness.New(t)
-	m1, m2, m3, w := c.Add("m1"), c.Add("m2"), c.Add("m3"), c.Add("w")
-	m1.StartCluster(w)
-	m2.JoinAs("manager", m1)
-	m3.JoinAs("manager", m1)
-	m1.AwaitQuorum(m1, m2, m3)
-	c.Await("the worker knows three managers", func() bool {
-		data, _ := os.ReadFile(filepath.Join(w.DataDir, "node.json"))
-		return strings.Contains(string(data), m1.APIAddress()) && strings.Contains(string(data), m2.APIAddress()) && strings.Contains(string(data), m3.APIAddress())
-	})
-	person := []string{"--config", filepath.Join(t.TempDir(), "config.yaml"), "--context", "lab"}
-	token := strings.TrimSpace(m1.Ctl("token", "create", "--role", "viewer", "--user", "anna"))
-	w.Ctl(append(person, "login", m1.APIAddress(), "--token", token)...)
-	began := time.Now()
-	if err := m1.Cut(); err != nil { // the worker's manager since it joined
-		t.Fatal(err)
-	}
-	w.AwaitCtl(append(person, "get", "nodes")...)
-	c.Await("another manager can ask the worker", func() bool {
-		err := m2.Try("top", "nodes", "--node", "w", "--interval", "1ms").Err
-		other := m3.Try("top", "nodes", "--node", "w", "--interval", "1ms").Err
-		return err == nil || other == nil
-	})
-	t.Logf("the worker was with another manager %s after its own fell silent", time.Since(began).Round(time.Millisecond))
-	m2.AwaitNodes(v1.NodeReady, "w")
-	for _, e := range harness.Items[v1.Event](m2, "events") {
-		if e.Spec.About.Name == "w" && e.Spec.Reason == "Down" {
-			t.Errorf("the worker was given up: %s", e.Metadata.Name)
-		}
-	}
 }

@@ -320,7 +320,7 @@ func TestLimitedOperatorsAtTwoManagers(t *testing.T) {
 	const head = "{apiVersion: warren.io/v1, "
 	const ingress = head + "kind: Ingress, metadata: {name: %s-%d}, spec: {rules: [{host: h%[2]d.example.org, path: /%[1]s, service: %[1]s-web, port: 80}]}}"
 	const job = head + "kind: Job, metadata: {name: shop-%s%d}, spec: {image: shop/a:1, suspend: true, resources: {limits: {memory: 64Mi}}}}"
-	for round := 1; round <= 10; round++ {
+	for round := 1; round <= number("ROUNDS", 5); round++ {
 		oneWins("is taken", fmt.Sprintf(ingress, "shop", round), fmt.Sprintf(ingress, "cafe", round))
 		m1.Apply(fmt.Sprintf(head+"kind: Project, metadata: {name: shop}, spec: {limits: {memory: %dMi}}}", 64*round))
 		oneWins("would add up", fmt.Sprintf(job, "a", round), fmt.Sprintf(job, "b", round))

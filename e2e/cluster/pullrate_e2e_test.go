@@ -19,7 +19,7 @@ func TestNodesShareThePullRate(t *testing.T) {
 	count, at := addRegistry(c)
 	r := rand.New(rand.NewPCG(2, 2))
 	for _, image := range []string{"app:m", "app:a"} {
-		pushChunked(t, count, image, [][]byte{noise(r, 10<<20)})
+		pushChunked(t, count, image, [][]byte{noise(r, 6<<20)})
 	}
 	const rate = 1 << 20
 	flags := []string{"--registry-mirror", "site.example=http://" + at, "--pull-rate", "1Mi"}

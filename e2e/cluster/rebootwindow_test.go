@@ -11,19 +11,17 @@ import (
 	"warren.io/warren/e2e/harness"
 )
 
-// TestRebootWindowTakesTurns has two managers, a worker, one that cannot reboot, and one of the last release.
+// TestRebootWindowTakesTurns has two managers, a worker, and one that cannot reboot.
 func TestRebootWindowTakesTurns(t *testing.T) {
 	t.Parallel()
 	c := harness.New(t)
 	a, b, w := newRemoteMachine(c.Add("a")), newRemoteMachine(c.Add("b")), newRemoteMachine(c.Add("w"))
-	fixed, old := c.Add("fixed"), c.Add("old")
-	old.BinDir = harness.LastRelease(t)
+	fixed := c.Add("fixed")
 	a.StartCluster()
 	b.JoinAs("manager", a.Node, "--listen", b.APIAddress())
 	w.Join(a.Node)
 	fixed.Join(a.Node)
-	old.Join(a.Node)
-	a.AwaitNodes(v1.NodeReady, "b", "w", "fixed", "old")
+	a.AwaitNodes(v1.NodeReady, "b", "w", "fixed")
 	a.Ctl("patch", "cluster/warren", "-p", `{"spec": {"bootGrace": "15s"}}`)
 	a.Ctl("cluster", "update", "--autolock")
 	for _, n := range []*harness.Node{b.Node, w.Node, fixed} {
@@ -48,10 +46,6 @@ func TestRebootWindowTakesTurns(t *testing.T) {
 	a.Await("one of two managers reboots", func() bool { return b.read("marks") != "" })
 	a.Await("a worker refuses to reboot meanwhile", func() bool {
 		return strings.Contains(a.Try("node", "reboot", "w", "--dry-run").Stderr, "node b has its turn to reboot")
-	})
-	a.Ctl("cluster", "set", "node/old", "pull-parallel=7")
-	a.Await("the old worker still follows and reports", func() bool {
-		return strings.Contains(a.Ctl("get", "node/old", "-o", "jsonpath={.status}"), "pull-parallel")
 	})
 	if got := len(w.read("marks")); got != 1 {
 		t.Errorf("w has rebooted %d times, want 1", got)

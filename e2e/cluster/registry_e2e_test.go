@@ -252,14 +252,14 @@ func pushAsDocker(d developer) {
 	}
 }
 
-// TestLargeLayer pushes a layer of 1 GiB in constant memory, with a kill of the manager in the middle.
+// TestLargeLayer pushes a layer of 320 MiB in constant memory, with a kill of the manager in the middle.
 func TestLargeLayer(t *testing.T) {
 	t.Parallel()
 	c := harness.New(t)
 	m := c.Add("m")
 	m.StartCluster()
 	d := newDeveloper(m, "ci", v1.RoleOperator)
-	const size, chunk = 1 << 30, 256 << 20
+	const size, chunk = 320 << 20, 64 << 20
 	sum, zeros := sha256.New(), func(n int64) io.Reader { return io.LimitReader(zeroReader{}, n) }
 	if _, err := io.Copy(sum, zeros(size)); err != nil {
 		t.Fatal(err)

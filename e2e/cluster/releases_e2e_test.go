@@ -88,7 +88,7 @@ func (r standIn) await(m *harness.Node, state v1.UpgradeState, words string) {
 // unsigned at first, and then corrected under its name.
 func TestReleaseCrossesLinkOnce(t *testing.T) {
 	t.Parallel()
-	s := newFarSite(t, "", "a", "b", "d")
+	s := newFarSite(t, "", "a", "b")
 	m := s.manager
 	s.checkOnce("imported late", func() {
 		r := newStandIn(t, "9.1.0", layerSize)

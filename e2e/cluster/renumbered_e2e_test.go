@@ -30,12 +30,21 @@ func shippable(c *harness.Cluster) (m1, m2, m3, w *harness.Node) {
 	return m1, m2, m3, w
 }
 
-// TestShipped switches all machines off, and on again with new addresses. They find each other by themselves.
-func TestShipped(t *testing.T) {
+// TestRenumbered changes all addresses while the machines are off, and then while they run without the relay of the
+// mesh. They find each other by themselves.
+func TestRenumbered(t *testing.T) {
 	t.Parallel()
 	c := harness.New(t)
 	m1, m2, m3, w := shippable(c)
 	checkNeverDown := watchDowns(c, m2)
+	awaitFoundAgain := func(managers ...*harness.Node) {
+		for _, at := range managers {
+			at.AwaitQuorum(managers...)
+		}
+		awaitFollowing(w, m2)
+		checkNeverDown(append(managers, w)...)
+	}
+
 	for _, m := range c.Nodes {
 		m.CutPower()
 		harness.Must(c.T, m.ChangeAddress())
@@ -43,32 +52,13 @@ func TestShipped(t *testing.T) {
 	for _, m := range c.Nodes {
 		m.Start("run")
 	}
-	for _, at := range []*harness.Node{m1, m2, m3} {
-		at.AwaitQuorum(m1, m2, m3)
-	}
-	awaitFollowing(w, m2)
-	checkNeverDown(c.Nodes...)
-}
+	awaitFoundAgain(m1, m2, m3)
 
-// TestRenumbered changes all addresses of running machines, the second time while the relay of the mesh is off.
-func TestRenumbered(t *testing.T) {
-	t.Parallel()
-	c := harness.New(t)
-	m1, m2, m3, w := shippable(c)
-	checkNeverDown := watchDowns(c, m2)
-	renumber := func(managers ...*harness.Node) {
-		for _, m := range c.Nodes {
-			harness.Must(c.T, m.ChangeAddress())
-		}
-		for _, at := range managers {
-			at.AwaitQuorum(managers...)
-		}
-		awaitFollowing(w, m2)
-		checkNeverDown(append(managers, w)...)
-	}
-	renumber(m1, m2, m3)
 	m1.CutPower()
-	renumber(m2, m3)
+	for _, m := range c.Nodes {
+		harness.Must(c.T, m.ChangeAddress())
+	}
+	awaitFoundAgain(m2, m3)
 	m1.Start("run")
 	m1.AwaitQuorum(m1, m2, m3)
 }

@@ -49,7 +49,8 @@ func TestSealedAuthority(t *testing.T) {
 	c.Await("the authority's key is sealed", func() bool { return hasKeyFile(m, "ca.sealed") && !hasKeyFile(m, "ca.key") })
 	a.Join(m)
 	m.AwaitNodes(v1.NodeReady, "a")
-	testImages(c, m, a)
+	m.ImportImage(m)
+	a.ImportImage(m)
 	m.Apply(strings.Replace(web, "replicas: 3", "replicas: 2", 1))
 	before := m.AwaitTasks(2, "m", "a")
 	if out := m.Ctl("get", "authorities", "-o", "yaml") + m.Ctl("get", "authorities"); !strings.Contains(out, "BEGIN CERTIFICATE") || strings.Contains(out, "sealed") || strings.Contains(out, "dataKey") {

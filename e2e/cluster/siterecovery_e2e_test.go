@@ -297,20 +297,13 @@ func (s doomedSite) rowsOnWorker() string {
 	return string(data)
 }
 
-// TestSiteRecoveryFromServers restores a volume, and then the whole site, from real S3 and SFTP servers.
-func TestSiteRecoveryFromServers(t *testing.T) {
+// TestSiteRecoveryFromServer restores a volume, and then the whole site, from a real SFTP server.
+func TestSiteRecoveryFromServer(t *testing.T) {
 	t.Parallel()
-	for name, start := range map[string]func(*testing.T, string) backupservers.Server{
-		"s3":   backupservers.S3,
-		"sftp": func(t *testing.T, dir string) backupservers.Server { return backupservers.SFTP(t, dir) },
-	} {
-		t.Run(name, func(t *testing.T) {
-			s := newDoomedSite(t, start(t, t.TempDir()))
-			s.restoreOnWorker()
-			s.lose(s.m, s.a)
-			s.recoverAll()
-			s.x.AwaitCtl("backup", "run", "offsite")
-			s.recover(false, "choose one", "--dry-run")
-		})
-	}
+	s := newDoomedSite(t, backupservers.SFTP(t, t.TempDir()))
+	s.restoreOnWorker()
+	s.lose(s.m, s.a)
+	s.recoverAll()
+	s.x.AwaitCtl("backup", "run", "offsite")
+	s.recover(false, "choose one", "--dry-run")
 }

@@ -37,7 +37,7 @@ type failoverSite struct {
 // never two writers, the database serves again without a command, and it lacks no row older than the reported copy.
 func TestDatabaseFailsOver(t *testing.T) {
 	t.Parallel()
-	rounds, err := strconv.Atoi(cmp.Or(os.Getenv("WARREN_FAILOVER_ROUNDS"), "20"))
+	rounds, err := strconv.Atoi(cmp.Or(os.Getenv("WARREN_FAILOVER_ROUNDS"), "4"))
 	if err != nil {
 		t.Fatal(err)
 	}

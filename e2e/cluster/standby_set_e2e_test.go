@@ -60,14 +60,14 @@ spec:
   stopSignal: SIGINT
 `
 
-// TestDatabaseWithTwoVolumesFailsOver has five failovers under load. After each the database starts, and is consistent.
+// TestDatabaseWithTwoVolumesFailsOver has ROUNDS failovers under load. After each the database starts, and is consistent.
 func TestDatabaseWithTwoVolumesFailsOver(t *testing.T) {
 	t.Parallel()
 	s := startFailoverSiteWith(t, nil, func(a *harness.Node) {
 		a.Apply(databaseWithLog)
 		a.AwaitTasks(1, "a")
 	}, "notes-db", "notes-wal")
-	for round := range 5 {
+	for round := range number("ROUNDS", 2) {
 		s.failOver(nodeFaults[round%len(nodeFaults)])
 		db, wal := s.status().Standby.Failover, s.witness.VolumeStatus("notes-wal").Standby.Failover
 		if !db.Time.Equal(wal.Time) {

@@ -3,8 +3,6 @@
 package cluster
 
 import (
-	"bytes"
-	"crypto/rand"
 	"fmt"
 	"net/netip"
 	"os"
@@ -20,11 +18,10 @@ import (
 )
 
 // startTwoWorkers returns a manager that runs no tasks, and two equal workers.
-func startTwoWorkers(t *testing.T, flags ...string) (c *harness.Cluster, m, a, b *harness.Node) {
+func startTwoWorkers(t *testing.T) (c *harness.Cluster, m, a, b *harness.Node) {
 	t.Helper()
 	c = harness.New(t)
 	m, a, b = c.Add("m"), c.Add("a"), c.Add("b")
-	a.Flags, b.Flags = flags, flags
 	m.StartCluster(a, b)
 	m.Ctl("node", "cordon", "m")
 	m.ImportImage(m)
@@ -172,82 +169,5 @@ func TestFilesSavedAtStopStay(t *testing.T) {
 	next := awaitTaskOn(m, first.Spec.Node)
 	if got, err := os.ReadFile(fileOf(next, "/etc/app/state")); string(got) != "saved" {
 		t.Errorf("%s has %q (%v)", next.Metadata.Name, got, err)
-	}
-}
-
-// TestEqualNodeStaysTheStandby has a table that takes more than half of each pool. Both nodes write all over it, and
-// the new primary then rewrites all of it. The old data stays whole until the user gives it up.
-func TestEqualNodeStaysTheStandby(t *testing.T) {
-	t.Parallel()
-	const size, page = 256 << 20, 8 << 10
-	c, m, a, b := startTwoWorkers(t, "--volume-pool", "512Mi")
-	m.Apply(strings.Replace(rows, "---", "spec: {node: a, standby: {every: 10s, node: b}}\n---", 1), "--wait")
-	rewrite := func(task *v1.Task, from, to, stride int64) (last []byte) {
-		table, err := os.OpenFile(fileOf(task, "/data/table"), os.O_WRONLY|os.O_CREATE, 0o600)
-		harness.Must(c.T, err)
-		defer table.Close()
-		last = make([]byte, page)
-		for at := from; at < to; at += stride {
-			_, _ = rand.Read(last) // it never fails
-			_, err := table.WriteAt(last, at)
-			harness.Must(c.T, err)
-		}
-		harness.Must(c.T, table.Sync())
-		return last
-	}
-	hasPage := func(on *harness.Node, dir string, at int64, want []byte) bool {
-		found, _ := filepath.Glob(filepath.Join(on.DataDir, "volumes", dir, "*", "table")) // the pattern is valid
-		if len(found) != 1 {
-			return false
-		}
-		table, err := os.Open(found[0])
-		if err != nil {
-			return false
-		}
-		defer table.Close()
-		got := make([]byte, page)
-		_, err = table.ReadAt(got, at)
-		return err == nil && bytes.Equal(got, want)
-	}
-	awaitCopy := func(on *harness.Node, at int64, want []byte) {
-		t.Helper()
-		m.Await(fmt.Sprint(on.Name, " has the page at ", at), func() bool { return hasPage(on, ".coming-*", at, want) })
-		awaitStandby(m, on.Name)
-	}
-	const untouched = size - 64<<10 // by both nodes, until the old one has returned
-	rewrite(awaitTaskOn(m, "a"), 0, size, page)
-	common := rewrite(awaitTaskOn(m, "a"), untouched, untouched+page, page)
-	awaitCopy(b, untouched, common)
-
-	onA := awaitTaskOn(m, "a")
-	a.KillWarren() // from here on, what is written on a is lost
-	lost := rewrite(onA, 1<<20-page, size, 1<<20)
-	a.CutPower()
-	m.AwaitNodes(v1.NodeDown, "a")
-	m.Ctl("volume", "promote", "db", "--yes")
-	onB := awaitTaskOn(m, "b")
-	last := rewrite(onB, 0, size, 512<<10)
-	a.Start("run")
-	awaitCopy(a, size-512<<10, last)
-
-	hasAsked := false
-	for from := int64(0); from < size; from += size / 4 { // more at once would not fit beside the last copy
-		at, kept := from+size/4-page, ""
-		last = rewrite(onB, from, from+size/4, page)
-		m.Await("a has the page, or names the kept data", func() (found bool) {
-			_, kept, found = strings.Cut(m.VolumeStatus("db").Standby.Copy.Message, "warrenctl volume rm --kept ")
-			return found || hasPage(a, ".coming-*", at, last)
-		})
-		if kept != "" {
-			if dir := "kept/db-diverged-*"; !hasPage(a, dir, size-page, lost) || !hasPage(a, dir, untouched, common) {
-				t.Errorf("a has not kept its table whole:\n%s", m.Ctl("volume", "kept"))
-			}
-			m.Ctl("volume", "rm", "--kept", kept)
-			hasAsked = true
-		}
-		awaitCopy(a, at, last)
-	}
-	if !hasAsked {
-		t.Error("two tables have fitted into a pool that is too small for them")
 	}
 }

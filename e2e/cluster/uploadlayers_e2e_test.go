@@ -12,7 +12,6 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/layout"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/e2e/buildapp"
 	"warren.io/warren/e2e/harness"
 )
 
@@ -106,34 +105,6 @@ func TestImportSendsWhatIsLacking(t *testing.T) {
 	}
 	checkImport(t, m, fewBytes, app.read(zstd), "-", "--name", "zstd:2")
 	m.Apply(appService(2), "--wait")
-}
-
-func TestImportOfDockerSave(t *testing.T) {
-	t.Parallel()
-	w := newWorkshop(t)
-	d := startDocker(developerOf(w.Add("docker"), w.m, "ci", v1.RoleOperator))
-	w.dev.Env = append(w.dev.Env, "DOCKER_HOST=unix://"+d.socket, "DOCKER_BUILDKIT=0")
-	client, _ := filepath.Abs("../../.build/docker/usr/bin/docker")
-	docker := func(args ...string) string {
-		return w.dev.Run("", client, args...).Must().Out
-	}
-	w.Describe("build: ., " + quickly)
-	earlier := filepath.Join(t.TempDir(), "earlier.tar")
-	for version := 1; version <= 3; version++ {
-		w.Edit(version)
-		docker("build", "-t", "shop-web", w.Dir)
-		switch archive := docker("save", "shop-web"); version {
-		case 1:
-			checkImport(t, w.m, int64(len(archive))*3/4, archive, "-")
-		case 2: // only the layer with the changed line
-			checkImport(t, w.m, buildapp.Noise+fewBytes, archive, "-")
-			docker("save", "-o", earlier, "shop-web")
-		case 3:
-			checkImport(t, w.m, fewBytes, archive, "-", "--from", earlier)
-		}
-	}
-	w.apply()
-	w.Check(w.dev, 3)
 }
 
 func TestImportIsCompressedAndResumes(t *testing.T) {

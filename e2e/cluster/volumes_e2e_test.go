@@ -80,7 +80,8 @@ func TestDataStays(t *testing.T) {
 	c := harness.New(t)
 	m, a := c.Add("m"), c.Add("a")
 	m.StartCluster(a)
-	testImages(c, m, a)
+	m.ImportImage(m)
+	a.ImportImage(m)
 	m.Apply(strings.NewReplacer("metadata: {name: db}\n---", "metadata: {name: db}\nspec: {node: a}\n---",
 		"volume: db}]", "volume: db}, {secret: login}, {path: /etc/site, config: site}]").Replace(rows) + needs)
 	has := func(what, want string) {

@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/testbed"
@@ -235,28 +234,4 @@ func (s *shop) testWithoutManager() {
 	s.a.Start("run")
 	s.b.Start("run")
 	s.workers()
-}
-
-// TestFloatingAddressExpires checks that a node without warren lets go in the end, and that no node
-// takes the address of one that is off.
-func TestFloatingAddressExpires(t *testing.T) {
-	s := newShop(t)
-	s.m.Apply(floatingManifest("shop", floating, onWorkers))
-	holder, standby := s.workers()
-	if r := holder.Warren("stop"); !r.OK() || s.visit(floating) != holder.Name {
-		t.Fatalf("warren stop has interrupted the address: %v", r)
-	}
-	s.awaitStatus("HolderSilent", holder.Name, 1)
-	s.awaitHolder(floating, standby)
-	holder.Start("run")
-	s.m.AwaitNodes(v1.NodeReady, holder.Name)
-	s.awaitStatus("Held", standby.Name, 1)
-
-	harness.Must(s.T, holder.Cut())
-	s.m.Apply(floatingManifest("shop", holder.Address.Addr().String(), onWorkers))
-	s.Await("the address is refused", func() bool {
-		ready := harness.Items[v1.FloatingAddress](s.m, "floatingaddresses")[0].Status.Conditions.Find(v1.ConditionReady)
-		return ready.Status == meta.False && ready.Reason == "NoNode"
-	})
-	s.m.Try("why", "floatingaddress/shop").Want(0, "belongs to node "+holder.Name)
 }

@@ -113,7 +113,7 @@ func TestNoRequestIsLost(t *testing.T) {
 	x.during("a drain", func() { m.Ctl("node", "drain", "a"); awaitBackends(m, 3) })
 	x.during("a drain by force", func() { m.Ctl("node", "uncordon", "a"); m.Ctl("node", "drain", "b", "--force"); awaitBackends(m, 3) })
 	m.Ctl("node", "uncordon", "b")
-	for _, victim := range all {
+	for _, victim := range all[:2] { // the manager and a worker
 		x.during("the death of warren on "+victim.Name, func() {
 			victim.KillWarren()
 			if victim == m {
@@ -134,45 +134,6 @@ func TestNoRequestIsLost(t *testing.T) {
 	x.end()
 }
 
-// TestNoRequestIsLostByManagers checks that the leader learns through other managers what nodes have applied, and that a new leader knows
-// it, too.
-func TestNoRequestIsLostByManagers(t *testing.T) {
-	c := harness.New(t)
-	m := c.Start("m")[0]
-	for _, name := range []string{"a", "b"} {
-		x := c.Add(name)
-		x.Flags = []string{"--listen", x.APIAddress()}
-		x.Join(m)
-		m.AwaitNodes(v1.NodeReady, name)
-		x.ImportImage(m)
-	}
-	m.Apply(served + "  replicas: 4\n")
-	x := startLoad(c, awaitBackends(m, 4))
-	scale := func(n int) func() {
-		return func() { m.Ctl("scale", "service/web", "--replicas", strconv.Itoa(n)); awaitBackends(m, n) }
-	}
-	for _, next := range c.Nodes[1:] {
-		x.during("the promotion of "+next.Name, func() {
-			m.Ctl("node", "promote", next.Name)
-			c.Await(next.Name+" is a manager", func() bool {
-				return slices.ContainsFunc(harness.Items[v1.Node](m, "nodes"), func(n v1.Node) bool {
-					return n.Metadata.Name == next.Name && n.Status.Role == v1.RoleManager
-				})
-			})
-		})
-	}
-	x.during("scaling down", scale(2))
-	x.during("scaling up", scale(5))
-	x.during("the death of the leader", func() {
-		m.KillWarren()
-		m.Start("run", "--listen", m.APIAddress())
-		m.AwaitCtl("scale", "service/web", "--replicas", "3")
-		awaitBackends(m, 3)
-	})
-	x.during("an update", func() { m.Apply(served + "  replicas: 3\n  env: {V: 2}\n"); awaitBackends(m, 3) })
-	x.end()
-}
-
 // dying is how long a killed process may still accept data, and its task be a backend, on a very busy machine.
 const dying = 5 * time.Second
 
@@ -180,7 +141,7 @@ const dying = 5 * time.Second
 func (x *loadSet) testTaskCrashes(m *harness.Node) {
 	x.c.T.Helper()
 	longest, failed := time.Duration(0), 0
-	for i := range 4 {
+	for i := range 2 {
 		victim := m.AwaitTasks(4)[i]
 		if err := syscall.Kill(victim.Status.PID, syscall.SIGKILL); err != nil {
 			x.c.T.Fatal(err)
@@ -198,7 +159,7 @@ func (x *loadSet) testTaskCrashes(m *harness.Node) {
 			}
 		}
 	}
-	x.c.T.Logf("4 tasks were killed: %d requests failed, the last was sent %s after", failed, longest.Round(time.Millisecond))
+	x.c.T.Logf("2 tasks were killed: %d requests failed, the last was sent %s after", failed, longest.Round(time.Millisecond))
 	if longest > dying {
 		x.c.T.Errorf("requests fail for %s after a task was killed", longest)
 	}

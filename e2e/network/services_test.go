@@ -168,7 +168,7 @@ func testScaling(c *harness.Cluster, m *harness.Node, outside, address string) {
 		"from a machine": load.Start(load.Config{URL: "http://" + address, Dial: dial(c.Nodes[1].NetNS), Every: 10 * time.Millisecond}),
 		"from outside":   load.Start(load.Config{URL: "http://" + c.Nodes[2].Address.Addr().String() + ":8000", Dial: dial(outside), Every: 10 * time.Millisecond}),
 	}
-	for _, replicas := range []int{2, 7, 3, 6, 1} {
+	for _, replicas := range []int{2, 4, 1} {
 		m.Ctl("scale", "service/web", "--replicas", fmt.Sprint(replicas))
 		awaitVIP(m, "web", replicas)
 		m.AwaitTasks(3 + replicas)

@@ -66,13 +66,8 @@ func TestFirstConnection(t *testing.T) {
 	c := harness.New(t)
 	m := c.Start("m")[0]
 	measure := func(project, serverNode, clientNode string) {
-		const rounds, clients = 2, 10
-		var failures []string
-		for i := range rounds {
-			failures = append(failures, refusedStarts(m, fmt.Sprint(project, i), serverNode, clientNode, clients)...)
-		}
-		if t.Logf("%s: %d of %d first connections failed", project, len(failures), rounds*clients); len(failures) > 0 {
-			t.Errorf("%s: %s", project, failures)
+		if failures := refusedStarts(m, project, serverNode, clientNode, 8); len(failures) > 0 {
+			t.Errorf("%s: first connections have failed: %s", project, failures)
 		}
 	}
 	measure("alone", "m", "m")

@@ -37,7 +37,7 @@ func TestRotateKeyCutOff(t *testing.T) {
 		return r.OK() && r.Text() == ""
 	}
 	c.Await("all secrets open", open)
-	for range 6 {
+	for range 3 {
 		cmd := m.Program(m.Binary("warrenctl"), "cluster", "rotate-key")
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)

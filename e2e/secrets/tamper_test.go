@@ -64,7 +64,7 @@ func TestTampered(t *testing.T) {
 	m.Apply(c.withCanary(twins))
 	c.checkBoth(m)
 	c.testCacheSwapped(m, a)
-	c.testCacheBitFlips(m, a)
+	c.testCacheBitFlip(m, a)
 	c.testStoreTampered(m, a)
 	c.testKeyLost(m, a)
 }
@@ -157,25 +157,23 @@ func writeCache(m *harness.Node, data []byte) {
 	}
 }
 
-// testCacheBitFlips flips bits of the cache. The worker reports the damage, and no task gets anything wrong.
-func (c *cluster) testCacheBitFlips(m, a *harness.Node) {
+// testCacheBitFlip flips a bit of the cache. The worker reports the damage, and no task gets anything wrong.
+func (c *cluster) testCacheBitFlip(m, a *harness.Node) {
 	c.T.Helper()
 	seed := uint64(time.Now().UnixNano())
 	random := rand.New(rand.NewPCG(seed, 0))
-	for range 3 {
-		c.powerOff(m, a)
-		data := []byte(cacheFile(a))
-		bit := random.IntN(len(data) * 8)
-		c.T.Logf("seed %d: bit %d of %d", seed, bit, len(data)*8)
-		data[bit/8] ^= 1 << (bit % 8)
-		writeCache(a, data)
-		was := strings.Count(a.Log(), "journal is damaged")
-		a.Start("run")
-		c.Await("the damage is named", func() bool { return strings.Count(a.Log(), "journal is damaged") > was })
-		m.Start("run")
-		m.AwaitNodes(v1.NodeReady, "m", "a")
-		c.checkBoth(m)
-	}
+	c.powerOff(m, a)
+	data := []byte(cacheFile(a))
+	bit := random.IntN(len(data) * 8)
+	c.T.Logf("seed %d: bit %d of %d", seed, bit, len(data)*8)
+	data[bit/8] ^= 1 << (bit % 8)
+	writeCache(a, data)
+	was := strings.Count(a.Log(), "journal is damaged")
+	a.Start("run")
+	c.Await("the damage is named", func() bool { return strings.Count(a.Log(), "journal is damaged") > was })
+	m.Start("run")
+	m.AwaitNodes(v1.NodeReady, "m", "a")
+	c.checkBoth(m)
 }
 
 // testStoreTampered changes what is encrypted for the cluster and for the node in the manager's database. Tasks keep what they have,

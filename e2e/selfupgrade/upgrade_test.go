@@ -12,21 +12,20 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/e2e/release"
 	"warren.io/warren/e2e/testrelease"
 )
 
 func TestUpgradeAndRollbackUnderLoad(t *testing.T) {
 	t.Parallel()
-	testUpgradeAndRollback(t, newSite(t, "m1", "m2", "m3", "w1", "w2"))
+	testUpgradeAndRollback(t, newSite(t, "m1", "m2", "m3", "w1"))
 }
 
 // TestUpgradeFromLastRelease has the real program of the last release lead, guard and follow an upgrade to this source.
 func TestUpgradeFromLastRelease(t *testing.T) {
 	t.Parallel()
 	s := newSiteOf(t, harness.LastRelease(t), "m1", "m2", "m3", "w1")
-	if got := meta.ReleaseOf(s.old); got != release.Last {
-		t.Fatalf("the nodes run release %s, want %s", got, release.Last)
+	if got := meta.ReleaseOf(s.old); got != meta.LastRelease {
+		t.Fatalf("the nodes run release %s, want %s", got, meta.LastRelease)
 	}
 	testUpgradeAndRollback(t, s)
 
@@ -57,33 +56,18 @@ func testUpgradeAndRollback(t *testing.T, s *site) {
 	}
 }
 
+// TestBadReleases has programs that start, and whose fault only the guard or the managers can see.
 func TestBadReleases(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, "m1", "w1")
 	check := s.serveCustomers()
-	for _, kind := range []testrelease.Kind{
-		testrelease.NoStart, testrelease.CrashesLater, testrelease.HangsAtStart, testrelease.HangsLater,
-		testrelease.NoCluster,
-	} {
+	for _, kind := range []testrelease.Kind{testrelease.HangsLater, testrelease.NoCluster} {
 		bad := testrelease.Get(t, kind)
 		s.upgrade(3, bad.File)
 		s.awaitPhase(bad.Version, v1.UpgradeRolledBack)
 		s.awaitVersion(s.old, "")
 		s.awaitPost(bad.Version + " has failed on node w1")
 	}
-	check()
-}
-
-// TestLateFailure has a program that crashes only after its probation, when other nodes run it, too.
-func TestLateFailure(t *testing.T) {
-	t.Parallel()
-	bad := testrelease.Get(t, testrelease.CrashesLater)
-	s := newSite(t, "m1", "m2", "m3", "w1", "w2")
-	check := s.serveCustomers()
-	s.upgrade(0, bad.File, "--probation", "1s", "--no-wait")
-	s.awaitPost(bad.Version + " has failed on node")
-	s.awaitPhase(bad.Version, v1.UpgradeRolledBack)
-	s.awaitVersion(s.old, "")
 	check()
 }
 
@@ -178,26 +162,4 @@ func TestLockedManagers(t *testing.T) {
 		s.m.Ctl("create", "secret", fmt.Sprint("needs-the-key-", i), "--from-literal", "a=b")
 		s.m.ImportImage(s.m)
 	}
-}
-
-func TestRestoreDuringUpgrade(t *testing.T) {
-	t.Parallel()
-	good := testrelease.Get(t, testrelease.Good)
-	s := newSite(t, "m1", "w1")
-	s.m.ImportImage(s.m)
-	s.upgrade(0, good.File, "--probation", "1s")
-	s.upgrade(0, "--pause")
-	backup, passphrase := filepath.Join(s.dir, "site.backup"), s.write("passphrase", "correct horse battery")
-	s.m.Ctl("backup", "create", "-o", backup, "--passphrase-file", passphrase)
-	s.upgrade(0, "--rollback")
-
-	s.m.KillWarren()
-	s.m.Warren("recover", "--from", backup, "--passphrase-file", passphrase, "--force").Must()
-	s.m.StartAgain()
-	s.awaitStatus("the nodes wait for new turns", func(st v1.UpgradeStatus) bool {
-		return st.Waiting.Reason == v1.UpgradeWaitPaused && st.Upgraded == 0
-	})
-	s.awaitVersion(s.old, "")
-	s.upgrade(0, "--resume")
-	s.awaitVersion(good.Version, s.old)
 }

@@ -3,7 +3,6 @@
 package sites
 
 import (
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -50,30 +49,4 @@ func TestLeaver(t *testing.T) {
 
 	anna.AwaitSaying(`user/eve \(admin\) has logged in with a token of bob`, "site", "revoke", "bob", "shop")
 	eve.AwaitSaying(`user/carl \(admin\) has logged in with a token of anna`, "user", "rm", "anna")
-}
-
-func TestRecoveryDoesNotBringALeaverBack(t *testing.T) {
-	t.Parallel()
-	o := newOffice(t)
-	anna, bob, shop, spare := o.anna.at("shop"), o.laptop("bob"), o.Add("shop"), o.Add("spare")
-	shop.StartManager("--relay-token", anna.token("site", "add", "shop"))
-	anna.AwaitSaying(`^shop +Connected .* Healthy `, "site", "ls")
-	bob.Ctl("site", "login", anna.token("site", "invite", "bob"))
-	anna.Ctl("site", "grant", "bob", "admin", "all")
-	bob.at("shop").Ctl("token", "create", "--role", "admin", "--user", "eve")
-	anna.prints(` Valid .* bob$`, "token", "list")
-	backup, passphrase := filepath.Join(t.TempDir(), "backup"), writeFile(t, "passphrase", "correct horse battery")
-	anna.Ctl("backup", "create", "-o", backup, "--passphrase-file", passphrase)
-	anna.Ctl("site", "revoke", "bob", "all")
-
-	shop.KillWarren()
-	r := spare.Warren("recover", "--from", backup, "--passphrase-file", passphrase)
-	if !r.OK() || !strings.Contains(r.Text(), "user/bob") {
-		t.Fatalf("recover: %v", r)
-	}
-	spare.Start("run")
-	spare.Await("bob and his token are gone", func() bool {
-		r := spare.Try("get", "users,tokens")
-		return r.OK() && strings.Contains(r.Out, "anna") && !strings.Contains(r.Out, "bob")
-	})
 }

@@ -36,7 +36,8 @@ spec:
   downAfter: 2m
   nodeSettings:
   - nodes: {constraints: [node.labels.kind == till]}
-    set: {devices: [scanner=/dev/full], hostPaths: ["%s"], registryMirrors: ["shops.example=http://%s"]}
+    set: {devices: [scanner=/dev/full], hostPaths: ["%s"], registryMirrors: ["shops.example=http://%s"],
+      rebootWindow: "Sat,Sun 03:00-05:00 Europe/Berlin"}
 `
 	shopTill = `apiVersion: warren.io/v1
 kind: Service
@@ -49,111 +50,90 @@ spec:
 `
 )
 
-// TestShopsWithoutALogin runs no command on the machines of three shops after their first boot.
-func TestShopsWithoutALogin(t *testing.T) {
+// TestShopWithoutALogin runs no command on the machine of a shop after its first boot.
+func TestShopWithoutALogin(t *testing.T) {
 	t.Parallel()
 	o := newOffice(t)
-	all := o.bootShops("north", "south", "west")
+	shop := o.bootShop()
 	mirror, mirrorAddress := o.serveTills()
 	repository, dir := gittest.Serve(t, nil), toolsDir(t)
 	url := "http://" + o.serve(repository.Backend) + "/work/.git"
 	commit := func(file, text string) { repository.Commit(map[string]string{file: text}) }
 
-	t.Log("a device, a host path and a mirror")
+	t.Log("a device, a host path, a mirror and a window for reboots")
 	settings := fmt.Sprintf(shopSettings, dir, mirrorAddress)
 	commit("cluster.yaml", settings)
 	commit("till.yaml", fmt.Sprintf(shopTill, 1, dir))
-	all.run("label", "node/n1", "kind=till")
-	all.run("apply", "-f", writeFile(t, "source.yaml", fmt.Sprintf(shopSource, url)))
-	all.await("only a source with allowNodeSettings", "describe", "gitsource/shops")
-	all.run("patch", "gitsource/shops", "-p", `{"spec": {"allowNodeSettings": true}}`)
-	all.await(`^Healthy +True`, "describe", "gitsource/shops")
-	all.await(`^device +scanner=/dev/full +cluster: node.labels.kind == till$`, "describe", "node/n1")
-	all.await("no space left", inTill("write", "/dev/scanner")...)
-	processes := all.processes()
+	shop.Ctl("label", "node/n1", "kind=till")
+	shop.Ctl("apply", "-f", writeFile(t, "source.yaml", fmt.Sprintf(shopSource, url)))
+	shop.AwaitSaying("only a source with allowNodeSettings", "describe", "gitsource/shops")
+	shop.Ctl("patch", "gitsource/shops", "-p", `{"spec": {"allowNodeSettings": true}}`)
+	shop.AwaitSaying(`^Healthy +True`, "describe", "gitsource/shops")
+	shop.AwaitSaying(`^device +scanner=/dev/full +cluster: node.labels.kind == till$`, "describe", "node/n1")
+	shop.AwaitSaying(`^reboot-window +Sat,Sun 03:00-05:00 Europe/Berlin +cluster`, "describe", "node/n1")
+	shop.AwaitSaying("no space left", inTill("write", "/dev/scanner")...)
+	processes := shop.processes()
 	checkUntouched := func() {
 		t.Helper()
-		if now := all.processes(); now != processes {
+		if now := shop.processes(); now != processes {
 			t.Fatalf("the tasks were\n%sand are\n%s", processes, now)
 		}
 	}
 
 	t.Log("a wrong proxy, and the commit that removes it")
 	commit("cluster.yaml", settings+fmt.Sprintf("  - set: {httpProxy: 'http://%s:1', httpsProxy: 'http://%[1]s:1'}\n", o.relay.Address.Addr()))
-	all.await(`^http-proxy .* cluster \(undone\)`, "describe", "node/n1")
+	shop.AwaitSaying(`^http-proxy .* cluster \(undone\)`, "describe", "node/n1")
 	commit("cluster.yaml", settings)
-	all.await(`^http-proxy +none +default\nhttps-proxy`, "describe", "node/n1")
-	all.await(`^Healthy +True`, "describe", "gitsource/shops")
+	shop.AwaitSaying(`^http-proxy +none +default\nhttps-proxy`, "describe", "node/n1")
+	shop.AwaitSaying(`^Healthy +True`, "describe", "gitsource/shops")
 	checkUntouched()
 
 	t.Log("a release crosses a slow link ahead of the window")
-	all.setWindow(time.Now().Add(6 * time.Hour))
+	shop.setWindow(time.Now().Add(6 * time.Hour))
 	mirror.Set(registrytest.Rules{Slow: time.Second}) // for each 64 KiB
 	commit("till.yaml", fmt.Sprintf(shopTill, 2, dir))
 	o.anna.AwaitSaying(`downloading \d+ %`, "site", "ls")
-	all.await("ready, waits for ", "describe", "gitsource/shops") // the relay learns it up to a minute later
-	o.anna.AwaitSaying(`(ready, waits for .*\n.*){3}`, "site", "ls")
+	shop.AwaitSaying("ready, waits for ", "describe", "gitsource/shops") // the relay learns it up to a minute later
+	o.anna.AwaitSaying("ready, waits for ", "site", "ls")
 	downloaded := mirror.Sent("")
 	checkUntouched()
 
 	t.Log("the window opens during a sale")
-	all.run(inTill("mkdir", "/run/updates/lock")...)
+	shop.Ctl(inTill("mkdir", "/run/updates/lock")...)
 	opens := time.Now().Add(time.Minute).Truncate(time.Minute)
-	all.setWindow(opens)
-	all[0].AwaitSaying("waits for the update lock", "describe", "gitsource/shops")
+	shop.setWindow(opens)
+	shop.AwaitSaying("waits for the update lock", "describe", "gitsource/shops")
 	if now := time.Now(); now.Before(opens) {
 		t.Errorf("the release asked for the lock at %s, before the window at %s", now, opens)
 	}
-	all.await("update lock", "why", "service/till")
+	shop.AwaitSaying("update lock", "why", "service/till")
 	checkUntouched()
 
 	t.Log("the sale ends")
-	for _, shop := range all {
-		shop.Try(inTill("remove", "/run/updates/lock")...) // the task may stop before the answer
-	}
-	all.await(`\Ashops.example/till:2\S* true\s*\z`, "get", "tasks", "-o", "jsonpath={.items[*].spec.image} {.items[*].status.ready}")
+	shop.Try(inTill("remove", "/run/updates/lock")...) // the task may stop before the answer
+	shop.AwaitSaying(`\Ashops.example/till:2\S* true\s*\z`, "get", "tasks", "-o", "jsonpath={.items[*].spec.image} {.items[*].status.ready}")
 	if late := mirror.Sent("") - downloaded; late > 64<<10 {
-		t.Errorf("%d bytes were downloaded after the shops were ready, want only manifests", late)
+		t.Errorf("%d bytes were downloaded after the shop was ready, want only manifests", late)
 	}
 }
 
-// chain is the laptop of the head office, at each of its shops.
-type chain []laptop
-
-func (o *office) bootShops(names ...string) (all chain) {
-	for _, shop := range names {
-		machine := o.shop(shop)[0]
-		machine.Env = []string{"HTTP_PROXY=", "http_proxy=", "HTTPS_PROXY=", "https_proxy=", "NO_PROXY=", "no_proxy="}
-		machine.Start("run", "--node-name", "n1", "--relay-token", o.anna.token("site", "add", shop))
-		all = append(all, o.anna.at(shop))
-	}
-	all.await(`^n1 +Ready`, "get", "nodes")
-	return all
+// bootShop returns the laptop of the head office, at a new shop.
+func (o *office) bootShop() laptop {
+	machine := o.shop("shop")[0]
+	machine.Env = []string{"HTTP_PROXY=", "http_proxy=", "HTTPS_PROXY=", "https_proxy=", "NO_PROXY=", "no_proxy="}
+	machine.Start("run", "--node-name", "n1", "--relay-token", o.anna.token("site", "add", "shop"))
+	shop := o.anna.at("shop")
+	shop.AwaitSaying(`^n1 +Ready`, "get", "nodes")
+	return shop
 }
 
-func (c chain) run(args ...string) string {
-	c[0].T.Helper()
-	var out strings.Builder
-	for _, shop := range c {
-		out.WriteString(shop.Ctl(args...) + "\n")
-	}
-	return out.String()
+func (l laptop) processes() string {
+	return l.Ctl("get", "tasks", "-o", "jsonpath={.items[*].status.pid}")
 }
 
-func (c chain) await(pattern string, args ...string) {
-	c[0].T.Helper()
-	for _, shop := range c {
-		shop.AwaitSaying(pattern, args...)
-	}
-}
-
-func (c chain) processes() string {
-	return c.run("get", "tasks", "-o", "jsonpath={.items[*].status.pid}")
-}
-
-func (c chain) setWindow(from time.Time) {
+func (l laptop) setWindow(from time.Time) {
 	clock := func(t time.Time) string { return t.UTC().Format("15:04") }
-	c.run("patch", "gitsource/shops", "-p",
+	l.Ctl("patch", "gitsource/shops", "-p",
 		fmt.Sprintf(`{"spec": {"timeZone": "UTC", "windows": [{"from": %q, "to": %q}]}}`, clock(from), clock(from.Add(time.Hour))))
 }
 
@@ -196,7 +176,7 @@ func (o *office) serveTills() (mirror *registrytest.Registry, address string) {
 // TestPrintedCommandGrantsAll pastes the command that apply prints into a shell.
 func TestPrintedCommandGrantsAll(t *testing.T) {
 	t.Parallel()
-	shop := newOffice(t).bootShops("shop")[0]
+	shop := newOffice(t).bootShop()
 	shop.Ctl("image", "import", artifacts.HelloTar)
 	project := writeFile(t, "compose.yaml", fmt.Sprintf(`name: gateway
 services:

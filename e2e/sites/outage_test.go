@@ -5,7 +5,6 @@ package sites
 import (
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"warren.io/warren/e2e/artifacts"
@@ -85,35 +84,4 @@ func TestKeysAndDataOfASite(t *testing.T) {
 	anna.Ctl("cluster", "rotate-ca")
 	anna.AwaitSaying(`^role +admin`, "whoami")
 	bob.AwaitSaying(`^role +viewer`, "whoami")
-}
-
-// TestWatchLeavesCutOffManager parts the manager that the relay has chosen from the other two, but not from the relay.
-func TestWatchLeavesCutOffManager(t *testing.T) {
-	t.Parallel()
-	o := newOffice(t)
-	anna, machines := o.anna.at("shop"), o.shop("a", "b", "c")
-	machines[0].StartManager("--relay-token", anna.token("site", "add", "shop"))
-	anna.AwaitSaying(`^a +Ready`, "get", "nodes")
-	anna.Ctl("create", "config", "early", "--from-literal", "version=1")
-	watch := anna.Begin("get", "configs", "--watch", "-o", "name")
-	wait := anna.Begin("wait", "config/early", "--for", "jsonpath={.spec.data.version}=2")
-	anna.AwaitText("config/early", watch.String)
-	for _, m := range machines[1:] {
-		token := anna.token("token", "create", "--role", "manager")
-		m.Start("join", machines[0].APIAddress(), "--token", token, "--node-name", m.Name, "--listen", m.APIAddress())
-		anna.AwaitSaying(`^`+m.Name+` +follower +yes`, "cluster", "status")
-		anna.AwaitSaying(`on node `+m.Name+`$`, "--server", m.Name, "version")
-	}
-
-	for _, m := range machines[1:] {
-		err := machines[0].Run("", "ip", "route", "add", "blackhole", m.Address.Addr().String()).Err
-		harness.Must(t, err)
-	}
-	anna.AwaitSaying(`^[bc] +leader`, "--server", "b", "cluster", "status")
-	machines[1].Apply(strings.Join([]string{
-		`{apiVersion: warren.io/v1, kind: Config, metadata: {name: early}, spec: {data: {version: "2"}}}`,
-		`{apiVersion: warren.io/v1, kind: Config, metadata: {name: late}}`,
-	}, "\n---\n"))
-	anna.AwaitText("config/late", watch.String)
-	anna.AwaitText("condition met", wait.String)
 }

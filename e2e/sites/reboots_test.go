@@ -3,13 +3,11 @@
 package sites
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
 
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/runtime/git/gittest"
 )
 
 func TestOfficeSeesWhoWaitsForAReboot(t *testing.T) {
@@ -33,27 +31,6 @@ func TestOfficeSeesWhoWaitsForAReboot(t *testing.T) {
 
 	harness.Must(t, os.Remove(box.RebootRequired()))
 	anna.AwaitSaying(`CAUSE\nshop +Connected`, "site", "ls")
-}
-
-func TestRebootWindowFromGit(t *testing.T) {
-	t.Parallel()
-	const file = "{apiVersion: warren.io/v1, kind: Cluster, metadata: {name: warren}, spec: {nodeSettings: [{set: {rebootWindow: '%s'}}]}}"
-	o := newOffice(t)
-	anna, box := o.anna.at("shop"), o.shop("a")[0]
-	box.StartManager("--relay-token", anna.token("site", "add", "shop"))
-	anna.AwaitSaying(`shop +Connected .* Healthy `, "site", "ls")
-	repository := gittest.Serve(t, nil)
-	repository.Commit(map[string]string{"cluster.yaml": fmt.Sprintf(file, "Sat,Sun 03:00-05:00 Europe/Berlin")})
-	url := "http://" + o.serve(repository.Backend) + "/work/.git"
-	anna.Ctl("apply", "-f", writeFile(t, "source.yaml", fmt.Sprintf(shopSource, url)))
-	anna.AwaitSaying("only a source with allowNodeSettings", "describe", "gitsource/shops")
-	anna.Ctl("patch", "gitsource/shops", "-p", `{"spec": {"allowNodeSettings": true}}`)
-	anna.AwaitSaying(`^reboot-window +Sat,Sun 03:00-05:00 Europe/Berlin +cluster`, "describe", "node/a")
-
-	harness.Must(t, os.WriteFile(box.RebootRequired(), nil, 0o600))
-	anna.AwaitSaying("it does not reboot by itself: .*--reboot-command none", "describe", "node/a") // it asks only with a window
-	repository.Commit(map[string]string{"cluster.yaml": fmt.Sprintf(file, "never")})
-	anna.AwaitSaying("it has no reboot-window", "describe", "node/a")
 }
 
 // rebootingShop is a site of one box whose reboot command only leaves a sign.

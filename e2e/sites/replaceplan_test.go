@@ -28,8 +28,8 @@ type closedShop struct {
 	alerts  *harness.Transcript
 }
 
-func newClosedShop(t *testing.T, spareBinDir string, workers ...string) closedShop {
-	s := closedShop{replacedShop: newReplacedShop(t, ""), current: writeFile(t, "passphrase", "staple in the battery")}
+func newClosedShop(t *testing.T, workers ...string) closedShop {
+	s := closedShop{replacedShop: newReplacedShop(t), current: writeFile(t, "passphrase", "staple in the battery")}
 	shop := s.anna.at("shop")
 	for i, name := range workers {
 		s.workers = append(s.workers, s.addWorker(name, []string{"8001", "8002"}[i]))
@@ -52,9 +52,7 @@ func newClosedShop(t *testing.T, spareBinDir string, workers ...string) closedSh
 		harness.Must(t, os.WriteFile(w.rows(), []byte("weighed"), 0o600))
 	}
 	s.anna.AwaitSaying(`^shop +Silent`, "site", "ls")
-	spare := s.Add("spare")
-	spare.BinDir = spareBinDir
-	s.spare = plugIn(spare, s.enrollment)
+	s.spare = plugIn(s.Add("spare"), s.enrollment)
 	s.awaitSpare("Waiting")
 	return s
 }
@@ -71,7 +69,7 @@ func (s closedShop) replacement(flags ...string) []string {
 // TestReplacementKeepsTheLastSales replaces a manager while one till is switched off, and another is gone for good.
 func TestReplacementKeepsTheLastSales(t *testing.T) {
 	t.Parallel()
-	s := newClosedShop(t, "", "w1", "w2")
+	s := newClosedShop(t, "w1", "w2")
 	anna, bob, shop, off := s.anna, s.laptop("bob"), s.anna.at("shop"), s.workers[0]
 	bob.Ctl("site", "login", anna.token("site", "invite", "bob"))
 	bob.fails("not an administrator", s.replacement("--dry-run")...)
@@ -153,7 +151,7 @@ const copiedVolume = `{apiVersion: warren.io/v1, kind: Volume, metadata: {name: 
 // TestReplacementBesideAStandby keeps the newer copy of one volume as the help says, and gives up that of another.
 func TestReplacementBesideAStandby(t *testing.T) {
 	t.Parallel()
-	s := newReplacedShop(t, "")
+	s := newReplacedShop(t)
 	shop, second := s.anna.at("shop"), s.box("second")
 	s.addWorker("w1", "8001")
 	for _, name := range []string{"kept", "given"} {

@@ -48,12 +48,10 @@ type replacedShop struct {
 	prices     string // the host path that the first box allows
 }
 
-// newReplacedShop runs the programs in binDir on the first box, or with "" those under test.
-func newReplacedShop(t *testing.T, binDir string) replacedShop {
+func newReplacedShop(t *testing.T) replacedShop {
 	s := replacedShop{office: newOffice(t), bucket: backupservers.Versioned(t, t.TempDir()).Site}
 	s.anna.Env = slices.Concat(s.anna.Env, s.bucket.Env(), []string{"WARREN_PASSPHRASE=correct horse battery"})
 	s.first, s.enrollment = s.box("first"), s.anna.token("site", "token", "image")
-	s.first.BinDir = binDir
 	s.prices = filepath.Dir(writeFile(t, "prices", "1"))
 	s.first.Start("run", "--node-name", "n1", "--listen", ":7070", "--allow-host-path", s.prices,
 		"--relay-token", s.anna.token("site", "add", "shop"))
@@ -175,7 +173,7 @@ func (s replacedShop) countPosts() func(*harness.Node) int {
 // TestReplacedBoxesStandDown replaces a box that learns of it from the relay, and then one that reaches only the bucket.
 func TestReplacedBoxesStandDown(t *testing.T) {
 	t.Parallel()
-	s := newReplacedShop(t, "")
+	s := newReplacedShop(t)
 	first, second, third := s.first, s.box("second"), s.box("third")
 	s.Await("the first box holds the door", func() bool { return holdsDoor(first) })
 	shop, posts, journal := s.anna.at("shop"), s.countPosts(), filepath.Join(s.prices, "journal")
@@ -226,7 +224,7 @@ func TestReplacedBoxesStandDown(t *testing.T) {
 // TestSurvivingManagerFollowsTheSuccessor loses the majority of a site with one of its two managers.
 func TestSurvivingManagerFollowsTheSuccessor(t *testing.T) {
 	t.Parallel()
-	s := newReplacedShop(t, "")
+	s := newReplacedShop(t)
 	shop, survivor, successor := s.anna.at("shop"), s.box("survivor"), s.box("second")
 	survivor.Start("join", s.first.APIAddress(), "--token", shop.token("token", "create", "--role", "manager"),
 		"--node-name", "n2", "--listen", ":7070")

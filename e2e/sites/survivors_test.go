@@ -91,7 +91,7 @@ func (w shopWorker) follows(manager *harness.Node) {
 // TestWorkersFollowTheSuccessor replaces the only manager twice, each time by a box with another address.
 func TestWorkersFollowTheSuccessor(t *testing.T) {
 	t.Parallel()
-	s := newReplacedShop(t, "")
+	s := newReplacedShop(t)
 	running, moved := s.addWorker("w1", "8001"), s.addWorker("w2", "8002")
 	first, rehearsal, second, third := s.first, s.box("drill"), s.box("second"), s.box("third")
 	s.anna.at("shop").Ctl("backup", "run", "offsite")

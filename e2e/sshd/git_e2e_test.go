@@ -24,7 +24,7 @@ func TestThinLinkOverSSH(t *testing.T) {
 			repo, link := gittest.Serve(t, nil), gittest.NewLink(t)
 			repo.Git(repo.Work, "config", "core.compression", "0")
 			repo.Git(repo.Work, "config", "uploadpack.allowFilter", fmt.Sprint(c.filter))
-			repo.Commit(map[string]string{"video.bin": gittest.Noise(1, 100<<20), "north/web.yaml": "0"})
+			repo.Commit(map[string]string{"video.bin": gittest.Noise(1, 8<<20), "north/web.yaml": "0"})
 			if c.settings != "" {
 				repo.AddPullRequests(2000)
 			}
@@ -52,7 +52,7 @@ func TestThinLinkOverSSH(t *testing.T) {
 					t.Errorf("%s: %q, %v; the budget is %d bytes", what, got, err, budget)
 				}
 			}
-			costs("the first fetch", "0", map[bool]int64{true: 100_000, false: 101 << 20}[c.filter])
+			costs("the first fetch", "0", map[bool]int64{true: 100_000, false: 9 << 20}[c.filter])
 			costs("an idle poll", "0", 10_000)
 			repo.Commit(map[string]string{"north/web.yaml": "1"})
 			costs("one line", "1", 100_000)

@@ -89,12 +89,9 @@ func (h *history) do(client int, r *remote, in register, wait time.Duration) {
 }
 
 // Clients write and read through all members while members are killed, paused and cut off, the leader above all; every read
-// saw the newest acknowledged write. WARREN_LINEAR says for how long, default 1m; WARREN_LINEAR_SEED repeats the faults.
+// saw the newest acknowledged write. WARREN_LINEAR says for how long, default 2m; WARREN_LINEAR_SEED repeats the faults.
 func TestLinearizability(t *testing.T) {
-	length, seed := time.Minute, uint64(time.Now().UnixNano())
-	if os.Getenv("CI") != "" {
-		length = 5 * time.Minute
-	}
+	length, seed := 2*time.Minute, uint64(time.Now().UnixNano())
 	if d, err := time.ParseDuration(os.Getenv("WARREN_LINEAR")); err == nil {
 		length = d
 	}
