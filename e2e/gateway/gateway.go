@@ -124,11 +124,6 @@ func (n Neighbour) String() string {
 
 func (n Neighbour) processes() string { return map[bool]string{true: "many", false: "one"}[n.Many] }
 
-// Neighbours returns the four ways to exhaust a resource.
-func Neighbours(resource string, slowRate int) []Neighbour {
-	return []Neighbour{{resource, slowRate, false, 0}, {resource, slowRate, true, 0}, {resource, 0, false, 0}, {resource, 0, true, 0}}
-}
-
 // start starts a neighbour as a service of a Compose project.
 func (s *Shop) start(t *testing.T, project string, n Neighbour) (service string) {
 	t.Helper()

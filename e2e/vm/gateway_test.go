@@ -66,7 +66,7 @@ func TestGatewayAsRaspberryPi(t *testing.T) {
 }
 
 // TestGateway has a small disk, and swap only at the end. It tries the limits of a whole machine; its twin in
-// e2e/gateway has each neighbour in all variants.
+// e2e/gateway has more ways to take memory, disk and processes.
 func TestGateway(t *testing.T) {
 	m, shop := openShop(t, "")
 	if n := m.number("cat /proc/sys/net/netfilter/nf_conntrack_max"); n < 131072 {

@@ -240,12 +240,12 @@ func TestSelectionInThisSource(t *testing.T) {
 		}
 	}
 	for _, c := range []struct{ file, chosen, notChosen string }{
-		{"controllers/floating/a.go", "e2e/network TestFloatingAddressExpires", "e2e/cluster TestDatabaseMoves"},
+		{"controllers/floating/a.go", "e2e/network TestFloatingAddress", "e2e/cluster TestDatabaseMoves"},
 		{"controllers/reconciler/a.go", "e2e/secondday TestLongSecondDay", "e2e/ui TestSitesOfARelay"},
 		{"runtime/store/a.go", "e2e/ui TestSitesOfARelay", ""},
 		{"cmd/warrenctl/help/upgrade.md", "e2e/cluster TestDocumentedDowngrade", "e2e/node TestVerbs"},
 		{"hack/package/postinstall", "e2e/packages TestPackage", "e2e/node TestVerbs"},
-		{"hack/released/source", "e2e/network TestUpgrade", "e2e/compose TestLikeDocker"},
+		{"hack/released/source", "e2e/network TestUpgrade", "runtime/host/network TestNetworksAreApart"},
 		{"manifests/examples/gateway/compose.yaml", "e2e/compose TestGatewayExample", "e2e/network TestUpgrade"},
 	} {
 		var got []string
