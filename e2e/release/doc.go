@@ -1,8 +1,3 @@
 // Package release tests that what each release has stored still opens, and that the manifests of its manual still load.
 // testdata has a folder for each release, which hack/released/files has recorded. Only the last release is ever built.
 package release
-
-import "warren.io/warren/apis/meta"
-
-// Last is the newest release. Its nodes work in one cluster with those of this source.
-const Last = meta.LastRelease
