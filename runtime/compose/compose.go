@@ -40,6 +40,9 @@ type Options struct {
 	Strict bool
 	// OnInclude and OnExtend, if not nil, are called with the absolute name of each file that include or extends names.
 	OnInclude, OnExtend func(name string)
+	// Deployed, if not nil, returns the service of the cluster with a name, or nil. It is called only for a directory
+	// that services share.
+	Deployed func(name string) *v1.Service
 }
 
 // Project is the converted content of Compose files.
@@ -55,6 +58,8 @@ type Project struct {
 	written map[string]string
 	sources sources
 	notes   []note
+	// unpublished are the ports that macvlan networks keep from being published, by the name in the files.
+	unpublished map[string]writtenPorts
 	// disabled are the services whose profiles are not enabled.
 	disabled map[string]bool
 	// services are the places of the services, by name.
@@ -123,7 +128,7 @@ func Load(ctx context.Context, files []manifest.Text, o Options) (*Project, erro
 	}
 	c := &converter{sources: newSources(files), volumes: map[string]*v1.Volume{}, writers: map[string]int{}, configs: map[string]*v1.Config{},
 		secrets: map[string]*v1.Secret{}, healthAwaited: map[string]bool{}, origins: map[string]string{}, dirs: map[string][]string{},
-		sent: map[string][]string{}, globalWriters: map[string]int{}, strict: o.Strict}
+		sent: map[string][]string{}, globalWriters: map[string]int{}, strict: o.Strict, deployed: o.Deployed}
 	if err := c.load(ctx, files, o); err != nil {
 		return nil, err
 	}
@@ -146,7 +151,7 @@ func Load(ctx context.Context, files []manifest.Text, o Options) (*Project, erro
 		services = append(services, o)
 		out.written[o.Metadata.Name] = name
 	}
-	out.notes, out.Builds = c.noted, c.builds
+	out.notes, out.Builds, out.unpublished = c.noted, c.builds, c.unpublished
 	c.warnOfFixedAddresses(services)
 	c.standbys()
 	if c.traefik {
@@ -213,6 +218,8 @@ type converter struct {
 	warnings, problems []manifest.Problem
 	noted              []note
 	builds             []Build
+	deployed           func(name string) *v1.Service // may be nil
+	unpublished        map[string]writtenPorts
 	// volumes, configs and secrets are created when services use them, by name. writers counts the tasks that write a volume.
 	volumes map[string]*v1.Volume
 	writers map[string]int

@@ -9,6 +9,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/nilmap"
+	"warren.io/warren/runtime/manifest"
 )
 
 const macvlan = "macvlan"
@@ -66,14 +68,42 @@ func (c *serviceConverter) confineToLAN() {
 	for i := range x.LAN {
 		x.LAN[i].Exclusive = true
 	}
+	if len(c.in.Ports) > 0 {
+		nilmap.Set(&c.unpublished, c.in.Name, writtenPorts{slices.Clone(x.Ports), x.NodePorts})
+		c.warn(at("services", c.in.Name, "ports"), notPublished)
+	}
 	for i := range x.Ports {
 		x.Ports[i].Publish, x.Ports[i].HostPort = "", 0
 	}
 	x.NodePorts = nil
-	if len(c.in.Ports) > 0 {
-		c.warn(at("services", c.in.Name, "ports"), "are not published, as in Docker, since only macvlan networks lead to "+
-			"the service; to publish them, add the network default")
+}
+
+const notPublished = "are not published, as in Docker, since only macvlan networks lead to the service; " +
+	"to publish them, add the network default"
+
+// writtenPorts are those of a service as its files publish them.
+type writtenPorts struct {
+	ports     []v1.ServicePort
+	nodePorts []v1.NodePort
+}
+
+// HasUnpublishedPorts reports whether the files have ports for a service that is only on macvlan networks.
+func (p *Project) HasUnpublishedPorts(s *v1.Service) bool {
+	_, has := p.unpublished[p.written[s.Metadata.Name]]
+	return has
+}
+
+// Publish opens such ports after all. It returns some warnings without the one that says otherwise.
+func (p *Project) Publish(s *v1.Service, warnings []manifest.Problem) []manifest.Problem {
+	name := p.written[s.Metadata.Name]
+	written := p.unpublished[name]
+	for i, port := range written.ports {
+		s.Spec.Ports[i].Publish, s.Spec.Ports[i].HostPort = port.Publish, port.HostPort
 	}
+	s.Spec.NodePorts = written.nodePorts
+	return slices.DeleteFunc(warnings, func(w manifest.Problem) bool {
+		return w.Path == "services."+name+".ports" && w.Reason == notPublished
+	})
 }
 
 func (c *serviceConverter) lanInterface(name, mac string) {

@@ -40,11 +40,6 @@ func (c *serviceConverter) ports() {
 	}
 }
 
-// WritesPorts reports whether the files have ports for a service, whether or not those are published.
-func (p *Project) WritesPorts(service string) bool {
-	return len(p.project.Services[p.written[service]].Ports) > 0
-}
-
 // joinFamilies makes one port of those that are written for both IPv4 and IPv6.
 func (c *serviceConverter) joinFamilies(all []v1.NodePort) (out []v1.NodePort) {
 	written, seen := map[v1.NodePort]bool{}, map[v1.NodePort]bool{}

@@ -4,16 +4,46 @@ import (
 	"iter"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
+
+	v1 "warren.io/warren/apis/v1"
 )
 
 // shareDirectory reports whether a directory below /etc becomes a volume after all, so that one service sees what
 // another writes, as nginx has to see the certificates of certbot.
 func (c *converter) shareDirectory(dir string) bool {
 	// A volume would have a decrypted file on disk in the clear.
-	return c.isWrittenForOthers(dir) && !c.overlapsVolume(dir) && !c.hasFile(dir, isDecrypted)
+	return c.isWrittenForOthers(dir) && !c.overlapsVolume(dir) && !c.hasFile(dir, isDecrypted) && !c.runsOnUploads(dir)
+}
+
+// runsOnUploads reports whether the cluster has given services their own copies of a directory. A volume would hide
+// what they have written, and stop following the files. Sharing does begin when a second service joins one.
+func (c *converter) runsOnUploads(dir string) bool {
+	if c.deployed == nil {
+		return false
+	}
+	uploaders, isJoined := map[string]bool{}, false
+	for s, m := range c.bindMounts() {
+		if _, isEnabled := c.project.Services[s.Name]; m.Source != dir || !isEnabled {
+			continue
+		}
+		if hasUploadAt(c.deployed(c.name(s.Name)), m.Target) {
+			uploaders[s.Name] = true
+		} else {
+			isJoined = true
+		}
+	}
+	return len(uploaders) > 1 || len(uploaders) == 1 && !isJoined
+}
+
+func hasUploadAt(s *v1.Service, target string) bool {
+	return s != nil && slices.ContainsFunc(s.Spec.Mounts, func(m v1.Mount) bool {
+		_, isUpload := m.Source()
+		return isUpload && m.Target() == target
+	})
 }
 
 // certificatePath matches the usual names of directories in which a service renews certificates.

@@ -10,40 +10,38 @@ import (
 	"warren.io/warren/runtime/manifest"
 )
 
-// FitToSite leaves out of Compose services what a site does not allow and they can run without. It refuses to cut a
-// deployed one off where its files do not show that: they have ports, but those are not published on macvlan, nor for
-// IPv4 at [::].
+// FitToSite leaves out of Compose services what a site does not allow and they can run without. It keeps a deployed one
+// reachable where its files do not show that it would be cut off: they have ports, but those are not published on
+// macvlan, nor for IPv4 at [::].
 func (r *Result) FitToSite(ctx context.Context, site Site) error {
 	if site.Connect == nil {
 		return nil
 	}
 	d := &deployed{Site: site, ctx: ctx, read: r}
-	var problems []manifest.Problem
+	var warnings []manifest.Problem
 	for _, p := range r.projects {
 		for _, o := range p.Objects {
 			s, ok := o.(*v1.Service)
 			if !ok {
 				continue
 			}
-			r.Warnings = append(p.LeaveOutForbidden(s, d), r.Warnings...) // a status shows only the first ones
-			if why := d.whyCutOff(p, s); why != "" {
+			warnings = append(warnings, p.LeaveOutForbidden(s, d)...)
+			if kept := d.keepReachable(p, s); kept != "" {
 				file, line := p.Place(s.Key())
-				problems = append(problems, problem(file, line, "service %s %s", s.Metadata.Name, why))
+				warnings = append(warnings, problem(file, line, "unlike in Docker, service %s %s", s.Metadata.Name, kept))
 			}
 		}
 	}
-	if d.err != nil || len(problems) == 0 {
-		return d.err
-	}
-	return &manifest.Problems{List: problems}
+	r.Warnings = append(warnings, r.Warnings...) // a status shows only the first ones
+	return d.err
 }
 
-// whyCutOff returns "" if a service may be applied. Files that are read again unasked must close nothing at all.
-func (d *deployed) whyCutOff(p *compose.Project, s *v1.Service) string {
-	hasNoWayIn := p.WritesPorts(s.Metadata.Name) && len(s.Spec.Published())+len(s.Spec.LAN) == 0
+// keepReachable says what a service keeps, if anything. Files that are read again unasked close nothing at all.
+func (d *deployed) keepReachable(p *compose.Project, s *v1.Service) string {
+	hasNoWayIn := p.HasUnpublishedPorts(s) && len(s.Spec.LAN) == 0
 	if hasNoWayIn && publishesOnIPv4(d.Service(s.Key())) {
-		return "would lose its published ports, and has no address on the LAN; add the network default, " +
-			"or remove ports; an address takes ipv4_address, and the permission HostNetwork"
+		d.read.Warnings = p.Publish(s, d.read.Warnings)
+		return "keeps its published ports until it has an address on the LAN"
 	}
 	if !isExclusive(s) && !hasIPv6OnlyPort(s) {
 		return ""
@@ -51,11 +49,16 @@ func (d *deployed) whyCutOff(p *compose.Project, s *v1.Service) string {
 	switch was, _ := d.unasked(s).(*v1.Service); {
 	case was == nil:
 	case isExclusive(s) && !isExclusive(was):
-		return "would be only on the LAN, although no file was saved; " +
-			"add the network default, or touch a file to accept that"
+		for i := range s.Spec.LAN {
+			s.Spec.LAN[i].Exclusive = false
+		}
+		if publishesOnIPv4(was) {
+			d.read.Warnings = p.Publish(s, d.read.Warnings)
+		}
+		return "keeps its connections to and through its node until a file is saved"
 	case hasIPv6OnlyPort(s) && !hasIPv6OnlyPort(was):
-		return "would close its ports at [::] for IPv4, although no file was saved; " +
-			"remove [::], or touch a file to accept that"
+		s.Spec.Ports, s.Spec.NodePorts, s.Spec.VIP = was.Spec.Ports, was.Spec.NodePorts, was.Spec.VIP
+		return "keeps its ports at [::] open on IPv4 until a file is saved"
 	}
 	return ""
 }

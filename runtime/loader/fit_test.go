@@ -72,16 +72,16 @@ services:
 		keys, want                      string
 		isCurrent, unasked, isForbidden bool
 	}{
-		"its only way in":         {keys: ports + noAddress, want: "would lose its published ports"},
+		"its only way in":         {keys: ports + noAddress, want: "keeps its published ports"},
 		"has lost them before":    {keys: ports + noAddress, isCurrent: true},
 		"ports are removed":       {keys: noAddress},
 		"on the bridge, too":      {keys: ports + "networks: [plant, default]"},
 		"has an address":          {keys: ports + hasAddress},
-		"may have no address":     {keys: ports + hasAddress, isForbidden: true, want: "would lose its published ports"},
-		"has an address, unasked": {keys: ports + hasAddress, unasked: true, want: "would be only on the LAN"},
+		"may have no address":     {keys: ports + hasAddress, isForbidden: true, want: "keeps its published ports"},
+		"has an address, unasked": {keys: ports + hasAddress, unasked: true, want: "keeps its connections"},
 		"is only on the LAN":      {keys: ports + hasAddress, unasked: true, isCurrent: true},
 		"moves to IPv6":           {keys: onIPv6},
-		"moves to IPv6, unasked":  {keys: onIPv6, unasked: true, want: "would close its ports at [::]"},
+		"moves to IPv6, unasked":  {keys: onIPv6, unasked: true, want: "keeps its ports at [::]"},
 		"is on IPv6":              {keys: onIPv6, unasked: true, isCurrent: true},
 	} {
 		stored := []meta.Object{published}
@@ -95,9 +95,22 @@ services:
 		if c.unasked {
 			site.Submitted = func(*Result) ([]meta.Object, error) { return stored, nil }
 		}
-		err := read(c.keys).FitToSite(t.Context(), site)
-		if (err != nil) != (c.want != "") || !strings.Contains(fmt.Sprint(err), c.want) {
-			t.Errorf("%s: error = %v, want %q", name, err, c.want)
+		r := read(c.keys)
+		if err := r.FitToSite(t.Context(), site); err != nil {
+			t.Fatal(err)
+		}
+		got, said := r.Project.Objects[0].(*v1.Service), fmt.Sprint(r.Warnings)
+		if c.want == "" {
+			if strings.Contains(said, "keeps its") {
+				t.Errorf("%s: warnings %s", name, said)
+			}
+			continue
+		}
+		if !publishesOnIPv4(got) || isExclusive(got) {
+			t.Errorf("%s: is cut off: %+v", name, got.Spec)
+		}
+		if !strings.Contains(said, c.want) || strings.Contains(said, "are not published") {
+			t.Errorf("%s: warnings %s, want %q", name, said, c.want)
 		}
 	}
 }

@@ -30,6 +30,7 @@ type siteState struct {
 	needsKustomize, missedTarget bool
 	// acceptsRules is set if a kustomization has annotationRules.
 	acceptsRules bool
+	misreadings  []misreading // of patches
 }
 
 // readSite returns what an outermost kustomization holds. For a tree of Kubernetes manifests, kustomize decides.
@@ -38,7 +39,7 @@ func (l *loader) readSite(file string, values map[string]string) layer {
 	l.state = siteState{orders: orders{}, earlier: map[*yaml.Node][]identity{}}
 	before, images := l.problems, len(l.images)
 	own := l.applyKustomization(file, values)
-	l.keepMisdirected(own)
+	l.keepMisreadings(own)
 	l.state.orders.restore(&own)
 	if l.state.missedTarget { // kustomize would silently leave the site with the settings of its base
 		return own
@@ -213,7 +214,12 @@ func meaning(doc *yaml.Node) string {
 	if kind != "Secret" && kind != "ConfigMap" {
 		return meaningOf(doc, "")
 	}
-	values := map[string]string{}
+	return fmt.Sprintf("%s %s %q", kind, meaningOf(cmp.Or(manifest.Child(doc, "metadata"), doc), ""), dataOf(doc))
+}
+
+// dataOf returns the values of a Secret or a ConfigMap.
+func dataOf(doc *yaml.Node) map[string]string {
+	kind, values := scalar(doc, "kind"), map[string]string{}
 	for _, field := range []string{"binaryData", "data", "stringData"} {
 		isEncoded := field == "binaryData" || field == "data" && kind == "Secret"
 		for pair := range slices.Chunk(cmp.Or(manifest.Child(doc, field), &yaml.Node{}).Content, 2) {
@@ -224,5 +230,5 @@ func meaning(doc *yaml.Node) string {
 			values[pair[0].Value] = value
 		}
 	}
-	return fmt.Sprintf("%s %s %q", kind, meaningOf(cmp.Or(manifest.Child(doc, "metadata"), doc), ""), values)
+	return values
 }

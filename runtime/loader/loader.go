@@ -54,6 +54,8 @@ type Options struct {
 	Most int
 	// MostBytes, if not 0, replaces the limit of what all files together expand to.
 	MostBytes int
+	// Deployed is that of compose.Options.
+	Deployed func(name string) *v1.Service
 
 	// masked is manifest.Reader.Masked. With it, the result has the objects that could be read, even after a mistake.
 	masked func(variable string) bool
@@ -74,8 +76,8 @@ type Result struct {
 
 	input    input
 	projects []*compose.Project
-	// misdirected are the generated Secrets that MisreadSecrets may return.
-	misdirected []*generated
+	// misreadings are for MisreadValues.
+	misreadings []misreading
 }
 
 // Builds returns those of all Compose projects.

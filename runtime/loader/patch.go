@@ -173,6 +173,7 @@ func (l *loader) applyPatch(y *layer, file string, to target, patch *yaml.Node) 
 	if err != nil {
 		return fmt.Errorf("target: %w", err)
 	}
+	l.noteMisreadPatch(y, to, patch)
 	version, single := "", to == (target{})
 	if single {
 		id := identityOf(patch)

@@ -21,6 +21,13 @@ type Site struct {
 	Submitted func(*Result) ([]meta.Object, error)
 }
 
+// Services returns a function for Options.Deployed, and one that returns its error.
+func (s Site) Services(ctx context.Context) (find func(name string) *v1.Service, failure func() error) {
+	d := &deployed{Site: s, ctx: ctx}
+	find = func(name string) *v1.Service { return d.Service(meta.Key{Kind: v1.ServiceKind.Name, Name: name}) }
+	return find, func() error { return d.err }
+}
+
 // deployed says what runs at a site. It asks the site only once, and only if need be.
 type deployed struct {
 	Site

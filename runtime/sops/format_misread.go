@@ -18,7 +18,7 @@ import (
 // Release 0.2.1 took encrypted values literally, with their $$ and comments, and a database may have been created with
 // such a password. Only the stored Secret tells whether a site has one.
 
-// checkMisread refuses files that would change a Secret only because they are now read correctly.
+// checkMisread refuses files that would change a value only because they are now read correctly.
 func (d *Decrypter) checkMisread(ctx context.Context, r *loader.Result) error {
 	suspects := map[int]v1.Values{} // by the index of the document
 	for i, o := range r.Objects() {
@@ -55,9 +55,9 @@ func (d *Decrypter) checkMisread(ctx context.Context, r *loader.Result) error {
 	return errorOf(problems)
 }
 
-// misreadValues returns the other readings of the values of a Secret, where those differ.
+// misreadValues returns the other readings of the values or variables of an object, where those differ.
 func (d *Decrypter) misreadValues(r *loader.Result, o meta.Object) v1.Values {
-	all, correct := v1.Values{}, valuesOf(o)
+	all := v1.Values{}
 	for key, text := range d.literal[o.Key()] {
 		all[key] = []byte(text)
 	}
@@ -66,11 +66,31 @@ func (d *Decrypter) misreadValues(r *loader.Result, o meta.Object) v1.Values {
 			all[key] = []byte(text)
 		}
 	}
+	if len(all) == 0 {
+		return nil
+	}
+	correct := valuesOf(o)
+	for key, value := range clearValues(o) {
+		correct[key] = string(value)
+	}
 	maps.DeleteFunc(all, func(key string, value []byte) bool { return isSameContent(string(value), correct[key]) })
 	return all
 }
 
-// storedAmong returns the keys of those values that the site has in a Secret.
+// clearValues returns the values of a Config, or the variables of a workload.
+func clearValues(o meta.Object) v1.Values {
+	all := v1.Values{}
+	if _, ok := o.(*v1.Config); ok {
+		all, _ = v1.ValuesOf(o) // only a Secret can fail
+	} else if t := v1.TemplateOf(o); t != nil {
+		for v := range t.AllEnv() {
+			all[v.Name] = []byte(v.Value)
+		}
+	}
+	return all
+}
+
+// storedAmong returns the keys of those values that the site has in an object.
 func (d *Decrypter) storedAmong(
 	ctx context.Context, site store.Store, o meta.Object, values v1.Values,
 ) ([]string, error) {
@@ -80,7 +100,10 @@ func (d *Decrypter) storedAmong(
 	} else if err != nil {
 		return nil, err
 	}
-	has := stored.(*v1.Secret)
+	has, isSecret := stored.(*v1.Secret)
+	if !isSecret {
+		return sharedKeys(clearValues(stored), values), nil
+	}
 	if has.Spec.Content.Locked && d.onNode {
 		return nil, encryption.ErrLocked
 	}
@@ -94,13 +117,17 @@ func (d *Decrypter) storedAmong(
 		}
 		content, values = digestsOf(has), digestsOf(preview.(*v1.Secret))
 	}
-	var keys []string
+	return sharedKeys(content, values), nil
+}
+
+// sharedKeys returns the keys of those values that are in content, too.
+func sharedKeys(content, values v1.Values) (keys []string) {
 	for _, key := range meta.SortedKeys(values) {
 		if value, exists := content[key]; exists && isSameContent(string(value), string(values[key])) {
 			keys = append(keys, key)
 		}
 	}
-	return keys, nil
+	return keys
 }
 
 func digestsOf(s *v1.Secret) v1.Values {

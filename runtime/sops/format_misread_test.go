@@ -2,6 +2,7 @@ package sops
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
@@ -64,6 +65,30 @@ func TestMisreadValueIsNotCorrectedUnasked(t *testing.T) {
 	merge := func(namespace string) string {
 		return "secretGenerator: [{name: db, namespace: " + namespace + ", behavior: merge, literals: [H=hunter2]}]\n"
 	}
+	asConfigs := func(all files) files {
+		for name, text := range all {
+			all[name] = strings.ReplaceAll(text, "secretGenerator", "configMapGenerator")
+		}
+		return all
+	}
+	// Of the two pods, db has no namespace.
+	patched := func(target, more string) files {
+		pod := func(metadata string) string {
+			return "{apiVersion: v1, kind: Pod, metadata: {" + metadata + "}, " +
+				"spec: {containers: [{name: a, image: a, env: [{name: P, value: base}]}]}}"
+		}
+		return files{"db.yaml": pod("name: db"), "web.yaml": pod("name: web, namespace: prod"),
+			"patch.yaml": "[{op: replace, path: /spec/containers/0/env/0/value, value: hunter2}]",
+			"kustomization.yaml": "resources: [db.yaml, web.yaml]\n" +
+				"patches: [{path: patch.yaml, target: " + target + "}]\n" + more}
+	}
+	const anywhere, inProd, web = "{kind: Pod}", "{kind: Pod, namespace: prod}", "{kind: Pod, name: web}"
+	generated := func(target string) files {
+		return files{"a.yaml": "{apiVersion: v1, kind: Secret, metadata: {name: a}, data: {P: YQ==}}",
+			"patch.yaml": "[{op: replace, path: /data/P, value: Yg==}]",
+			"kustomization.yaml": "resources: [a.yaml]\nsecretGenerator: [{name: db, literals: [P=a]}]\n" +
+				"patches: [{path: patch.yaml, target: " + target + "}]"}
+	}
 	const accept = "metadata: {annotations: {warren.io/rules: kustomize}}"
 	for _, c := range []struct {
 		what       string
@@ -78,6 +103,13 @@ func TestMisreadValueIsNotCorrectedUnasked(t *testing.T) {
 		{"new password", env("A=hunter2"), env("A=hunter3 # May"), "", 1},
 		{"generator", overlay(merge("prod")), overlay(merge("test")), "Secret/prod-db: H would change", 0},
 		{"accepted generator", overlay(merge("prod")), overlay(merge("test") + accept), "", 2},
+		{"generated ConfigMap", asConfigs(overlay(merge("prod"))), asConfigs(overlay(merge("test"))),
+			"prod-db: H would change", 0},
+		{"patch", patched(anywhere, ""), patched(inProd, ""), "Service/db: P would change", 0},
+		{"accepted patch", patched(anywhere, ""), patched(inProd, accept), "", 1},
+		{"patch that was read correctly", patched(web, ""), patched(inProd, ""), "", 0},
+		{"patch of a generator", generated("{kind: Secret, name: a}"), generated("{kind: Secret}"),
+			"Secret/db: P would change", 0},
 		{"new generator", overlay(""), overlay(merge("test")), "", 1},
 	} {
 		t.Run(c.what, func(t *testing.T) {

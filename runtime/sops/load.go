@@ -27,7 +27,12 @@ func (d *Decrypter) Load(ctx context.Context, o loader.Options, paths ...string)
 		}
 		return masked, nil
 	}
+	var errSite func() error
+	o.Deployed, errSite = d.site().Services(ctx)
 	r, err := loader.Load(ctx, o, paths...)
+	if err == nil {
+		err = errSite()
+	}
 	if err != nil && len(closed) > 0 && ctx.Err() == nil {
 		// Other mistakes may follow from these, such as variables that are not set, and would hide them.
 		return r, explained{err: errorOf(closed), cause: d.keysErr}
