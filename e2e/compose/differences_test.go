@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"warren.io/warren/e2e/harness"
 )
 
 const listFile = "../../cmd/warrenctl/help/differences.md"
@@ -56,7 +54,9 @@ var codeSpan = regexp.MustCompile("`([^`]+)`")
 // readList reads the tables of the help topic. Their rows are | facts | text |, or | keys | facts | text |.
 func readList(t *testing.T) (list []entry) {
 	text, err := os.ReadFile(listFile)
-	harness.Must(t, err)
+	if err != nil {
+		t.Fatal(err)
+	}
 	spans := func(cell string) (all []string) {
 		for _, match := range codeSpan.FindAllStringSubmatch(cell, -1) {
 			all = append(all, match[1])

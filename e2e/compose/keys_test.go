@@ -13,8 +13,6 @@ import (
 	"github.com/compose-spec/compose-go/v2/schema"
 	"go.yaml.in/yaml/v4"
 	"golang.org/x/tools/txtar"
-
-	"warren.io/warren/e2e/harness"
 )
 
 // unprobed has the keys that testdata/keys.txtar lacks, by the reason. Each stands for all below it, too.
@@ -54,7 +52,9 @@ type schemaNode struct {
 // specifiedKeys returns the keys of the specification, each with a leading dot.
 func specifiedKeys(t *testing.T) keySet {
 	var root schemaNode
-	harness.Must(t, json.Unmarshal([]byte(schema.Schema), &root))
+	if err := json.Unmarshal([]byte(schema.Schema), &root); err != nil {
+		t.Fatal(err)
+	}
 	all := keySet{}
 	var walk func(n schemaNode, at string)
 	walk = func(n schemaNode, at string) {
@@ -101,11 +101,15 @@ func (k keySet) collect(value any, at string, specified keySet) {
 
 func probedFiles(t *testing.T) (all []map[string]any) {
 	archive, err := txtar.ParseFile("testdata/keys.txtar")
-	harness.Must(t, err)
+	if err != nil {
+		t.Fatal(err)
+	}
 	for _, f := range archive.Files {
 		if path.Base(f.Name) == "compose.yaml" {
 			var file map[string]any
-			harness.Must(t, yaml.Unmarshal(f.Data, &file))
+			if err := yaml.Unmarshal(f.Data, &file); err != nil {
+				t.Fatal(err)
+			}
 			all = append(all, file)
 		}
 	}

@@ -84,6 +84,9 @@ func TestEachConnectionIsChecked(t *testing.T) {
 		t.Fatalf("at the last release: %v", err)
 	}
 	stop()
+	if _, err := s.Commit(t.Context()); !errors.Is(err, client.ErrUnavailable) {
+		t.Fatalf("while the program is replaced: %v", err)
+	}
 	old.serve(t, socket, false)
 	_, err := s.Commit(t.Context())
 	for errors.Is(err, client.ErrUnavailable) && t.Context().Err() == nil {

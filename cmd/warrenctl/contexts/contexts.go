@@ -52,11 +52,11 @@ func Parse(data []byte) (Config, error) {
 	if err != nil {
 		return c, err
 	}
-	if err := manifest.Unmarshal(data, &c); err != nil {
-		return Config{}, errors.New(strings.ReplaceAll(err.Error(), "\n", " "))
-	}
 	if err := manifest.OneValue(data); err != nil {
 		return Config{}, err
+	}
+	if err := manifest.Unmarshal(data, &c); err != nil {
+		return Config{}, errors.New(strings.ReplaceAll(err.Error(), "\n", " "))
 	}
 	seen := map[string]bool{}
 	for _, x := range c.Contexts {
