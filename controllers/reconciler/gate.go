@@ -139,8 +139,7 @@ func (p *plan) requestStops(tx *control.Tx, o *observed) bool {
 		if want.Deadline.IsZero() && t.Spec.NetworkTask != "" {
 			want.Deadline = p.deadlineAsGuest(tx, t)
 		}
-		isCurrent := has.Deadline.Equal(want.Deadline) && has.Remaining == want.Remaining
-		if isCurrent || p.removes(t) {
+		if has.Deadline.Equal(want.Deadline) || p.removes(t) {
 			continue
 		}
 		if tx.Room() == 0 {

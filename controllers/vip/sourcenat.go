@@ -7,8 +7,8 @@ import (
 // sourceNAT says where a service's connections have a virtual IP as their source. A service that has had its
 // address without that stays so: running programs would otherwise know a peer by two addresses.
 func sourceNAT(svc *v1.Service, had, want *v1.VIPSpec) *v1.SourceNAT {
-	isOlder := had.AllPortsAddress != "" && had.SourceNAT == nil
-	if want.AllPortsAddress == "" || len(want.Networks) == 0 || isOlder {
+	wasUntranslated := had.AllPortsAddress != "" && had.SourceNAT == nil
+	if want.AllPortsAddress == "" || len(want.Networks) == 0 || wasUntranslated {
 		return nil
 	}
 	spec := &svc.Spec

@@ -28,7 +28,7 @@ func (v *Input) Firewalled(svc *v1.Service) (closed []NodeBlockage, isEverywhere
 			continue
 		}
 		i := slices.IndexFunc(n.Status.Firewalled, func(b v1.Blockage) bool { return b.Service == svc.Metadata.Name })
-		if i >= 0 && !v1.Lacks(n, v1.FeatureFirewalls) { // or the report is left from before a downgrade
+		if i >= 0 && !v1.Lacks(n, v1.FeatureFirewalls) { // the last release leaves a report as it finds it
 			closed = append(closed, NodeBlockage{n.Status.Firewalled[i], n.Metadata.Name})
 		} else {
 			isOpen = true
