@@ -80,6 +80,8 @@ func (r *run) refusal(v *v1.Volume, op *v1.VolumeOperation) string {
 		return fmt.Sprintf("the data of volume %s is not on node %s any more; restore it: warrenctl why volume/%s", name, at, name)
 	case op.Spec.Type == v1.OperationMove && at != to && op.Status.Phase != v1.OperationRunning && diskFault(target) != "":
 		return fmt.Sprintf("node %s cannot take a volume: %s", to, diskFault(target))
+	case op.Spec.Type == v1.OperationMove && r.splitsSet(v, to) != "":
+		return r.splitsSet(v, to)
 	case op.Spec.Type == v1.OperationPromote && at != to && v.Status.Standby.Node != to:
 		return fmt.Sprintf("volume %s has no standby on node %s", name, to)
 	case isNewPromotion && r.tornCopies(v) != "":
@@ -125,6 +127,8 @@ func (r *run) followMove(v *v1.Volume, op *v1.VolumeOperation) bool {
 		r.setPhase(op, v1.OperationSucceeded, "")
 	case why != "":
 		r.fail(op, "%s", why)
+	case op.Spec.Type == v1.OperationMove && r.laterMove(v, op) != nil:
+		r.fail(op, "it was superseded by volumeoperation/%s", r.laterMove(v, op).Metadata.Name)
 	case op.Spec.Type == v1.OperationPromote && !r.wakeAt(op.Status.Updated.Add(promoteTimeout)):
 		r.fail(op, "node %s has not taken over within %s: %s", to, promoteTimeout, cmp.Or(r.tornCopies(v), promotionProblem(v)))
 	default:

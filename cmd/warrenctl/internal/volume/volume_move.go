@@ -14,6 +14,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/policy/health"
+	"warren.io/warren/runtime/policy/ties"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/why"
 )
@@ -61,18 +62,43 @@ func moveVolume(p *ctl.Program, c *cli.Context) error {
 	}
 	m := &moveWatcher{p: p, volume: key.Name, to: to, from: v.Status.Node, onProgress: func() {}}
 	m.lastFailover = v.Status.Standby.Failover.Turn
-	if specHolds(v, to) { // the spec would move the data back
-		err = resource.Modify(p, c.Context, s, []meta.Key{key}, func(o meta.Object) (string, error) {
-			o.(*v1.Volume).Spec.Node = to
-			return describeMove(v, to), nil
-		})
-	} else if m.operation, err = startMove(p, c, s, key.Name, to); err == nil {
-		p.Printf("volume/%s %s\n", key.Name, describeMove(v, to))
-	}
-	if err != nil || m.from == "" || c.Bool("no-wait") {
+	set := ties.Together(v, ties.Among(x.volumes))
+	if err := moveSpecs(p, c, s, set, to); err != nil {
 		return err
 	}
+	if !specHolds(v, to) {
+		if m.operation, err = startMove(p, c, s, key.Name, to); err != nil {
+			return err
+		}
+		p.Printf("volume/%s %s\n", key.Name, describeMove(v, to))
+	}
+	for _, other := range set {
+		if other != v && m.from != to {
+			p.Note("volume %s moves with it, since its tasks write both", other.Metadata.Name)
+		}
+	}
+	if m.from == "" || c.Bool("no-wait") {
+		return nil
+	}
 	return m.run(c.Context, s, ctl.TimeoutOf(c))
+}
+
+// moveSpecs changes spec.node of those volumes that it would keep from a node, or move back.
+func moveSpecs(p *ctl.Program, c *cli.Context, s *client.Store, volumes []*v1.Volume, to string) error {
+	var keys []meta.Key
+	for _, v := range volumes {
+		if specHolds(v, to) {
+			keys = append(keys, v.Key())
+		}
+	}
+	if len(keys) == 0 {
+		return nil
+	}
+	return resource.Modify(p, c.Context, s, keys, func(o meta.Object) (string, error) {
+		v := o.(*v1.Volume)
+		v.Spec.Node = to
+		return describeMove(v, to), nil
+	})
 }
 
 // startMove asks for a move, and returns when it has been accepted.

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/mobility"
 )
 
 // The data of a volume moves in turns, which the leader begins and ends. In a turn the node To copies the data
@@ -43,6 +44,8 @@ func (p *planner) progressOf(v *Volume) progress {
 		if m := &x.Status.Move; m.To == v.Status.Move.To {
 			all.isNear = all.isNear && m.Near == m.Turn
 			all.isCopied = all.isCopied && m.Arrived == m.Turn && m.Still == m.Turn
+		} else if x.Blocked != "" && p.wantedNode(x) == v.Status.Move.To { // it follows when its step has ended
+			return progress{}
 		}
 	}
 	return all
@@ -112,22 +115,36 @@ func (p *planner) canClear(node string) bool {
 	return !slices.Contains(brokenDisk, v1.DiskFaultOf(n).Reason) && !slices.Contains(brokenDisk, v1.VolumesFaultOf(n).Reason)
 }
 
-// destination returns the wanted node of a volume with a standby. It switches over to that although nobody has
-// named it, if its own node is drained or another volume of its tasks is going there or has gone ahead.
-func (p *planner) destination(v *Volume) string {
-	st, own := &v.Status.Standby, p.nodeNamed(v.Status.Node)
-	isWantedElsewhere := v.wanted != "" && v.wanted != v.Status.Node
-	if isWantedElsewhere || st.Node == "" || own == nil {
+// wantedNode returns the node that is asked for, or "". A volume goes along with another one of its set, since their
+// tasks could not start with only some of them. Only its own spec keeps it from that.
+func (p *planner) wantedNode(v *Volume) string {
+	if v.isElsewhere(v.wanted) || !v.Status.Made {
 		return v.wanted
+	}
+	for _, x := range p.setOf(v) {
+		if x.isElsewhere(x.wanted) && x.Blocked == "" && !v1.DataMissing(x.Volume) {
+			return mobility.VolumeNode(v.Volume, x.wanted)
+		}
+	}
+	return v.wanted
+}
+
+func (v *Volume) isElsewhere(node string) bool { return node != "" && node != v.Status.Node }
+
+// destination returns the wanted node of a volume with a standby. It switches over to that although nobody has
+// named it, if its own node is drained or another volume of its tasks has gone ahead.
+func (p *planner) destination(v *Volume) string {
+	st, own, wanted := &v.Status.Standby, p.nodeNamed(v.Status.Node), p.wantedNode(v)
+	if v.isElsewhere(wanted) || st.Node == "" || own == nil {
+		return wanted
 	}
 	group, _ := p.groupOf(v)
 	hasGoneAhead := func(x *Volume) bool { return x.Status.Node == st.Node && x.Status.Standby.Turn > st.Turn }
-	isGoing := func(x *Volume) bool { return x.wanted == st.Node }
-	mustLeave := own.Spec.Drain != "" || slices.ContainsFunc(group, hasGoneAhead) || slices.ContainsFunc(p.setOf(v), isGoing)
+	mustLeave := own.Spec.Drain != "" || slices.ContainsFunc(group, hasGoneAhead)
 	if mustLeave && p.canSwitch(v) {
 		return st.Node
 	}
-	return v.wanted
+	return wanted
 }
 
 // newTurn begins a new turn.

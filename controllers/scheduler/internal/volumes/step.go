@@ -69,7 +69,7 @@ func (p *planner) nextStep(v *Volume) step {
 	next := step{node: v.Status.Node, move: v.Status.Move, standby: v.Status.Standby}
 	next.move.Leftovers = maps.Clone(next.move.Leftovers)
 	if !p.usesStandby(v) {
-		p.planMove(v, v.wanted, &next)
+		p.planMove(v, p.wantedNode(v), &next)
 		return next
 	}
 	phase, why := p.failoverPhase(v)
