@@ -117,12 +117,12 @@ func (c Caller) forbidden(what string, role v1.Role) error {
 
 // certSubject returns the caller that a certificate names.
 func certSubject(name string, organization []string) Caller {
-	if len(organization) == 0 {
-		return Caller{Role: v1.RoleAdmin, Name: "key " + name} // a key from before there were roles
+	if len(organization) != 1 {
+		return Caller{}
 	}
 	text, ok := strings.CutPrefix(organization[0], v1.RolePrefix)
 	switch role := v1.Role(text); {
-	case !ok || len(organization) != 1:
+	case !ok:
 		return Caller{}
 	case role == v1.RoleAdmin && name == v1.AdminName:
 		return Caller{Role: role, Name: "key " + name}

@@ -53,7 +53,7 @@ func TestCertSubject(t *testing.T) {
 	for what, x := range map[string]struct {
 		organization []string
 		role         v1.Role
-	}{"old administrator": {nil, v1.RoleAdmin}, "administrator": {[]string{"warren:admin"}, v1.RoleAdmin}, "worker": {[]string{"warren:worker"}, v1.RoleWorker},
+	}{"no role": {nil, ""}, "administrator": {[]string{"warren:admin"}, v1.RoleAdmin}, "worker": {[]string{"warren:worker"}, v1.RoleWorker},
 		"two roles": {[]string{"warren:worker", "warren:admin"}, ""}, "foreign": {[]string{"Acme"}, ""}} {
 		if got := certSubject("x", x.organization); got.Role != x.role {
 			t.Errorf("%s: %+v", what, got)

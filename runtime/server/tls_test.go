@@ -19,19 +19,21 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
 )
 
-// certificate returns a self-signed certificate for 127.0.0.1, for clients and servers.
+// certificate returns a self-signed certificate for 127.0.0.1, for servers and for the administrator's key.
 func certificate(t testing.TB, name string) (tls.Certificate, *x509.CertPool) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: name}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
+	subject := pkix.Name{CommonName: name, Organization: []string{v1.RolePrefix + string(v1.RoleAdmin)}}
+	c := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: subject, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour), IsCA: true, BasicConstraintsValid: true}
 	der, err := x509.CreateCertificate(rand.Reader, c, c, key.Public(), key)
 	if err != nil {
@@ -64,7 +66,7 @@ func (n named) Get(ctx context.Context, k meta.Key) (meta.Object, error) {
 
 func TestMutualTLSForBothProtocols(t *testing.T) {
 	serverCert, serverPool := certificate(t, "server")
-	userCert, userPool := certificate(t, "user")
+	userCert, userPool := certificate(t, v1.AdminName)
 	stranger, _ := certificate(t, "stranger")
 	n := named{memstore.New(aService("web")), make(chan string, 1)}
 	f := serve(t, func(c *Config) { c.Store = n })
@@ -87,7 +89,7 @@ func TestMutualTLSForBothProtocols(t *testing.T) {
 	if err := get(good); err != nil {
 		t.Fatal(err)
 	}
-	if who := <-n.name; who != "user" {
+	if who := <-n.name; who != v1.AdminName {
 		t.Fatalf("the server takes it for %s", who)
 	}
 	bad := map[string]*tls.Config{"no TLS": nil, "no certificate": {RootCAs: serverPool}, "another CA": {RootCAs: userPool, Certificates: good.Certificates},

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"warren.io/warren/apis/rpc"
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
@@ -79,7 +80,7 @@ func said(t *testing.T, conn io.ReadWriteCloser, word string) error {
 func withVolumes(t testing.TB, v VolumeData) (f *fixture, address string, o client.Options) {
 	t.Helper()
 	serverCert, serverPool := certificate(t, "server")
-	userCert, userPool := certificate(t, "user")
+	userCert, userPool := certificate(t, v1.AdminName)
 	f = serve(t, func(c *Config) { c.Volumes = v })
 	l, err := ListenTLS("127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{serverCert}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: userPool})
 	if err != nil {

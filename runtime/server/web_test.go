@@ -12,13 +12,14 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"warren.io/warren/apis/rpc"
+	v1 "warren.io/warren/apis/v1"
 )
 
 // TestOnePortForAll calls like curl, browsers and Prometheus, which offer HTTP/2 and HTTP/1.1, and calls gRPC over such a connection.
 func TestOnePortForAll(t *testing.T) {
 	leaks(t)
 	serverCert, serverPool := certificate(t, "server")
-	userCert, userPool := certificate(t, "user")
+	userCert, userPool := certificate(t, v1.AdminName)
 	f := serve(t, nil)
 	l, err := ListenTLS("127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{serverCert}, ClientAuth: tls.VerifyClientCertIfGiven, ClientCAs: userPool})
 	if err != nil {
