@@ -41,9 +41,6 @@ func (p *Plan) await(node string) {
 		"--lost-node %[1]s, or later what warrenctl why volume/NAME says", node)
 }
 
-// Awaited returns the nodes that keep their volumes although the user has not asked for that.
-func (p *Plan) Awaited() []string { return p.awaited }
-
 // checkCopies looks for other copies of a volume that is restored. With hasMoved, those that the state knows are older.
 func (p *Plan) checkCopies(v *v1.Volume, hasMoved bool) {
 	name, standby := v.Metadata.Name, v.Status.Standby.Node
