@@ -26,8 +26,6 @@ import (
 type Identity struct {
 	Name    string `json:"name"`
 	Cluster string `json:"cluster,omitempty"` // ID; empty until the node has belonged to one
-	// Release is the one that has last taken part in the cluster here.
-	Release string `json:"release,omitempty"`
 	// Epoch is the revision at which the store of this node was last recovered. A store at a lower one is from before that.
 	Epoch int64 `json:"epoch,omitempty"`
 	// TakeoverEpoch equals Epoch if that recovery was a takeover.

@@ -15,6 +15,7 @@ import (
 	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/listwatch"
+	"warren.io/warren/runtime/internal/migrations"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/policy/skew"
 )
@@ -27,13 +28,13 @@ var callInterval = 5 * time.Second
 
 // isFirstStart reports whether this release has yet to take part in the cluster here. A recovery has decided that
 // already: whatever runs beside it is from before.
-func (id *Identity) isFirstStart() bool { return id.Release != meta.Release && !id.Hold }
+func (m *Member) isFirstStart(id Identity) bool { return !id.Hold && !migrations.IsStamped(m.DataDir) }
 
 // AwaitOldManagers holds up the first start of this release while a manager runs one that is too old. It comes before
-// anything converts the data directory, so that the old package can be installed again.
+// anything changes the data directory, so that the old package can be installed again.
 func (m *Member) AwaitOldManagers(ctx context.Context) error {
 	id, err := ReadIdentity(m.DataDir)
-	if err != nil || !id.isFirstStart() {
+	if err != nil || !m.isFirstStart(id) {
 		return nil // the node is new, or reports the damage when it loads its identity
 	}
 	as, err := pki.OpenNode(m.KeysDir())
@@ -67,7 +68,7 @@ func findOldManager(ctx context.Context, addresses []string, as *pki.Node) error
 // AwaitOldWorkers holds up the first start of this release on a manager while a node that is too old calls it. Workers
 // have no address to ask at. It comes after the manager has begun to listen, and before it writes to the store.
 func (s *Service) AwaitOldWorkers(ctx context.Context) error {
-	if id := s.Identity(); !id.isFirstStart() || s.Listen == "" {
+	if !s.isFirstStart(s.Identity()) || s.Listen == "" {
 		return nil
 	}
 	m, began := s.Etcd.Load(), time.Now()
@@ -123,7 +124,7 @@ func (m *Member) awaitNoRefusal(ctx context.Context, check func() error) error {
 
 // RecordRelease ends the first start of this release. From now on no old peer keeps this node from starting its tasks.
 func (m *Member) RecordRelease() {
-	if err := m.Update(func(id *Identity) { id.Release = meta.Release }); err != nil {
+	if err := migrations.Stamp(m.DataDir); err != nil { // a full disk must not keep the node from starting
 		m.Log.Error(err, "cannot record the release of this node; its next start looks for old nodes again")
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"warren.io/warren/runtime/access"
 	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/internal/migrations"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/policy/skew"
 	"warren.io/warren/runtime/store"
@@ -93,11 +94,13 @@ func TestFirstStartWaitsForOldManagers(t *testing.T) {
 	}
 
 	s.MoreManagers[1], _ = runManager(t, s, false)
-	for name, id := range map[string]Identity{"second start": {Release: meta.Release}, "recovery": {Hold: true}} {
-		id.Name = s.Name
-		if err := errors.Join(id.Save(s.DataDir), s.AwaitOldManagers(t.Context())); err != nil {
-			t.Errorf("%s: %v", name, err)
-		}
+	recovered := Identity{Name: s.Name, Hold: true}
+	if err := errors.Join(recovered.Save(s.DataDir), s.AwaitOldManagers(t.Context())); err != nil {
+		t.Errorf("after a recovery: %v", err)
+	}
+	s.RecordRelease()
+	if err := errors.Join(s.Identity().Save(s.DataDir), s.AwaitOldManagers(t.Context())); err != nil {
+		t.Errorf("at the second start: %v", err)
 	}
 }
 
@@ -144,6 +147,9 @@ func TestFirstStartWaitsForOldWorkers(t *testing.T) {
 		}
 	}()
 	done := expectRefusal(t, s.AwaitOldWorkers, shown)
+	if migrations.IsStamped(s.DataDir) {
+		t.Error("the data directory is closed to the old package")
+	}
 	release.Store(meta.Release) // while the store still has its old version
 	if err := <-done; err != nil {
 		t.Error(err)

@@ -179,10 +179,7 @@ func (n *node) tryOpenData(ctx context.Context) (*os.File, error) {
 		return nil, err
 	}
 	machine.MarkDisks(n.DataDir, n.Log)
-	if err = migrations.All.Directory(n.DataDir); err == nil {
-		err = n.id.Load(n.NodeName)
-	}
-	if err == nil {
+	if err = n.id.Load(n.NodeName); err == nil {
 		err = n.pool.Open(ctx)
 	}
 	if err == nil {

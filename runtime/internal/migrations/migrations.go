@@ -16,7 +16,7 @@ import (
 // List has migrations in the order in which they run.
 type List []migration
 
-// migration has one of three functions.
+// migration has one of two functions.
 type migration struct {
 	// through is the last release that wrote the old shape.
 	through string
@@ -27,8 +27,6 @@ type migration struct {
 	// store converts objects that depend on each other, and returns those that stay. It creates none. Each change is a
 	// commit of its own, so after a power cut it may find only some of them.
 	store func([]meta.Object) []meta.Object
-	// directory converts files in the data directory of a node or a relay. It runs at each start, possibly on a full disk.
-	directory func(dir string) error
 }
 
 // ofKind returns a migration of single objects.

@@ -65,41 +65,33 @@ func TestJSON(t *testing.T) {
 	}
 }
 
-func TestDirectory(t *testing.T) {
-	dir, failure, runs := t.TempDir(), errors.New("the power is cut"), 0
-	list := List{{through: "0.2", directory: func(string) error { runs++; return failure }}}
-	if err := list.Directory(dir); !errors.Is(err, failure) {
-		t.Errorf("err = %v, want that of the migration", err)
+func TestStamp(t *testing.T) {
+	dir := t.TempDir()
+	if err := CheckDirectory(dir); err != nil || IsStamped(dir) {
+		t.Errorf("without a version: err = %v, stamped = %t", err, IsStamped(dir))
 	}
-	if version, err := readVersion(dir); version != "" || err != nil {
-		t.Errorf("version = %q, %v after a failure", version, err)
-	}
-
-	failure = nil
 	var files []os.FileInfo
 	for range 2 {
-		err := list.Directory(dir)
+		err := Stamp(dir)
 		file, statErr := os.Stat(filepath.Join(dir, versionFile))
-		if version, _ := readVersion(dir); version != Version || errors.Join(err, statErr) != nil {
-			t.Fatalf("version = %q, %v", version, errors.Join(err, statErr))
+		if err := errors.Join(err, statErr, CheckDirectory(dir)); err != nil || !IsStamped(dir) {
+			t.Fatalf("err = %v, stamped = %t", err, IsStamped(dir))
 		}
 		files = append(files, file)
 	}
-	if !os.SameFile(files[0], files[1]) || runs != 3 {
-		t.Errorf("after %d runs the version was written again: %t", runs, !os.SameFile(files[0], files[1]))
+	if !os.SameFile(files[0], files[1]) {
+		t.Error("the version was written again")
 	}
 }
 
 func TestDirectoryOfALaterRelease(t *testing.T) {
 	for version, want := range map[string]error{meta.Release: nil, "9.1": ErrNewer} {
-		dir, hasRun := t.TempDir(), false
+		dir := t.TempDir()
 		if err := os.WriteFile(filepath.Join(dir, versionFile), []byte(version+"\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		err := List{{directory: func(string) error { hasRun = true; return nil }}}.Directory(dir)
-		left, _ := readVersion(dir)
-		if isChanged := hasRun || left != version; !errors.Is(err, want) || isChanged != (want == nil) {
-			t.Errorf("version %s: err = %v, changed = %t; want %v", version, err, isChanged, want)
+		if err := CheckDirectory(dir); !errors.Is(err, want) {
+			t.Errorf("version %s: err = %v, want %v", version, err, want)
 		}
 	}
 }

@@ -47,23 +47,17 @@ func CheckDirectory(dir string) error {
 	return nil
 }
 
-// Directory converts a data directory that the caller has locked, and records its version. It looks for the files of all
-// releases, whatever the version is: those that know no versions may have run here since, and leave it as it is.
-func (l List) Directory(dir string) error {
-	if err := CheckDirectory(dir); err != nil {
-		return err
+// IsStamped reports whether a data directory has the version of this release.
+func IsStamped(dir string) bool {
+	version, _ := readVersion(dir) // CheckDirectory reports a failure
+	return version == Version
+}
+
+// Stamp gives that version to a data directory, which the caller has checked and locked. From then on, a release that is
+// too old for it cannot go on there.
+func Stamp(dir string) error {
+	if IsStamped(dir) {
+		return nil
 	}
-	for _, m := range l {
-		if m.directory == nil {
-			continue
-		}
-		if err := m.directory(dir); err != nil {
-			return fmt.Errorf("convert the files of release %s in %s: %w", m.through, dir, err)
-		}
-	}
-	if version, _ := readVersion(dir); version != Version {
-		// A full disk must not keep a node from starting. The next start tries again.
-		_ = durable.Write(filepath.Join(dir, versionFile), []byte(Version+"\n"))
-	}
-	return nil
+	return durable.Write(filepath.Join(dir, versionFile), []byte(Version+"\n"))
 }

@@ -51,8 +51,11 @@ func RunRelay(ctx context.Context, cfg RelayConfig, version string) error {
 		return fmt.Errorf("relay: --data-dir: %w", err)
 	}
 	defer lock.Close()
-	if err := migrations.All.Directory(cfg.DataDir); err != nil {
+	if err := migrations.CheckDirectory(cfg.DataDir); err != nil {
 		return fmt.Errorf("relay: %w", err)
+	}
+	if err := migrations.Stamp(cfg.DataDir); err != nil { // a full disk must not keep the relay from starting
+		cfg.Log.Error(err, "cannot record the version of the data directory")
 	}
 	l, err := net.Listen("tcp", cfg.Listen)
 	if err != nil {
