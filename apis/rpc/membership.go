@@ -47,9 +47,6 @@ type JoinParams struct {
 	Token, Name string
 	CSR         []byte // PKCS #10, DER
 	Address     string // HOST:PORT at which managers reach it; required to become one
-	Locks       bool   // it keeps the unlock key off its disk where managers start locked, as all nodes of this release do
-	// Release is set by the server, from ReleaseHeader.
-	Release string
 }
 
 // JoinResult is what makes it a node.
@@ -164,12 +161,13 @@ func (r *CreateTokenResponse) Issued() IssuedToken {
 
 // FromJoinParams converts parameters to a request.
 func FromJoinParams(j JoinParams) *JoinRequest {
+	// A manager of the last release refuses a machine without Locks where managers start locked.
 	return &JoinRequest{Token: j.Token, Name: j.Name, Csr: j.CSR, Address: j.Address, Locks: true}
 }
 
 // Params is the inverse of FromJoinParams.
 func (r *JoinRequest) Params() JoinParams {
-	return JoinParams{Token: r.GetToken(), Name: r.GetName(), CSR: r.GetCsr(), Address: r.GetAddress(), Locks: r.GetLocks()}
+	return JoinParams{Token: r.GetToken(), Name: r.GetName(), CSR: r.GetCsr(), Address: r.GetAddress()}
 }
 
 // FromJoinResult converts a result to an answer.

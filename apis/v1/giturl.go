@@ -118,8 +118,8 @@ func (s *GitSourceSpec) IsLimited() bool { return strings.HasPrefix(s.URL, GitLi
 // Address returns the URL without GitLimitPrefix.
 func (s *GitSourceSpec) Address() string { return strings.TrimPrefix(s.URL, GitLimitPrefix) }
 
-// Prepare implements meta.Preparer. It does not restore a missing prefix: a file that works without one would lift the
-// limit after a downgrade.
+// Prepare implements meta.Preparer. It does not restore a missing prefix: a file that works without one would have no
+// limit in a new cluster.
 func (s *GitSourceSpec) Prepare(old any, p *meta.Problems) {
 	switch was, existed := old.(*GitSourceSpec); {
 	case !existed, was.IsLimited() == s.IsLimited():

@@ -58,7 +58,7 @@ func newerValues(o meta.Object) []string {
 }
 
 // newerStatusFields are like newerFields, for the status. That of a Node is left out: it describes the program that runs there now, so
-// that a node which was downgraded has to drop what the later release reported.
+// that a node which has gone back to the last release has to drop what this one reported.
 var newerStatusFields = sync.OnceValue(func() map[string]meta.NewerFields {
 	out := map[string]meta.NewerFields{}
 	for _, k := range Kinds {

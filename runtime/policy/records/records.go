@@ -17,7 +17,7 @@ import (
 
 // Keep adds the records of a stored object to the metadata that replaces its own, unless the writer has removed them
 // on purpose. There are two ways to do that: with an empty value, or by deleting the record from a current copy of the
-// object, as every release of warrenctl does.
+// object, as warrenctl does.
 func Keep(stored, written *meta.Metadata) {
 	if isCurrentCopy(stored, written) {
 		return

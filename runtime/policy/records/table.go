@@ -90,7 +90,6 @@ var annotations = map[string]class{
 	"warren.io/restored":               state,
 
 	// GitSource, Bundle, Set and Trial
-	"warren.io/after-revision":   state,
 	"warren.io/applied-images":   state,
 	"warren.io/applied-revision": state,
 	"warren.io/before-revision":  state,

@@ -49,7 +49,7 @@ func (f Finder) Explain(ctx context.Context, snap *control.Snapshot, key meta.Ke
 	})
 	a.More = append(a.More, fmt.Sprintf("the last lines of %s, on node %s:", subject, last.Log.Node))
 	for _, line := range lines {
-		// By this form, warrenctl debug of every release leaves the line out of a report without --logs.
+		// By this form, warrenctl debug leaves the line out of a report without --logs.
 		a.More = append(a.More, last.Log.Name+" wrote: "+line)
 	}
 	a.More = append(a.More, last.Gaps...)
