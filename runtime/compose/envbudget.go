@@ -3,6 +3,9 @@ package compose
 import (
 	"bytes"
 	"fmt"
+	"maps"
+	"slices"
+	"unicode/utf8"
 
 	"github.com/compose-spec/compose-go/v2/dotenv"
 	"github.com/compose-spec/compose-go/v2/template"
@@ -26,8 +29,8 @@ func (t envTree) ReadFile(name string) ([]byte, error) {
 	return data, t.budget.spend(size{text: len(data)})
 }
 
-// envText decodes an env file, unless Compose can read it: a line ending within quotes belongs to the value, and so do
-// the bytes of a code page.
+// envText decodes an env file, unless Compose can read it: a line ending within quotes belongs to the value, and a
+// comment may be in a code page.
 func envText(data []byte) ([]byte, error) {
 	hasZeros := bytes.IndexByte(data, 0) >= 0 // as UTF-16 has
 	if hasZeros || bytes.HasSuffix(data, []byte("\n\x1a")) || bytes.Contains(data, []byte("\n\ufeff")) {
@@ -57,5 +60,19 @@ func parseEnv(tree Tree, data []byte, file, format string, into types.Mapping, l
 	if err != nil {
 		return fmt.Errorf("env file %s: %w", file, err)
 	}
+	if mistake == nil && !utf8.Valid(data) {
+		return checkValuesAreText(file, into)
+	}
 	return mistake
+}
+
+// checkValuesAreText refuses a value in a code page, which the program would get as other characters.
+func checkValuesAreText(file string, values types.Mapping) error {
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		if !utf8.ValidString(values[name]) {
+			return fmt.Errorf("env file %s: the value of %s is not UTF-8, as in a code page of Windows; "+
+				"save the file as UTF-8", file, name)
+		}
+	}
+	return nil
 }

@@ -131,6 +131,7 @@ func TestWhatPeopleBring(t *testing.T) {
 		{"{\n\t\"apiVersion\": \"warren.io/v1\",\n\t\"kind\": \"Service\"\n\t\"metadata\": {}\n}\n", "stdin:4: is not valid JSON: a ',' is missing before '\"'"},
 		{"{\n\t\"args\": [\"a\" \"b\"]\n}\n", "stdin:2: is not valid JSON: a ',' is missing before '\"'"},
 		{"```yaml\n" + web + "```\n", "stdin:1: is not valid YAML: ``` belongs to the page that this was copied from; leave the line out"},
+		{strings.Replace(web, "kind: ", "<<<<<<< HEAD\nkind: ", 1), "stdin:2: is not valid YAML: git has marked a conflict here; resolve it"},
 		{strings.Replace(web, "kind: ", "kind:\u00a0", 1), "stdin:2: is not valid YAML: there is a no-break or other special space, as in texts copied from web pages; type a normal one"},
 		{"{\"a\": {\n\n", "stdin:1: is not valid JSON: unexpected end of file; a bracket or a quote is not closed"},
 	} {

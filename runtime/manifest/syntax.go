@@ -70,7 +70,7 @@ func slipped(text []byte, err error) int {
 	return n + 1
 }
 
-// pasted finds characters that web pages and chats add to a text, in the line of an error or the one above.
+// pasted finds characters that web pages, chats and git add to a text, in the line of an error or the one above.
 func pasted(text []byte, line int) (int, string) {
 	n := 0
 	for l := range bytes.Lines(text) {
@@ -78,6 +78,8 @@ func pasted(text []byte, line int) (int, string) {
 		case n < line-1 || n > line:
 		case bytes.HasPrefix(bytes.TrimSpace(l), []byte("```")):
 			return n, "``` belongs to the page that this was copied from; leave the line out"
+		case bytes.HasPrefix(l, []byte("<<<<<<< ")):
+			return n, "git has marked a conflict here; resolve it"
 		case bytes.ContainsAny(l, "\u00a0\u2007\u202f\u3000\u200b"):
 			return n, "there is a no-break or other special space, as in texts copied from web pages; type a normal one"
 		}

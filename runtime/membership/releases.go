@@ -112,7 +112,7 @@ func (m *Member) awaitNoRefusal(ctx context.Context, check func() error) error {
 		}
 		if refusal.Error() != told {
 			told = refusal.Error()
-			m.Log.Error(refusal, "this node waits, and has changed nothing; tasks keep running")
+			m.Log.Error(refusal, "this node waits: it starts and stops no task, and its old package can be installed again")
 			m.SetHealth("store", refusal)
 			m.API.SetReason(told)
 		}

@@ -21,7 +21,7 @@ func IsTooOld(version string) bool { return meta.IsOlder(version, meta.LastRelea
 // Refusal says that a peer runs a version which is too old for a release. That release needs at least oldest.
 func Refusal(peer, version, release, oldest string) error {
 	return fmt.Errorf("%s runs %s, which is %w for %s; upgrade it release by release to %s, with the warrenctl of "+
-		"its release, or stop all nodes and start %[4]s on each", peer, version, ErrTooOld, release, oldest)
+		"its release, or stop all nodes that are so old and start %[4]s on each", peer, version, ErrTooOld, release, oldest)
 }
 
 // Refuse is Refusal for this release, and a peer that does not name its version.

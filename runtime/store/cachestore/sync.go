@@ -13,6 +13,7 @@ import (
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/delta"
+	"warren.io/warren/runtime/policy/skew"
 	"warren.io/warren/runtime/store"
 )
 
@@ -50,7 +51,7 @@ func (s *Store) logDisconnect(ctx context.Context, held bool, err error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	strange := errors.Is(err, ErrWrongCluster) || errors.Is(err, errOutdated)
+	strange := errors.Is(err, ErrWrongCluster) || errors.Is(err, errOutdated) || errors.Is(err, skew.ErrTooOld)
 	if held || strange && (s.rejected == nil || s.rejected.Error() != err.Error()) {
 		s.config.Log.Error(err, "lost the connection to the managers; continuing with the cached state")
 	}
