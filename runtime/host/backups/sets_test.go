@@ -41,6 +41,9 @@ func (e *emptySets) ListSnapshots(_ context.Context, id string) ([]host.Snapshot
 func (*emptySets) RemoveSnapshot(context.Context, string, string) error { return nil }
 
 func TestRetentionOfFilesKeepsAWholeSet(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it derives a key for each of many backups")
+	}
 	for name, alike := range map[string][]string{"with one schedule": nil, "with a schedule each": {"wal-18"}} {
 		t.Run(name, func(t *testing.T) {
 			there, refused := &Store{Node: "n2", Cluster: "c1", DataDir: t.TempDir()}, ""

@@ -125,6 +125,9 @@ func checkDelta(t *testing.T, divisor int, layer []byte, bases ...[]byte) {
 }
 
 func TestDeltaGivesTheBytesOfAnyCompressor(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it compresses a layer in many ways")
+	}
 	old := text(1, 1<<20)
 	for name, compress := range map[string]func([]byte) []byte{
 		"none": slices.Clone[[]byte], "Docker": gzipped, "fastest": gzipAt(gzip.BestSpeed),
@@ -161,6 +164,9 @@ func TestEncoderChoosesTheSimilarBase(t *testing.T) {
 }
 
 func TestWindowFollowsLargeInsertionsAndDeletions(t *testing.T) {
+	if testing.Short() {
+		t.Skip("its layers are large")
+	}
 	a, b, c, gone := noise(1, 5<<20), noise(2, 1<<20), noise(3, 5<<20), noise(4, 2*maxWindow)
 	checkDelta(t, 1000, slices.Concat(a, b, make([]byte, 5<<20), c), slices.Concat(gone[:maxWindow], a, gone[maxWindow:], b, c))
 }

@@ -325,6 +325,9 @@ func TestBadDeltaCausesTheOrdinaryDownload(t *testing.T) {
 }
 
 func TestEarlierVersions(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it makes many deltas")
+	}
 	s := newDeltaSite(t)
 	check := func(got []string, err error, want ...string) {
 		t.Helper()

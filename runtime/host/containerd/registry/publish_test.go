@@ -272,6 +272,9 @@ func TestSeriesOfTags(t *testing.T) {
 }
 
 func TestShopIsSeveralBuildsBehind(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it makes many deltas")
+	}
 	for name, tag := range map[string]func(int) string{
 		"moving": func(int) string { return "shops" }, "moving number": func(int) string { return "1.3" },
 		"commit": commitTag, "number": func(build int) string { return fmt.Sprint("build-", build+5) },
@@ -333,6 +336,9 @@ func TestBranchesDoNotCrowdReleasesOut(t *testing.T) {
 }
 
 func TestNoManifestIsLeftUntagged(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it makes many deltas")
+	}
 	for name, h := range map[string]habits{"with deletion": harbor, "without": withoutDeletion, "immutable": {isImmutable: true}} {
 		t.Run(name, func(t *testing.T) {
 			p := newPipeline(t, h)
@@ -435,6 +441,9 @@ func TestLargeLayersLimitTheOtherSeries(t *testing.T) {
 }
 
 func TestBranchesDoNotDeleteTheDeltasOfAnotherTag(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it makes many deltas")
+	}
 	p := newPipeline(t, harbor)
 	p.build(1, "shops")
 	image := p.build(2, "shops")

@@ -274,6 +274,9 @@ func liveHeap() int64 {
 
 // TestMemoryBound has 100 services that are killed every hour, beside 10,000 short jobs. hack/bench reads its figure.
 func TestMemoryBound(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it fills the whole history")
+	}
 	before := liveHeap()
 	r := newRig()
 	r.start("backup.1", task(meta.Key{Kind: "Job", Name: "backup"}, ""), 1)

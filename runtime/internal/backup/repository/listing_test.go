@@ -24,6 +24,9 @@ func (n *node) age(by time.Duration) {
 }
 
 func TestChangedBackupsRarelyListPacks(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it makes many backups")
+	}
 	m, n := newLargeSeries(t)
 	listings := 0
 	m.Before = func(op targettest.Op, name string) error {

@@ -86,6 +86,9 @@ func madeUpVolume(_ context.Context, o blocks.Options) (blocks.Result, error) {
 }
 
 func TestMemoryOfARound(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it backs up much data")
+	}
 	keepOneIndex(t)
 	m, n := new(targettest.Memory), newNode(t, 1, 1)
 	n.packSize = defaultPackSize / blockSize * (2 + sealOverhead + indexEntrySize) // as many packs as real data has

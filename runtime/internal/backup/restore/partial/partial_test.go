@@ -223,6 +223,9 @@ func writeSparse(path string, content []byte, size int) {
 // TestCuts interrupts restores by outages, kills and power cuts. Each ends with the right tree, and no attempt fetches
 // what an earlier one has synced.
 func TestCuts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it repeats a restore for each cut")
+	}
 	v := newVolume(t, 1)
 	for name, c := range map[string]struct {
 		route route
