@@ -7,7 +7,6 @@ import (
 	"io"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
@@ -98,7 +97,7 @@ func (l *loader) applyKustomization(file string, values map[string]string) (y la
 	return y
 }
 
-var unknownField = meta.Pattern(`^line ([0-9]+): field (\S+) not found in type loader\.(\w+)`)
+var unknownField = meta.Pattern(`^field (\S+) not found in type loader\.(\w+)`)
 
 func (l *loader) parseKustomization(file string) *kustomization {
 	t := l.read(file)
@@ -112,12 +111,12 @@ func (l *loader) parseKustomization(file string) *kustomization {
 		dec.KnownFields(true)
 		err = cmp.Or(dec.Decode(&k), manifest.OneValue(data))
 	}
-	var wrong *yaml.TypeError
+	var wrong *yaml.LoadErrors
 	switch {
 	case errors.As(err, &wrong):
 		l.state.needsKustomize = true
-		for _, message := range wrong.Errors {
-			l.add(explainField(file, message))
+		for _, e := range wrong.Errors {
+			l.add(explainField(file, e.Mark.Line, e.Message))
 		}
 	case err != nil && !errors.Is(err, io.EOF):
 		l.fail(file, 0, "is not valid YAML: %s", strings.TrimPrefix(err.Error(), "yaml: "))
@@ -134,16 +133,15 @@ func (l *loader) parseKustomization(file string) *kustomization {
 	return nil
 }
 
-func explainField(file, message string) manifest.Problem {
+func explainField(file string, line int, message string) manifest.Problem {
 	m := unknownField().FindStringSubmatch(message)
 	if m == nil {
-		return problem(file, 0, "%s", strings.ReplaceAll(message, "loader.", ""))
+		return problem(file, line, "%s", strings.ReplaceAll(message, "loader.", ""))
 	}
-	line, _ := strconv.Atoi(m[1])
-	if m[3] != "kustomization" {
-		return problem(file, line, "%s: is not supported in a %s: warrenctl help repository", m[2], m[3])
+	if m[2] != "kustomization" {
+		return problem(file, line, "%s: is not supported in a %s: warrenctl help repository", m[1], m[2])
 	}
-	return problem(file, line, "%s: is not supported; there are %s. %s", m[2], kustomizationKeys, onlyKubernetes)
+	return problem(file, line, "%s: is not supported; there are %s. %s", m[1], kustomizationKeys, onlyKubernetes)
 }
 
 // explainResource says why an item of resources cannot be read.

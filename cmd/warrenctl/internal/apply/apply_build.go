@@ -109,7 +109,7 @@ func (x *change) checkImagesExist(ctx context.Context, builds []compose.Build) e
 		}
 		if !hasImage(state, b.Image) {
 			return ctl.WithHint(fmt.Errorf("service/%s would get the image %s, which the cluster lacks", b.Service, b.Image),
-				fmt.Sprintf("--build; or, to keep what it runs: warrenctl image tag %s %s", runs, b.Image))
+				"--build; or, to keep what it runs: warrenctl image tag %s %s", runs, b.Image)
 		}
 	}
 	return nil
