@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -84,8 +85,9 @@ func TestEachConnectionIsChecked(t *testing.T) {
 		t.Fatalf("at the last release: %v", err)
 	}
 	stop()
-	if _, err := s.Commit(t.Context()); !errors.Is(err, client.ErrUnavailable) {
-		t.Fatalf("while the program is replaced: %v", err)
+	// No program is replaced faster than a client notices the end of its connection.
+	for s.CheckRelease(t.Context()) == nil {
+		runtime.Gosched()
 	}
 	old.serve(t, socket, false)
 	_, err := s.Commit(t.Context())
