@@ -120,6 +120,7 @@ func TestCrossings(t *testing.T) {
 		{"stop first, by apply, keep on node loss", "cut, task deleted, cut, task deleted"},
 		{"API socket, by apply", "update, drain"},
 		{"compose poller, by apply", "drain, cordon"},
+		{"compose poller, by git", "drain, drain, cordon, drain"},
 		{"slow migration, volume, by git", "update, cordon"},
 		{"slow migration, by kiosk", "bad neighbour in the release"},
 		{"shared secret, by git", "override, update, override, suspension"},
