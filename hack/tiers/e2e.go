@@ -135,7 +135,8 @@ func (r *runner) runAll(ctx context.Context, s *step, tests []*test, v variant,
 		case res.passed:
 			r.succeeded(s, t, res.output)
 			r.record(v.nameOf(t))
-		case ctx.Err() != nil: // it was interrupted
+		case ctx.Err() != nil:
+			s.fail(t.String()+" was interrupted", "")
 		case r.ci && mayRepeat(t, res):
 			r.report.printf("%s\n", res.output)
 			mu.Lock()
