@@ -115,12 +115,20 @@ func (as NewerFields) UnknownTo(v reflect.Value, path, release string) (out []st
 			switch {
 			case !isNewer(a.since, release):
 				out = append(out, a.below.UnknownTo(field, at, release)...)
-			case !field.IsZero():
+			case isSet(field):
 				out = append(out, at)
 			}
 		}
 	}
 	return out
+}
+
+// isSet reports whether a field has a value. An empty list or map has none: it is stored like one that is left out.
+func isSet(field reflect.Value) bool {
+	if field.Kind() == reflect.Slice || field.Kind() == reflect.Map {
+		return field.Len() > 0
+	}
+	return !field.IsZero()
 }
 
 // KnownTo reports whether a release knows all of the fields.

@@ -76,3 +76,9 @@ func TestUnknownTo(t *testing.T) {
 		}
 	}
 }
+
+func TestEmptyListIsNoUnknownField(t *testing.T) {
+	if got := keptFields.UnknownTo(reflect.ValueOf(&keptSpec{Second: []keptItem{}}), "spec", "0.1"); got != nil {
+		t.Errorf("unknown: %v", got)
+	}
+}
