@@ -11,11 +11,17 @@ import (
 type Feature string
 
 // The features. The next release deletes them, with the code that asks for them.
+//
+// Nodes announce other names, too. So these are conversions, which the schema does not list as the only values.
 const (
-	FeatureCheckpoints  Feature = "Checkpoints"  // snapshots before updates, the restores in the status of a volume, and jobs that they undo
-	FeatureFirewalls    Feature = "Firewalls"    // spec.firewall of a VIP, and status.firewalled of a node
-	FeatureImageVolumes Feature = "ImageVolumes" // as the leader, it adds the volumes of images to services that are not from Compose
-	FeatureStandbySets  Feature = "StandbySets"  // it copies the volumes of a task at one instant, and knows status.standby.copy.set
+	// FeatureCheckpoints is snapshots before updates, the restores in the status of a volume, and jobs that they undo.
+	FeatureCheckpoints = Feature("Checkpoints")
+	// FeatureFirewalls is spec.firewall of a VIP, and status.firewalled of a node.
+	FeatureFirewalls = Feature("Firewalls")
+	// FeatureImageVolumes is a leader that adds the volumes of images to services that are not from Compose.
+	FeatureImageVolumes = Feature("ImageVolumes")
+	// FeatureStandbySets is copying the volumes of a task at one instant, and status.standby.copy.set.
+	FeatureStandbySets = Feature("StandbySets")
 )
 
 var features = []Feature{FeatureCheckpoints, FeatureFirewalls, FeatureImageVolumes, FeatureStandbySets}

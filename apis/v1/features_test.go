@@ -77,3 +77,10 @@ func TestSentencesForTheLastRelease(t *testing.T) {
 		t.Errorf("message of SyncFailed = %q, want %q", got, want)
 	}
 }
+
+// A client that is generated from the schema has to read the nodes of all releases.
+func TestSchemaAllowsEveryFeature(t *testing.T) {
+	if listed := Outline(NodeKind).Field("status").Field("features").Item.Enum; len(listed) > 0 {
+		t.Errorf("the schema allows only %v", listed)
+	}
+}

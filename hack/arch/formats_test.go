@@ -132,7 +132,7 @@ func (all formats) addEnumerations(f *File) {
 			continue
 		}
 		name, value := types.ExprString(spec.Type), types.ExprString(spec.Values[0])
-		if name != "Feature" && strings.HasPrefix(value, `"`) {
+		if strings.HasPrefix(value, `"`) {
 			all.add(f.Dir()+"."+name, value)
 		}
 	}
