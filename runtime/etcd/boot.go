@@ -177,11 +177,12 @@ func (st *startup) awaitReady(ctx context.Context) (alone bool, err error) {
 	}
 }
 
-// noticeOthers closes others when this member has no leader and cannot become one alone. That can also follow its own
-// election, which commits a promotion that was the last entry of the WAL.
+// noticeOthers closes others when this member does not lead and cannot do so alone. That can also follow its own
+// election, which commits a promotion that was the last entry of the WAL. A follower must not wait to be ready: it may
+// need a snapshot for that, which it can receive only once it has started.
 func (st *startup) noticeOthers(ctx context.Context, others chan<- struct{}) {
 	for ctx.Err() == nil && st.err() == nil {
-		if st.server.Leader() == 0 && hasOtherVoters(st.server) {
+		if st.server.Leader() != st.server.MemberID() && hasOtherVoters(st.server) {
 			close(others)
 			return
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/go-logr/logr/testr"
 
@@ -43,5 +44,23 @@ func TestSlowStart(t *testing.T) {
 	start.campaign(t.Context())
 	if err := context.Cause(srv.ended); err != nil {
 		t.Errorf("it ends with %v", err)
+	}
+}
+
+// On a busy machine, a member can hear from its leader before it first looks for other voters.
+func TestFollowerDoesNotWaitToBeReady(t *testing.T) {
+	c := newCluster(t, 2)
+	follower := c.nodes[0]
+	if c.leader() == follower {
+		follower = c.nodes[1]
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	others := make(chan struct{})
+	(&startup{instance: follower.instance}).noticeOthers(ctx, others)
+	select {
+	case <-others:
+	default:
+		t.Error("it has not noticed the others")
 	}
 }
