@@ -84,15 +84,19 @@ func (r *runner) long(ctx context.Context) error {
 	var background sync.WaitGroup
 	background.Go(func() {
 		r.resumable("scenarios of the simulation", func(name string) bool { return r.simulate(ctx, name, "-skip") })
-		for _, target := range []string{"mutants", "warrenctl"} {
-			r.resumable("make "+target, func(name string) bool {
-				return r.step(ctx, name, command{args: []string{"make", "-s", target}, idle: true})
-			})
-		}
+		r.resumable("make warrenctl", func(name string) bool {
+			// Each system takes minutes to compile, and the source of warrenctl does not differ by processor.
+			systems := "SYSTEMS=linux/amd64 darwin/arm64 windows/amd64"
+			return r.step(ctx, name, command{args: []string{"make", "-s", "warrenctl", systems}, idle: true})
+		})
 	})
 	long := r.tests.endToEnd(func(t *test) bool { return t.long })
 	r.onNodes(ctx, "long tests", long)
 	background.Wait()
+	// A mutant that does not end in time counts as caught, so it must not wait for a processor.
+	r.resumable("make mutants", func(name string) bool {
+		return r.step(ctx, name, command{args: []string{"make", "-s", "mutants"}})
+	})
 	r.race(ctx)
 	r.onVirtualMachines(ctx, long)
 	return nil
