@@ -22,7 +22,7 @@ type report map[place][]string
 
 func (r report) add(phase, service string, seen facts) {
 	for fact, value := range seen {
-		at := place{phase, service, fact}
+		at := place{phase, service, strings.Replace(fact, " /.warren/", " /dev/warren/", 1)} // beside the machine's /dev
 		r[at] = slices.Compact(slices.Sorted(slices.Values(append(r[at], value))))
 	}
 }
