@@ -54,7 +54,8 @@ func TestChangeVerbs(t *testing.T) {
 	checkResult(t, "selected", w.Try("get", "services", "-l", "tier=front", "-o", "jsonpath={.items[*].metadata.name}"), 0, "web\n", "")
 	checkResult(t, "a label restarts nothing", w.Try("wait", "service/web", "--for", "condition=Available", "--timeout", "0"), 0, "condition met", "")
 	checkResult(t, "not now", w.Try("wait", "service/web", "--for", "jsonpath={.status.ready}=7", "--timeout", "0"), 3, "", ".status.ready is 1")
-	checkResult(t, "edit", w.Try("env", "EDITOR=sed -i 's/replicas: 1/replicas: 2/'", "edit", "service/web"), 0, "service/web configured\n", "")
+	r = w.Run("", "env", "EDITOR=sed -i 's/replicas: 1/replicas: 2/'", w.Binary("warrenctl"), "edit", "service/web")
+	checkResult(t, "edit", r, 0, "service/web configured\n", "")
 	checkResult(t, "wait", w.Try("wait", "service/web", "--for", "jsonpath={.status.ready}=2", "--timeout", "1m"), 0, "service/web condition met\n", "")
 
 	// a service that can never run is reported at once

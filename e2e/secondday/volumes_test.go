@@ -313,8 +313,14 @@ func (d *day) addTarget(s *slot, node, dir string) string {
 	file := d.write("target.yaml", fmt.Sprintf(`apiVersion: warren.io/v1
 kind: BackupTarget
 metadata: {name: offsite}
-spec: {url: "node://%s%s", volumes: [%s], excludeHostData: [%s], passphrase: {secret: vault, key: passphrase}}
-`, node, dir, s.volume, strings.Join(onHost, ", ")))
+spec: {url: "node://%s%s", volumes: [%s], passphrase: {secret: vault, key: passphrase}}
+`, node, dir, s.volume))
 	d.ctl("apply", "-f", file)
+
+	// The last release does not know this field.
+	defer func(client release) { d.client = client }(d.client)
+	d.client = current
+	exclusion := fmt.Sprintf("spec: {excludeHostData: [%s]}", strings.Join(onHost, ", "))
+	d.ctl("patch", "backuptarget/offsite", "-p", exclusion)
 	return file
 }

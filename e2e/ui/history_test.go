@@ -52,7 +52,8 @@ func TestHistory(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.AwaitSaying(peak+`.* 1 +2 deployments, the last \d+s ago: revision 2\n`, "top", "service/shop-web", "--since", "24h")
-	m.AwaitSaying(`history of node till begins \d+s ago(?s).*node/till .*OOM kills, the last \d+s ago: service/cache`, "top", "nodes", "--since", "1h")
+	m.AwaitSaying(`node/till .*OOM kills, the last \d+s ago: service/cache(?s).*history of node till begins \d+s ago`,
+		"top", "nodes", "--since", "1h")
 	m.AwaitSaying(`reaches its memory limit of 32Mi within a minute of each start(?s).*"memory": "64Mi"`, "why", "service/cache")
 	var doc struct{ Items []usage.Series }
 	out := m.Ctl("top", "--project", "shop", "--since", "10m", "-o", "json")
