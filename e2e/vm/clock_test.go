@@ -56,6 +56,7 @@ func TestWrongClocks(t *testing.T) {
 		x.Sh("mkdir anna ben && cd / && tar -xf /dev/vdb && ln -s warren bin/warrenctl")
 	}
 	m.Sh("warren run --node-name m --listen 192.0.2.1:7070 >warren.log 2>&1 &")
+	m.AwaitSh("grep 'node is up' warren.log") // join gives up on a manager that is still too busy to answer
 	m.AwaitSh("warrenctl token create --role worker >token")
 	w.Sh("warren join 192.0.2.1:7070 --node-name w --listen 192.0.2.2:7070 --token " + m.Sh("cat token") + " >warren.log 2>&1 &")
 	m.AwaitSh(served)
