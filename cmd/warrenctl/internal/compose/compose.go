@@ -2,19 +2,13 @@
 package compose
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strconv"
-	"time"
 
 	"github.com/urfave/cli/v2"
 
-	"warren.io/warren/apis/meta"
-	"warren.io/warren/cmd/warrenctl/internal/build"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/cmd/warrenctl/internal/resource"
-	"warren.io/warren/runtime/policy/composename"
 )
 
 // RunLine runs another command line within a program.
@@ -25,8 +19,6 @@ func Command(p *ctl.Program, runLine RunLine) *cli.Command {
 	action := func(run func(*call) error) cli.ActionFunc {
 		return func(c *cli.Context) error { return run(&call{p: p, c: c, runLine: runLine}) }
 	}
-	orphans := &cli.BoolFlag{Name: "remove-orphans", Usage: "also delete the services that are no longer in the files"}
-	dryRun := &cli.BoolFlag{Name: "dry-run", Usage: "show what would happen without changing anything"}
 	return &cli.Command{
 		Name: "compose", Usage: "run the commands of docker compose", ArgsUsage: "[FLAGS] up|down|ps|logs|restart|exec ...",
 		Description: "Without -f, the files are those in COMPOSE_FILE, or compose.yaml and its override in this directory or one above it.\n" +
@@ -35,25 +27,13 @@ func Command(p *ctl.Program, runLine RunLine) *cli.Command {
 			&cli.StringSliceFlag{Name: "file", Aliases: []string{"f"}, Usage: "Compose `FILE`, or - for stdin; can be repeated"},
 			&cli.StringFlag{Name: "project-name", Aliases: []string{"p"}, Usage: "`NAME` of the project (default: from the files)"},
 		}, ctl.ComposeFlags()),
-		Subcommands: []*cli.Command{
-			{Name: "up", Usage: "apply the project, and wait until it runs", ArgsUsage: "[SERVICE...]", Action: action((*call).up),
-				Description: "This is apply --wait. With services, it applies only these and what they depend on.\n" +
-					"Without -d or --wait it then follows the logs, and Ctrl-C stops the services.",
-				Flags: []cli.Flag{
-					&cli.BoolFlag{Name: "detach", Aliases: []string{"d"}, Usage: "do not follow the logs"},
-					&cli.BoolFlag{Name: "wait", Usage: "the same as --detach"},
-					&cli.IntFlag{Name: "wait-timeout", Usage: "maximum `SECONDS` to wait (default: 5m after the last progress)"},
-					&cli.BoolFlag{Name: "no-deps", Usage: "leave alone the services that the named ones depend on"},
-					&cli.StringFlag{Name: "pull", Usage: "always, to pull newer images for all tags"},
-					&cli.BoolFlag{Name: "build", Usage: "build the images, and send them to the cluster"},
-					&cli.BoolFlag{Name: "no-build", Usage: "build no image, even if the cluster lacks it"},
-					build.BuilderFlag(), orphans, dryRun,
-				}},
+		Subcommands: append([]*cli.Command{
+			upCommand(action),
 			{Name: "down", Usage: "delete the project, but not its volumes", ArgsUsage: "[SERVICE...]", Action: action((*call).down),
 				Description: "This is delete --wait for what the files have. With -p and without -f, it is for the whole project.",
 				Flags: []cli.Flag{
 					&cli.BoolFlag{Name: "volumes", Aliases: []string{"v"}, Usage: "also delete the named and anonymous volumes, with their data"},
-					orphans, dryRun,
+					orphansFlag(), dryRunFlag(),
 				}},
 			{Name: "ps", Usage: "list the tasks of the project", ArgsUsage: "[SERVICE...]", Action: action((*call).ps),
 				Flags: []cli.Flag{&cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Usage: "print only their names"}}},
@@ -64,9 +44,6 @@ func Command(p *ctl.Program, runLine RunLine) *cli.Command {
 					&cli.StringFlag{Name: "since", Usage: "print only lines newer than an age like 5m or a time like 2026-01-02T15:04:05Z"},
 					&cli.BoolFlag{Name: "timestamps", Aliases: []string{"t"}, Usage: "prefix each line with its time"},
 				}},
-			{Name: "restart", Usage: "replace the tasks of the project, and wait until they run", ArgsUsage: "[SERVICE...]",
-				Description: "Without services, this leaves out those of inactive profiles.",
-				Action:      action((*call).restart)},
 			{Name: "exec", Usage: "run a command in a task of a service", ArgsUsage: "SERVICE COMMAND [ARG...]", Action: action((*call).exec),
 				Description: "The command gets stdin, and a terminal if you are at one.",
 				Flags: []cli.Flag{
@@ -77,8 +54,19 @@ func Command(p *ctl.Program, runLine RunLine) *cli.Command {
 					&cli.StringSliceFlag{Name: "env", Aliases: []string{"e"}, Usage: "set the variable `NAME=VALUE`; can be repeated"},
 					&cli.StringFlag{Name: "workdir", Aliases: []string{"w"}, Usage: "working directory of the command in the task"},
 				}},
-		},
+		}, lifecycleCommands(action)...),
 	}
+}
+
+// toAction makes the action of a command.
+type toAction func(run func(*call) error) cli.ActionFunc
+
+func orphansFlag() cli.Flag {
+	return &cli.BoolFlag{Name: "remove-orphans", Usage: "also delete the services that are no longer in the files"}
+}
+
+func dryRunFlag() cli.Flag {
+	return &cli.BoolFlag{Name: "dry-run", Usage: "show what would happen without changing anything"}
 }
 
 // call is one command of compose.
@@ -119,70 +107,6 @@ func (x *call) passOn(names ...string) (flags []string) {
 // services returns the named services with their kind, since one may be called node or config.
 func (x *call) services() []string {
 	return ctl.Collect(x.c.Args().Slice(), func(name string) string { return "service/" + name })
-}
-
-func (x *call) up() error {
-	apply := append([]string{"apply", "--wait"}, x.passOn("profile", "env-file", "build", "builder")...)
-	if x.c.Bool("build") && x.c.Bool("no-build") {
-		return ctl.Usagef("use either --build or --no-build")
-	}
-	if pull := x.c.String("pull"); pull == "always" {
-		apply = append(apply, "--pull")
-	} else if x.c.IsSet("pull") {
-		return ctl.Usagef("--pull %s: only always is possible here; for the others, write pull_policy in the services", pull)
-	}
-	if x.c.IsSet("wait-timeout") {
-		apply = append(apply, "--timeout="+strconv.Itoa(x.c.Int("wait-timeout"))+"s")
-	}
-	if x.c.Bool("remove-orphans") {
-		apply = append(apply, "--prune", "--force") // Docker removes them however many they are, and volumes stay
-	}
-	if x.c.Bool("dry-run") {
-		apply = append(apply, "--dry-run")
-	}
-	if x.c.IsSet("project-name") {
-		if _, err := x.project(); err != nil { // an empty name would mean that of the files
-			return err
-		}
-		apply = append(apply, "--set="+x.c.String("project-name"))
-	}
-	files, err := x.files()
-	if err != nil {
-		return err
-	}
-	apply = append(apply, ctl.Collect(files, func(name string) string { return "--file=" + name })...)
-	up := &resource.Up{Names: x.c.Args().Slice(), NoDeps: x.c.Bool("no-deps"), NoBuild: x.c.Bool("no-build")}
-	apply = append(apply, ctl.Collect(up.Names, func(name string) string { return "--profile=" + composename.ProfilesOf(name) })...)
-	x.c.Context = up.In(x.c.Context)
-	err = x.run(apply)
-	isDetached := x.c.Bool("detach") || x.c.Bool("wait") || x.p.IsPreview()
-	if isDetached || !up.IsCommitted {
-		return err
-	}
-	if err == nil {
-		x.p.Note("Ctrl-C stops the services; up -d would leave them running")
-		err = x.run([]string{"logs", "--follow", "--tail=100", "--project=" + string(up.Project)}, x.services()...)
-	}
-	if x.c.Context.Err() != nil {
-		return cmp.Or(x.stop(up.Services), err)
-	}
-	return err
-}
-
-// cleanupTimeout is how long an interrupted command tries to reach the cluster. No further Ctrl-C ends that.
-const cleanupTimeout = 10 * time.Second
-
-// stop scales services to zero after an interrupt. It prints its own error, since those of an interrupted verb are not shown.
-func (x *call) stop(services []meta.Key) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(x.c.Context), cleanupTimeout)
-	defer cancel()
-	x.c.Context = ctx
-	refs := ctl.Collect(services, func(key meta.Key) string { return ctl.RefName(key.Kind, key.Name) })
-	if err := x.run([]string{"scale", "--replicas=0"}, refs...); err != nil {
-		x.p.Note("warrenctl: cannot stop the services: %v\ntry: warrenctl compose down", err)
-		return &ctl.ExitError{Code: ctl.CodeFailed}
-	}
-	return nil
 }
 
 func (x *call) ps() error {

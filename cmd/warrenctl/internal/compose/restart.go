@@ -4,11 +4,22 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/urfave/cli/v2"
+
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 )
+
+// lifecycleCommands returns those that start and stop what is deployed.
+func lifecycleCommands(action toAction) []*cli.Command {
+	return []*cli.Command{
+		{Name: "restart", Usage: "replace the tasks of the project, and wait until they run", ArgsUsage: "[SERVICE...]",
+			Description: "Without services, this leaves out those of inactive profiles.",
+			Action:      action((*call).restart)},
+	}
+}
 
 // restart restarts the named services, or else those of the active profiles.
 func (x *call) restart() error {
