@@ -20,11 +20,13 @@ const (
 	FeatureFirewalls = Feature("Firewalls")
 	// FeatureImageVolumes is a leader that adds the volumes of images to services that are not from Compose.
 	FeatureImageVolumes = Feature("ImageVolumes")
+	// FeatureRunRequests is stopping, starting and restarting tasks in place, and status.exited of a service.
+	FeatureRunRequests = Feature("RunRequests")
 	// FeatureStandbySets is copying the volumes of a task at one instant, and status.standby.copy.set.
 	FeatureStandbySets = Feature("StandbySets")
 )
 
-var features = []Feature{FeatureCheckpoints, FeatureFirewalls, FeatureImageVolumes, FeatureStandbySets}
+var features = []Feature{FeatureCheckpoints, FeatureFirewalls, FeatureImageVolumes, FeatureRunRequests, FeatureStandbySets}
 
 // lastFeatures are those that the last release asks for. It takes a node to lack all that it does not announce.
 var lastFeatures = []Feature{

@@ -108,6 +108,10 @@ type ServiceStatus struct {
 	// Unready is the number of running tasks that are not ready, Completed the number with the current template that have succeeded.
 	Unready   int `json:"unready,omitempty"`
 	Completed int `json:"completed,omitempty"`
+	// Exited is the number of tasks of a Compose service that have run and failed, and are not restarted. Since 0.2.7.
+	Exited int `json:"exited,omitempty"`
+	// RunRequest is the number of the last request to stop, start or restart in place that was carried out. Since 0.2.7.
+	RunRequest int64 `json:"runRequest,omitempty"`
 	// Count is the number in the name of the newest task. Names are never reused.
 	Count int64 `json:"count,omitempty"`
 	// Image is what spec.image resolved to for the current template.

@@ -55,6 +55,9 @@ func (x Nodes) awaitedFaulty(s *Service, t *Task) string {
 }
 
 func (x Nodes) awaitedDown(s *Service, t *Task) string {
+	if StaysEnded(t) && !IsToResume(s, t) && t.Spec.TemplateHash == s.Status.Image.Template {
+		return "" // it has nothing left to do there
+	}
 	if t.Spec.Node != "" {
 		return cmp.Or(x.downOf(t.Spec.Node), x.downOf(t.Spec.OnlyNode))
 	}

@@ -10,7 +10,7 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// Task is an instance of a service or a job on a node. Only spec.node and spec.stop change after its creation.
+// Task is an instance of a service or a job on a node. Its template and its node never change.
 type Task = meta.Resource[TaskSpec, TaskStatus]
 
 // TaskSpec is written by the reconciler or the job controller, and Node by the scheduler.
@@ -55,8 +55,10 @@ type TaskSpec struct {
 	Eviction EvictionPolicy `json:"eviction,omitempty"`
 	// Debug is that of the job.
 	Debug *DebugTarget `json:"debug,omitempty"`
-	// Stop is why the task of a job has to end. Unlike a deleted task it keeps its status.
+	// Stop is why the task has to end. Unlike a deleted task it keeps its status.
 	Stop string `json:"stop,omitempty"`
+	// RunRequest is the last request of the service to stop, start or restart its tasks in place. Since 0.2.7.
+	RunRequest RunRequest `json:"runRequest,omitzero"`
 	// Node is where the task runs; empty until it is scheduled.
 	Node string `json:"node,omitempty"`
 }
@@ -69,7 +71,7 @@ func (s *TaskSpec) AllSources() []Source {
 	return slices.Concat(s.Sources, s.Earlier.Sources)
 }
 
-// TaskPhase is the progress of a task. It never goes back.
+// TaskPhase is the progress of a task. It goes back only when a RunRequest starts a task that has ended.
 type TaskPhase string
 
 // The phases of a task. A restart on the same node does not change the phase.
@@ -83,14 +85,14 @@ const (
 	TaskRejected  TaskPhase = "Rejected" // cannot run on its node
 )
 
-// Terminal reports whether a task in this phase never runs again.
+// Terminal reports whether a task in this phase has ended. Only a RunRequest starts it again.
 func (p TaskPhase) Terminal() bool {
 	return p == TaskComplete || p == TaskFailed || p == TaskRejected
 }
 
 // TaskStatus is written by the agent, Pending and DisplacedBy by the scheduler, and Released and Announced by the vip controller.
 type TaskStatus struct {
-	// Phase is the progress of the task. It never goes back.
+	// Phase is the progress of the task. It goes back only if a user starts a task that has ended.
 	Phase TaskPhase `json:"phase,omitempty"`
 	// Ready reports whether the process runs and passes its readiness check, if it has one.
 	Ready bool `json:"ready"`

@@ -43,6 +43,7 @@ var annotations = map[string]class{
 	"warren.io/promoted":                    state,
 	"warren.io/restarted-at":                state,
 	"warren.io/restarted-tasks":             state,
+	"warren.io/run-request":                 state,
 	"warren.io/route-checks":                state,
 	"warren.io/undone":                      state,
 	"warren.io/undone-to":                   state,
@@ -51,6 +52,7 @@ var annotations = map[string]class{
 	"compose.warren.io/expose":              setting,
 	"compose.warren.io/ingresses":           setting,
 	"compose.warren.io/mode":                setting,
+	"compose.warren.io/runs-once":           setting,
 	"images.warren.io/healthcheck":          composeSetting,
 	"images.warren.io/imported":             setting, // a set adds it to the manifests of a revision
 	"images.warren.io/pinned":               setting, // likewise
