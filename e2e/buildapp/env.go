@@ -20,7 +20,7 @@ func Env(root, dir string) ([]string, error) {
 			"events_logger = \"none\"\nlock_type = \"file\"\ntmp_dir = \"%[2]s/tmp\"\n[engine.runtimes]\nrunc = [\"%[1]s/sbin/runc\"]\n"+
 			"[network]\nnetwork_config_dir = \"%[2]s/networks\"\n", usr, dir),
 		"registries.conf": "",
-		"config.json":     "{}",
+		"config.json":     fmt.Sprintf(`{"cliPluginsExtraDirs": [%q]}`, filepath.Join(usr, "../../docker/usr/libexec/docker/cli-plugins")),
 	}
 	for name, text := range files {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {

@@ -5,7 +5,6 @@ package compose
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -67,7 +66,7 @@ func (p *platform) useDocker(image string) {
 	program := build(p.T, "../../hack/fixtures/docker-compose", "docker-compose/bin/docker-compose")
 	home := p.T.TempDir()
 	socket, config := "unix://"+filepath.Join(home, "docker.sock"), filepath.Join(home, "daemon.json")
-	write(p.T, config, fmt.Sprintf(`{"deprecated-key-path": %q}`, filepath.Join(home, "key.json")))
+	write(p.T, config, "{}") // in place of the machine's
 	p.Env = []string{"HOME=" + home, "DOCKER_HOST=" + socket, "PATH=" + usr + "/sbin:" + usr + "/bin:" + os.Getenv("PATH") + ":/usr/sbin"}
 	var engine *harness.Process
 	machine := p.T // a subtest may boot it

@@ -66,20 +66,20 @@ var socketDifferences = map[string]string{
 		~network.Containers.*.IPv4Address ~stats.read ~stats.preread ~stats.*.total_usage ~stats.*.system_cpu_usage
 		~stats.memory_stats.usage ~stats.pids_stats.current stats.networks.eth0.?x_bytes stats.blkio_stats.*
 		~event.id ~event.Actor.ID ~event.time ~event.timeNano ~info.ID ~info.SystemTime`,
-	"Warren names an image by its manifest, and Docker 20 by its configuration": `~inspect.*.Image ~list.*.ImageID`,
+	"Warren names an image by its manifest, and Docker 26 by its configuration": `~inspect.*.Image ~list.*.ImageID`,
 	"variables and the commands of checks may have passwords":                   `~inspect.app.Config.Env.0 *.Config.Healthcheck.*`,
 	"managers do not know the configuration of an image":                        `inspect.app.Config.Env.1 inspect.once.Config.Env.0 *.org.opencontainers.image.*`,
 	"nodes report whether a task is ready, and not each check":                  `*.State.Health.Log.* *.ExecIDs.*`,
 	"they describe the client that has made the project": `*.com.docker.compose.image *.com.docker.compose.project.* *.com.docker.compose.version
 		*.com.docker.compose.depends_on`,
 	"Warren adds them":              `*.io.warren.node *.io.warren.task`,
-	"they are newer than Docker 20": `list.*.Health.Status network*.EnableIPv4 stats.os_type list.*.Aliases.*`,
+	"they are newer than Docker 26": `list.*.Health.Status network*.EnableIPv4 stats.os_type list.*.Aliases.*`,
 	"they are files and settings of the engine on one machine": `inspect.*.Driver *.GraphDriver.* *.HostnamePath *.HostsPath *.LogPath
 		*.ResolvConfPath *.SandboxID *.SandboxKey *.EndpointID *.MacAddress *.Mounts.0.Source *.HostConfig.CgroupnsMode
 		*.HostConfig.IpcMode *.HostConfig.MaskedPaths.* *.HostConfig.ReadonlyPaths.* *.HostConfig.Runtime *.HostConfig.ShmSize
 		*.HostConfig.MemorySwap ~*.HostConfig.LogConfig.Type`,
 	"Docker repeats them as its client has written them":         `*.HostConfig.Binds.* ~*.HostConfig.CapDrop.0 *.HostConfig.PortBindings.80/tcp.0.HostIp`,
-	"the names of containers are not in DNS":                     `inspect.*.Aliases.*`,
+	"the names of containers are not in DNS":                     `inspect.*.Aliases.* inspect.*.DNSNames.*`,
 	"a network is only a name, and each node has its own subnet": `network.Created networks.0.Created network*.IPAM.Config.* network*.Labels.*`,
 	"nodes report only totals": `stats.*.percpu_usage.* stats.*.usage_in_* stats.*.throttling_data.* stats.memory_stats.max_usage
 		stats.memory_stats.stats.* stats.networks.eth0.?x_packets stats.networks.eth0.?x_dropped stats.pids_stats.limit`,

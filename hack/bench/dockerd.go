@@ -27,7 +27,7 @@ grpc.address = %q
 `
 
 // dockerdConfig publishes ports by the kernel alone, which saves a process for each.
-const dockerdConfig = `{"deprecated-key-path": %q, "userland-proxy": false}`
+const dockerdConfig = `{"userland-proxy": false}`
 
 // dockerd is a Docker engine. Its containers are in a cgroup that the testbed removes.
 //
@@ -46,7 +46,7 @@ func installDocker(ctx context.Context, h *testbed.Host) dockerd {
 	d.install(docker+"/sbin/dockerd", docker+"/sbin/runc", docker+"/bin/containerd", docker+"/bin/containerd-shim-runc-v2")
 	config := fmt.Appendf(nil, containerdConfig, filepath.Join(h.DataDir, "containerd"), d.runFile("containerd"), d.runFile("containerd.sock"))
 	check(os.WriteFile(d.file("containerd.toml"), config, 0o600),
-		os.WriteFile(d.file("daemon.json"), fmt.Appendf(nil, dockerdConfig, d.file("key.json")), 0o600))
+		os.WriteFile(d.file("daemon.json"), []byte(dockerdConfig), 0o600))
 	return d
 }
 

@@ -59,7 +59,7 @@ func (s swarm) deploy(ctx context.Context, w workload) {
 	if w.checked {
 		action = "health_status: healthy"
 		health = object{"Test": []string{"CMD", "/hello", "-ask", fmt.Sprint(demoPort)}, "Interval": checkInterval, "Timeout": checkTimeout,
-			"Retries": checkRetries, "StartPeriod": checkStartPeriod}
+			"Retries": checkRetries, "StartPeriod": checkStartPeriod, "StartInterval": 100 * time.Millisecond} // instead of 5 s
 	}
 	spec := object{"Name": w.name, "Mode": object{"Replicated": object{"Replicas": w.replicas}},
 		"TaskTemplate": object{"ContainerSpec": object{"Image": imageName, "Healthcheck": health},
