@@ -59,6 +59,8 @@ type Task struct {
 	Healthcheck *v1.Readiness
 	// NetworkOf is another task in whose network namespace the container runs, or "".
 	NetworkOf string
+	// DockerID is the ID that a task with a Docker socket has there.
+	DockerID string
 	// WideSubnet asks for WideNetwork.AttachWide. It has no effect once the task has an address.
 	WideSubnet bool
 	// Namespaces are the other namespaces that it has from another task.

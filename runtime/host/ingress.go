@@ -23,6 +23,8 @@ type IngressConfig struct {
 	Certificates []Certificate
 	// Challenges has the thumbprint of an ACME account for each host whose HTTP-01 challenges the node answers.
 	Challenges map[string]string
+	// LeavesHTTP leaves the port for HTTP to a service that publishes it.
+	LeavesHTTP bool
 	// UI is nil unless a route serves the page.
 	UI *IngressUI
 }

@@ -11,6 +11,7 @@ import (
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/policy"
+	"warren.io/warren/runtime/policy/composename"
 )
 
 // crashLoop is the number of failures in a row after which a task is in a crash loop.
@@ -85,6 +86,9 @@ func (d *decision) start(t *v1.Task, attempt, failures int) {
 	d.want.Template.Devices = v1.EffectiveDevices(t, t.Spec.Devices)
 	d.want.KeepFiles = t.Metadata.Annotations[v1.AnnotationCompose] != ""
 	d.want.Healthcheck, d.want.MustFinish = healthcheckOf(t), policy.MustFinish(t)
+	if t.Spec.DockerSocket != "" {
+		d.want.DockerID = composename.ContainerID(t)
+	}
 }
 
 // healthcheckOf returns how a task uses the HEALTHCHECK of its image, or nil if it does not.
