@@ -13,9 +13,9 @@ import (
 // What a warning or a note is, is told by the names around it. A new way to print one belongs here.
 var (
 	// printers are functions that take the text of one.
-	printers = regexp.MustCompile(`^([nN]otef?|[wW]arn(f|ing|At)?|Notify|ask|ignored)$`)
+	printers = regexp.MustCompile(`^([nN]otef?|[wW]arn(f|ing|At|Minor)?|Notify|ask|ignored)$`)
 	// holders are variables, fields, types and functions whose texts are printed as such.
-	holders = regexp.MustCompile(`^(ignored|difference|unsupported|Finding|Fallback)$|([wW]arning|[nN]ote|[rR]emark)s?$|[fF]indings$`)
+	holders = regexp.MustCompile(`^(ignored|difference|Finding|Fallback)$|([wW]arning|[nN]ote|[rR]emark)s?$|[fF]indings$`)
 	// errorStreams are where a command writes what is not its result.
 	errorStreams = regexp.MustCompile(`(\.Err|[sS]tderr(\(\))?)$`)
 	// label marks a text as one, wherever it stands.

@@ -43,7 +43,7 @@ func (c *serviceConverter) image() string {
 		return c.in.Image
 	}
 	image, here := cmp.Or(c.in.Image, strings.ToLower(c.project.Name+"-"+c.in.Name)), at("services", c.in.Name, "build")
-	c.warn(here, "the image %s is built and sent only by warrenctl apply --build, or compose up --build: warrenctl help build", image)
+	c.warnMinor(here, "the image %s is built and sent only by warrenctl apply --build, or compose up --build: warrenctl help build", image)
 	in := c.in.Build
 	b := Build{Service: c.name(c.in.Name), Image: image, IsUnnamed: c.in.Image == "", IsAlways: c.in.PullPolicy == types.PullPolicyBuild,
 		Context: in.Context, Inline: in.DockerfileInline, Flags: buildFlags(in), Tags: in.Tags, Platforms: in.Platforms,

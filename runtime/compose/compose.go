@@ -244,6 +244,13 @@ func (c *converter) warn(path []string, format string, args ...any) {
 	c.warnings = append(c.warnings, c.sources.problem(path, format, args...))
 }
 
+// warnMinor adds a warning on which nobody has to act.
+func (c *converter) warnMinor(path []string, format string, args ...any) {
+	p := c.sources.problem(path, format, args...)
+	p.IsMinor = true
+	c.warnings = append(c.warnings, p)
+}
+
 // ask adds a warning that does not hold in a cluster which gives the grant.
 func (c *converter) ask(g manifest.Grant, path []string, format string, args ...any) {
 	p := c.sources.problem(path, format, args...)

@@ -58,7 +58,7 @@ func (c *serviceConverter) processors() {
 	shares := (min(c.in.CPUShares, maxCPUShares)*taskCPUShares + unit/2) / unit
 	if shares < minCPUShares || unit != dockerCPUShares {
 		shares = max(shares, minCPUShares)
-		c.warn(at("services", c.in.Name, "cpu_shares"), "counts as %d, since 200 is the least here; use larger numbers", shares*100)
+		c.warnMinor(at("services", c.in.Name, "cpu_shares"), "counts as %d, since 200 is the least here; use larger numbers", shares*100)
 	}
 	c.setIfValid(at("cpu_shares"), func(x *v1.ServiceSpec) { x.Resources.CPUShares = shares })
 }

@@ -3,7 +3,6 @@ package compose
 import (
 	"cmp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
@@ -11,7 +10,8 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// ignored is a key without effect. Unlike those in unsupported, it depends on its value or on other keys whether that matters.
+// ignored is a key without effect, and without which the programs work. Unlike those in minorWarnings, it depends on its
+// value or on other keys whether that is worth a word.
 type ignored struct {
 	key     string // with dots, below some path
 	matters bool
@@ -21,7 +21,7 @@ type ignored struct {
 func (c *converter) warnIgnored(here []string, all []ignored) {
 	for _, x := range all {
 		if x.matters {
-			c.warn(slices.Concat(here, strings.Split(x.key, ".")), "is left out: %s", x.why)
+			c.warnMinor(slices.Concat(here, strings.Split(x.key, ".")), "is left out: %s", x.why)
 		}
 	}
 }
@@ -33,19 +33,11 @@ func (c *serviceConverter) ignoredKeys() {
 	s, here := c.in, at("services", c.in.Name)
 	health := cmp.Or(s.HealthCheck, &types.HealthCheckConfig{})
 	c.warnIgnored(here, []ignored{
-		{"attach", s.Attach != nil, "apply shows no logs: warrenctl logs"},
-		{"cpu_period", s.CPUPeriod > 0 && s.CPUQuota <= 0, "it limits nothing without cpu_quota"},
+		{"attach", isFalse(s.Attach), "compose up shows the logs of all services"},
 		{"develop", s.Develop != nil, "nothing watches files here"},
-		{"expose", len(s.Expose) > 0, "all ports are reachable anyway; an Ingress has to name the port in its rule"},
 		{"pull_refresh_after", s.PullRefreshAfter != "", "tags are not pulled on a schedule: warrenctl help images"},
 		{"healthcheck.start_interval", health.StartInterval != nil, "a task that is not ready yet is checked often anyway"},
 	})
-	for _, p := range s.Ports {
-		c.warnIgnored(append(here, "ports", strconv.Itoa(int(p.Target))), []ignored{
-			{"name", p.Name != "", "nothing reads it here"},
-			{"app_protocol", p.AppProtocol != "", "nothing reads it here"},
-		})
-	}
 	for _, m := range s.Volumes {
 		c.ignoredMountKeys(m)
 	}
@@ -56,11 +48,16 @@ func (c *serviceConverter) ignoredKeys() {
 
 func (c *serviceConverter) ignoredMountKeys(m types.ServiceVolumeConfig) {
 	bind := cmp.Or(m.Bind, &types.ServiceVolumeBind{CreateHostPath: true})
-	c.warnIgnored(at("services", c.in.Name, "volumes", m.Target), []ignored{
-		{"consistency", m.Consistency != "", "it is for Docker Desktop"},
+	here, isShared := at("services", c.in.Name, "volumes", m.Target), strings.HasSuffix(bind.Propagation, "shared")
+	if isShared {
+		c.warn(slices.Concat(here, at("bind", "propagation")), "is left out: what the task mounts reaches neither the node nor other tasks")
+	}
+	if bind.Recursive != "" && bind.Recursive != "enabled" {
+		c.warn(slices.Concat(here, at("bind", "recursive")), "is left out: what is mounted below is always included")
+	}
+	c.warnIgnored(here, []ignored{
 		{"bind.selinux", bind.SELinux != "", "files keep their labels"},
-		{"bind.propagation", bind.Propagation != "", "mounts of the node reach the task, unless it is read-only, and none go the other way"},
-		{"bind.recursive", bind.Recursive != "" && bind.Recursive != "enabled", "what is mounted below is always included"},
+		{"bind.propagation", bind.Propagation != "" && !isShared, "mounts of the node reach the task, unless it is read-only"},
 		{"volume.labels", m.Volume != nil && len(m.Volume.Labels) > 0, "write them where the volume is declared"},
 	})
 }
@@ -80,7 +77,6 @@ func (c *serviceConverter) ignoredNetworkKeys(name string) {
 	n := c.project.Networks[name]
 	c.warnIgnored(at("networks", name), []ignored{
 		{"driver", !slices.Contains([]string{"", "bridge", "overlay", "macvlan", "ipvlan"}, n.Driver), "all networks are Warren's own"},
-		{"attachable", n.Attachable, "any service may name a network"},
 		{"labels", len(n.Labels) > 0, "a network is only a name here"},
 		{"enable_ipv4", isFalse(n.EnableIPv4), "tasks reach each other over IPv4"},
 		{"enable_ipv6", n.EnableIPv6 != nil && *n.EnableIPv6, "tasks reach each other over IPv4"},
@@ -93,7 +89,7 @@ func (c *converter) annotate(m *meta.Metadata, here []string, labels types.Label
 		if isAnnotationName(name) {
 			m.Annotate(name, labels[name])
 		} else {
-			c.warn(slices.Concat(here, at(name)), "is left out: it is not a valid annotation name")
+			c.warnMinor(slices.Concat(here, at(name)), "is left out: it is not a valid annotation name")
 		}
 	}
 }

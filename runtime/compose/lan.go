@@ -36,12 +36,16 @@ func (c *serviceConverter) addresses() {
 		}
 		c.warnIgnored(at("services", c.in.Name, "networks", name), []ignored{
 			{"ipv4_address", a.Ipv4Address != "" && !bool(n.External), "addresses change; others find it by its name"},
-			{"ipv4_address", a.Ipv4Address != "" && bool(n.External),
-				"for an address on the LAN, declare the network in this file, with driver: macvlan and its subnet"},
 			{"mac_address", a.MacAddress != "", chosenByNodes},
 		})
+		if a.Ipv4Address != "" && n.External {
+			c.warn(at("services", c.in.Name, "networks", name, "ipv4_address"),
+				"is left out: for an address on the LAN, declare the network in this file, with driver: macvlan and its subnet")
+		}
+		if n.Driver == "ipvlan" {
+			c.warn(at("networks", name, "driver"), "is left out: for addresses on the LAN, write macvlan")
+		}
 		c.warnIgnored(at("networks", name), []ignored{
-			{"driver", n.Driver == "ipvlan", "for addresses on the LAN, write macvlan"},
 			{"ipam", n.Ipam.Driver != "" || len(n.Ipam.Config)+len(n.Ipam.Options) > 0, "the cluster assigns the addresses"},
 			{"driver_opts", len(n.DriverOpts) > 0, "they are for Docker's networks"},
 		})

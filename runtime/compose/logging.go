@@ -32,7 +32,7 @@ func (c *serviceConverter) logging() {
 			out.MaxFiles = cmp.Or(out.MaxFiles, 1)
 		} else if out.MaxFiles != 0 {
 			out.MaxFiles = 0
-			c.warn(at("services", c.in.Name, "logging", "options", "max-file"), "is left out: it needs max-size")
+			c.warnMinor(at("services", c.in.Name, "logging", "options", "max-file"), "is left out: it needs max-size")
 		}
 	default:
 		c.foreignDriver()
@@ -48,7 +48,7 @@ func (c *serviceConverter) foreignDriver() {
 	address := in.Options["syslog-address"]
 	isLocalSyslog := in.Driver == "syslog" && (address == "" || strings.HasPrefix(address, "unix"))
 	if isLocalSyslog || in.Driver == "journald" {
-		c.warn(here, "is left out: each node keeps the logs and limits their size: "+
+		c.warnMinor(here, "is left out: each node keeps the logs and limits their size: "+
 			"warrenctl logs; a LogTarget sends them on: warrenctl help log-shipping")
 		return
 	}
@@ -60,7 +60,7 @@ func (c *serviceConverter) logOptions() (out v1.Logging) {
 	options := c.in.Logging.Options
 	for _, name := range meta.SortedKeys(options) {
 		if why := setLogOption(&out, name, options[name]); why != "" {
-			c.warn(at("services", c.in.Name, "logging", "options", name), "is left out: %s", why)
+			c.warnMinor(at("services", c.in.Name, "logging", "options", name), "is left out: %s", why)
 		}
 	}
 	return out

@@ -117,7 +117,7 @@ func (c *converter) tmpfs(here []string, target string, options []string) v1.Mou
 			m.ReadOnly = true
 		case "", "rw", "defaults", "exec", "nosuid", "nodev":
 		default:
-			c.warn(here, "%s is left out: it is mounted with exec, nosuid and nodev", o)
+			c.warnMinor(here, "%s is left out: it is mounted with exec, nosuid and nodev", o)
 		}
 	}
 	return m

@@ -45,7 +45,7 @@ func (c *serviceConverter) aliasLongName() {
 			"the project with --set NAME, or for the service")
 		return
 	}
-	c.warn(here, "is called %s here, since names of services have at most %d characters; the project finds it as %s", name,
+	c.warnMinor(here, "is called %s here, since names of services have at most %d characters; the project finds it as %s", name,
 		v1.MaxServiceName, own)
 	others := slices.DeleteFunc(c.spec.Aliases, func(a string) bool { return a == alias })
 	c.spec.Aliases = append([]string{alias}, others[:min(len(others), v1.MaxAliases-1)]...)

@@ -25,7 +25,7 @@ func (c *serviceConverter) namespaces() {
 		c.setIfValid(at("hostname"), func(x *v1.ServiceSpec) { x.Hostname = nodeHostname })
 	}
 	if c.in.Uts != "" {
-		c.warn(at("services", c.in.Name, "uts"), "is not shared; with host, the task only starts with the name of its node")
+		c.warnMinor(at("services", c.in.Name, "uts"), "is not shared; with host, the task only starts with the name of its node")
 	}
 }
 

@@ -109,7 +109,7 @@ func (c *serviceConverter) nodePort(p types.ServicePortConfig) (n v1.NodePort, o
 	case address.Unmap().Is4():
 		n.HostIP = address.Unmap().String()
 	case address.IsLoopback():
-		c.warn(here, "is not opened at %s, since ports are published for IPv4; programs of a node reach one at 127.0.0.1", address)
+		c.warnMinor(here, "is not opened at %s, since ports are published for IPv4; programs of a node reach one at 127.0.0.1", address)
 		return n, false
 	default:
 		c.refuse(here, "%s cannot be left out, and ports are published for IPv4; write an address of that kind, or none for all", address)

@@ -120,7 +120,7 @@ func (c *serviceConverter) warnLabels() {
 		c.warn(here, "is left out: programs that read them from Docker, like Traefik, do not find them; "+
 			"to make Ingresses of Traefik's, add %s: {traefik: true}", warrenKey)
 	case slices.ContainsFunc(keys, func(key string) bool { return !isRoute(key) && !isForPrometheus(key) }):
-		c.warn(here, "is left out: programs that read them from Docker do not find them")
+		c.warnMinor(here, "is left out: programs that read them from Docker do not find them")
 	}
 }
 
@@ -134,7 +134,7 @@ func (c *serviceConverter) pullPolicy() v1.PullPolicy {
 	case policy == types.PullPolicyMissing, policy == types.PullPolicyIfNotPresent:
 		return v1.PullIfNotPresent
 	case policy == "daily", policy == "weekly", strings.HasPrefix(policy, "every_"):
-		c.warn(at("services", c.in.Name, "pull_policy"), "counts as always: each apply asks the registry, however recent the last one is")
+		c.warnMinor(at("services", c.in.Name, "pull_policy"), "counts as always: each apply asks the registry, however recent the last one is")
 		return v1.PullAlways
 	}
 	return ""
@@ -161,7 +161,7 @@ func (c *serviceConverter) env() (all v1.Env) {
 		if value := c.in.Environment[name]; value != nil {
 			all = append(all, v1.EnvVar{Name: name, Value: *value})
 		} else {
-			c.warn(at("services", c.in.Name, "environment", name), "has no value in the environment, so the tasks do not have it")
+			c.warnMinor(at("services", c.in.Name, "environment", name), "has no value in the environment, so the tasks do not have it")
 		}
 	}
 	return all
@@ -298,7 +298,7 @@ func (c *serviceConverter) readiness(h *types.HealthCheckConfig) *v1.Readiness {
 	if h.Retries != nil {
 		r.Retries = int(min(*h.Retries, v1.MaxRetries))
 		if *h.Retries > v1.MaxRetries {
-			c.warn(at("services", c.in.Name, "healthcheck", "retries"), "is lowered to %d", v1.MaxRetries)
+			c.warnMinor(at("services", c.in.Name, "healthcheck", "retries"), "is lowered to %d", v1.MaxRetries)
 		}
 	}
 	return r

@@ -34,12 +34,12 @@ func (c *serviceConverter) respell() {
 		x.Placement.Constraints[i] = caseless.ReplaceAllStringFunc(text, strings.ToLower)
 	}
 	if strings.HasPrefix(x.User, ":") {
-		c.warn(at("services", c.in.Name, "user"), "names no user, so the task runs as root, as in Docker")
+		c.warnMinor(at("services", c.in.Name, "user"), "names no user, so the task runs as root, as in Docker")
 		x.User = "0" + x.User
 	}
 	x.User = strings.TrimSuffix(x.User, ":")
 	if r := x.Readiness; r != nil && r.Interval != nil && *r.Interval > 0 && *r.Interval < v1.MinCheckInterval {
-		c.warn(at("services", c.in.Name, "healthcheck", "interval"), "is raised to %s", v1.MinCheckInterval)
+		c.warnMinor(at("services", c.in.Name, "healthcheck", "interval"), "is raised to %s", v1.MinCheckInterval)
 		*r.Interval = v1.MinCheckInterval
 	}
 }

@@ -208,9 +208,9 @@ func (t *traefik) router(name string, options traefikLabels) {
 		case key == "priority": // checkOverlaps refuses one that would make a difference
 		case key == "tls.options" && options[key].value == "default": // as without the label
 		case strings.HasPrefix(key, "observability."):
-			t.warn(options[key].here, "is left out: warrenctl help ingress")
+			t.warnMinor(options[key].here, "is left out: warrenctl help ingress")
 		case strings.HasPrefix(key, "tls.domains"):
-			t.warn(options[key].here, "is left out: certificates are for the hosts of the rule")
+			t.warnMinor(options[key].here, "is left out: certificates are for the hosts of the rule")
 		default:
 			t.refuse(options[key].here, notOpened)
 		}
@@ -287,7 +287,7 @@ func (t *traefik) schemes(options traefikLabels) (r route) {
 	switch r.plain = r.plain && !onlySecure; {
 	case acme:
 		r.issuer = v1.IssuerACME
-		t.warn(resolver.here, "is Let's Encrypt here, with the HTTP challenge: warrenctl help certificates")
+		t.warnMinor(resolver.here, "is Let's Encrypt here, with the HTTP challenge: warrenctl help certificates")
 	case secure:
 		r.issuer = v1.IssuerInternal
 		t.warn(options["rule"].here, "gets a certificate from the cluster's own authority, unless a router of its host has a tls.certresolver")
@@ -335,9 +335,9 @@ func (t *traefik) backend(named traefikLabel, rule *v1.IngressRule) {
 			t.warn(l.here, "is left out: the ingress accepts any certificate of a task, and presents none itself")
 		case key == "loadbalancer.server.scheme" && l.value == "http", key == "loadbalancer.passhostheader" && l.isTrue():
 		case key == "loadbalancer.responseforwarding.flushinterval":
-			t.warn(l.here, "is left out: the ingress passes streams on at once")
+			t.warnMinor(l.here, "is left out: the ingress passes streams on at once")
 		case strings.HasPrefix(key, "loadbalancer.healthcheck."):
-			t.warn(l.here, "is left out: requests go to the tasks that pass the healthcheck of the service")
+			t.warnMinor(l.here, "is left out: requests go to the tasks that pass the healthcheck of the service")
 		default:
 			t.refuse(l.here, "has no equivalent here; leave it out if nothing depends on it")
 		}

@@ -73,10 +73,10 @@ func (c *chain) add(used traefikLabel) {
 			options := kinds[kind]
 			switch kind {
 			case "compress":
-				c.warn(used.here, "the middleware %s is left out: the ingress does not compress", name)
+				c.warnMinor(used.here, "the middleware %s is left out: the ingress does not compress", name)
 				continue
 			case "retry":
-				c.warn(used.here, "the middleware %s is left out: the ingress retries by its own rules", name)
+				c.warnMinor(used.here, "the middleware %s is left out: the ingress retries by its own rules", name)
 				continue
 			case "redirectscheme":
 				c.redirectScheme(options)

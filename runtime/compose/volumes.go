@@ -60,7 +60,7 @@ func (c *serviceConverter) named(m types.ServiceVolumeConfig, out v1.Mount) (v1.
 	case kind == "tmpfs" && c.servicesMounting(m.Source) > 1:
 		out.Seed = c.sharedTmpfs(here, name, options)
 	case kind == "tmpfs":
-		c.warn(here, "is memory of each task here, which no other task sees")
+		c.warnMinor(here, "is memory of each task here, which no other task sees")
 		memory := c.tmpfs(append(here, "driver_opts"), out.Path, options)
 		memory.ReadOnly = memory.ReadOnly || m.ReadOnly
 		return memory, true

@@ -48,6 +48,8 @@ type Problem struct {
 	Duplicate bool `json:"-"`
 	// Asks is set in a warning that holds only until the cluster gives that.
 	Asks Grant `json:"-"`
+	// IsMinor is set in a warning on which nobody has to act: the programs work as the files mean them to.
+	IsMinor bool `json:"-"`
 }
 
 // String returns a line like stack.yaml:14: Service/web: spec.replcias: unknown field; did you mean 'replicas'?

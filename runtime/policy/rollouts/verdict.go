@@ -111,6 +111,9 @@ func (j *Judge) isDown(s *v1.Service) bool {
 	return isUpdated && !policy.IsOneShot(s) && !health.Serves(j.Input(), s)
 }
 
+// IsUpToDate reports whether a service lacks nothing but time.
+func (j *Judge) IsUpToDate(s *v1.Service) bool { return j.assess(s).Health == health.Healthy }
+
 // Pending returns why a service is not up to date yet. isPending is false if it is.
 func (j *Judge) Pending(key meta.Key) (reason string, isPending bool) {
 	s := j.Service(key)

@@ -55,6 +55,7 @@ func runApply(p *ctl.Program, c *cli.Context) error {
 	if c.Bool("dry-run") {
 		m, suffix = dryRun, resource.DryRunSuffix
 	}
+	p.IsBrief = m == realRun && resource.UpOf(c.Context) != nil
 	x, err := makeChange(p, c, m)
 	if err != nil {
 		return err
@@ -65,16 +66,23 @@ func runApply(p *ctl.Program, c *cli.Context) error {
 	if p.Upload != nil && m == dryRun { // unlike diff, it fails for a change that would be refused
 		return x.diff(c.Context)
 	}
-	printSteps(p, x.plan, suffix)
-	if m == realRun {
-		rollout.PrintTrial(p, x.plan)
+	if p.IsBrief {
+		printServices(p, x.plan)
+	} else {
+		printSteps(p, x.plan, suffix)
+		if m == realRun {
+			rollout.PrintTrial(p, x.plan)
+		}
+		noteDifferences(p, x.read, x.plan)
 	}
-	noteDifferences(p, x.read, x.plan)
 	x.warn(c.Context)
 	x.noteDeletedData()
 	outdated := x.images.outdated(x.plan)
-	content := x.images.newContent(c.Context, x.plan, outdated)
-	content.note(p, x.plan)
+	var content contentChanges
+	if !p.IsBrief {
+		content = x.images.newContent(c.Context, x.plan, outdated)
+		content.note(p, x.plan)
+	}
 	if m == dryRun {
 		for _, key := range outdated {
 			p.Printf("%s restarting%s\n", ctl.RefName(key.Kind, key.Name), suffix)

@@ -95,6 +95,7 @@ func load(p *Program, c *cli.Context, connect func() (store.Store, error)) (*loa
 	}
 	p.explainEmptyCells(err)
 	if err == nil {
+		read.Warnings = slices.DeleteFunc(read.Warnings, func(w manifest.Problem) bool { return p.IsBrief && w.IsMinor })
 		shown := read.Listing
 		if connect != nil { // the plan lists these together, for the nodes that need them
 			asksNode := func(w manifest.Problem) bool { return w.Asks.HostPath != "" || w.Asks.DeviceClass != "" }

@@ -28,6 +28,8 @@ type Program struct {
 	Context context.Context
 	// Interactive is true if Err is a terminal, where lines can be overwritten.
 	Interactive bool
+	// IsBrief is set for compose up, which prints only what changes, what takes long, and what the user has to act on.
+	IsBrief bool
 	// Version is the version of warrenctl.
 	Version string
 	// RecoverNode runs warren recover, and StartStore starts a store from a backup. Both are nil in a warrenctl without a node.

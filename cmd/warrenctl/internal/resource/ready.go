@@ -52,7 +52,9 @@ func WaitReady(ctx context.Context, p *ctl.Program, s *client.Store, keys []meta
 			state = ctl.Sanitize(a.Message)
 			switch a.Health {
 			case health.Healthy:
-				p.Printf("%s is ready\n", name())
+				if !p.IsBrief {
+					p.Printf("%s is ready\n", name())
+				}
 			case health.Failing:
 				return &ctl.ExitError{Err: fmt.Errorf("%s is not ready: %s", name(), state), Code: ctl.CodeNegative, Hint: WhyHint(keys[0])}
 			default:

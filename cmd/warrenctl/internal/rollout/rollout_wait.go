@@ -32,11 +32,15 @@ type Waiter struct {
 	explained  map[meta.Key]bool         // the services whose crashes were explained
 	succeeded  bool                      // the next lines are the last
 	drawnLines int                       // lines on the terminal that will be overwritten
+	quietUntil time.Time                 // before this, brief output has no lines, unless they can be erased
 	recheck    func(after time.Duration) // checks once more after a time, even without a change
 
 	mu    sync.Mutex  // protects everything: changes and pull progress arrive concurrently
 	pulls []host.Pull // running pulls
 }
+
+// quietTime is how long a wait may take before brief output says what it is for. It covers an ordinary update.
+const quietTime = 20 * time.Second
 
 // newRolloutWaiter returns a waiter for the services among keys. lookUp is that of rollouts.NewJudge.
 func newRolloutWaiter(p *ctl.Program, keys []meta.Key, lookUp func(meta.Key) meta.Object) *Waiter {
@@ -47,6 +51,8 @@ func newRolloutWaiter(p *ctl.Program, keys []meta.Key, lookUp func(meta.Key) met
 		printed:   map[string]bool{},
 		explained: map[meta.Key]bool{},
 		recheck:   func(time.Duration) {},
+
+		quietUntil: time.Now().Add(quietTime),
 	}
 }
 
@@ -183,14 +189,21 @@ func exitError(f *rollouts.Failure) error {
 
 // draw prints a line for each service. On a terminal it overwrites the previous lines, otherwise it prints only changed ones.
 func (w *Waiter) draw() {
+	if w.p.IsBrief && w.succeeded {
+		w.erase()
+		return
+	}
 	var lines []string
 	for _, key := range w.Keys {
 		s := w.Service(key)
 		if s == nil {
 			continue
 		}
-		line := w.line(s) + w.pullText(s)
-		if !w.p.Interactive && w.isNews(key, line) {
+		line, isShown := w.line(s)+w.pullText(s), true
+		if w.p.IsBrief && !w.p.Interactive {
+			line, isShown = w.delayOf(s)
+		}
+		if isShown && !w.p.Interactive && w.isNews(key, line) {
 			w.p.Note("%s", line)
 			w.lastLines[key], w.printed[line] = line, true
 		}
@@ -200,6 +213,23 @@ func (w *Waiter) draw() {
 	if w.p.Interactive {
 		w.rewrite(lines)
 	}
+}
+
+// delayOf says what a service waits for, if that is more than time and has taken long.
+func (w *Waiter) delayOf(s *v1.Service) (line string, isDelayed bool) {
+	if time.Now().Before(w.quietUntil) || w.IsUpToDate(s) {
+		return "", false
+	}
+	reason, _ := w.Pending(s.Key())
+	return ctl.RefName(s.Key().Kind, s.Key().Name) + ": " + ctl.Sanitize(reason) + w.pullText(s), true
+}
+
+// erase removes the lines on the terminal.
+func (w *Waiter) erase() {
+	if w.drawnLines > 0 {
+		fmt.Fprintf(w.p.Err, "\x1b[%dA\x1b[J", w.drawnLines)
+	}
+	w.drawnLines = 0
 }
 
 // explainCrashes says once why a task of a service keeps ending. The wait goes on, since the task may recover.
@@ -215,10 +245,8 @@ func (w *Waiter) explainCrashes(s *v1.Service) {
 		return
 	}
 	t, container := tasks[i], health.OtherContainer(tasks[i])
-	if w.drawnLines > 0 { // they are drawn again below the warning
-		fmt.Fprintf(w.p.Err, "\x1b[%dA\x1b[J", w.drawnLines)
-	}
-	w.explained[s.Key()], w.drawnLines = true, 0
+	w.erase() // they are drawn again below the warning
+	w.explained[s.Key()] = true
 	w.p.Note("warning: %s %s; to see its log: warrenctl logs %[1]s%[3]s --tail 20",
 		t.Metadata.Name, ctl.Sanitize(health.Assess(w.Input(), t).Message), ctl.When(container != "", " -c "+container))
 }
