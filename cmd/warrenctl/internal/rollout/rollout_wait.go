@@ -221,6 +221,11 @@ func (w *Waiter) delayOf(s *v1.Service) (line string, isDelayed bool) {
 		return "", false
 	}
 	reason, _ := w.Pending(s.Key())
+	tasks := w.TasksOf(s.Metadata.Name)
+	isAwaited := func(t *v1.Task) bool { return !t.Status.Ready && !t.Status.Phase.Terminal() }
+	if i := slices.IndexFunc(tasks, isAwaited); i >= 0 {
+		reason = tasks[i].Metadata.Name + " is " + resource.TaskState(tasks[i])
+	}
 	return ctl.RefName(s.Key().Kind, s.Key().Name) + ": " + ctl.Sanitize(reason) + w.pullText(s), true
 }
 
