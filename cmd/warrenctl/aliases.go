@@ -17,7 +17,6 @@ var aliases = map[string]string{
 	"node list": "get nodes", "node inspect": "get nodes -o=json",
 	"swarm update": "cluster update", "swarm unlock": "cluster unlock", "swarm unlock-key": "cluster unlock-key",
 	"compose ls": "get projects", "stack ls": "get projects", "stack list": "get projects",
-	"compose ps -a": "", "compose ps --all": "",
 	"--version": "version --client", "-v": "version --client",
 
 	"* -A": "", "* --all-namespaces": "", "* -n default": "", "* --namespace default": "", "* --namespace=default": "",
@@ -84,16 +83,14 @@ var subverbHints = map[string]string{
 	"stack ps":       "warrenctl ps --project NAME",
 	"stack config":   "warrenctl convert -f FILE",
 
-	"compose config": "warrenctl convert -f FILE, or warrenctl validate -f FILE",
 	"compose pull":   "warrenctl compose up -d --pull always",
 	"compose build":  "warrenctl compose up -d --build",
 	"compose stop":   "warrenctl compose down, which keeps the volumes, or warrenctl scale service/NAME=0",
 	"compose start":  "warrenctl compose up -d",
 	"compose rm":     "warrenctl compose down SERVICE",
 	"compose run":    "warrenctl compose exec SERVICE COMMAND, or warrenctl run IMAGE",
-	"compose top":    "warrenctl top --project NAME", "compose stats": "warrenctl top --watch --project NAME",
+	"compose stats":  "warrenctl top --watch --project NAME",
 	"compose events": "warrenctl events --watch --project NAME",
-	"compose cp":     "warrenctl cp TASK:PATH PATH",
 }
 
 // flagHints says why flags of kubectl and docker do not exist here.
@@ -133,8 +130,7 @@ var verbFlagHints = map[string]string{
 	"compose up t":              gracePeriod, "compose up timeout": gracePeriod, "compose down t": gracePeriod, "compose down timeout": gracePeriod,
 	"compose restart t": gracePeriod, "compose restart timeout": gracePeriod,
 	"compose down rmi":      "use warrenctl image rm",
-	"compose ps format":     "use warrenctl ps --project NAME -o json",
-	"compose ps services":   "use warrenctl get services --project NAME -o name",
+	"compose ps filter":     "use --status",
 	"compose logs no-color": "set NO_COLOR=1",
 	"compose exec index":    "name a task of warrenctl compose ps in place of the service",
 	"create ingress class":  "there is only one ingress: omit this flag",

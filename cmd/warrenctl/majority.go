@@ -10,11 +10,11 @@ var readsStale = []string{
 	"version", "whoami", "help", "service ps", "rollout history", "gitops status", "token list", "user list",
 	"cluster status", "cluster ca", "node logs", "node check", "node secrets", "certificate authority", "debug bundle",
 	"volume snapshots", "volume kept", "volume verify", "backup list", "backup verify", "backup extract", "network",
-	"compose ps", "compose logs", "docker-socket",
+	"compose ps", "compose logs", "compose top", "compose config", "docker-socket",
 	// They wait until the answers are current again.
 	"wait", "rollout status",
 	// They work on a machine, also a worker. A manager refuses a change of images that it could not record.
-	"exec", "compose exec", "cp", "port-forward", "image", "volume snapshot", "volume backup", "volume export",
+	"exec", "compose exec", "cp", "compose cp", "port-forward", "image", "volume snapshot", "volume backup", "volume export",
 	// They help to get a majority back.
 	"login", "node restart", "node reboot", "cluster unlock", "cluster takeover",
 }

@@ -23,14 +23,24 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/policy/composename"
+	"warren.io/warren/runtime/textfile"
 )
 
 // load reads the files with the library, like docker compose: variables come from the environment, and then from .env next to the
 // first file. The library would open other files on this machine, so what needs them is done here: see include.go and envfiles.go.
 func (c *converter) load(ctx context.Context, files []manifest.Text, o Options) error {
+	return c.read(ctx, files, o, func() error { return resolveFiles(envTree{c.tree, &c.budget}, c.project) })
+}
+
+// read is load with another way to complete the project.
+func (c *converter) read(ctx context.Context, files []manifest.Text, o Options, complete func() error) error {
 	c.tree = cmp.Or[Tree](o.Tree, LocalTree{})
 	var err error
-	c.notes(listen(func() { c.project, err = c.parse(ctx, files, o) }), o.Strict)
+	c.notes(listen(func() {
+		if c.project, err = c.parse(ctx, files, o); err == nil {
+			err = complete()
+		}
+	}), o.Strict)
 	if errors.Is(err, ErrCycle) {
 		return fmt.Errorf("%s: %w", c.sources[0].Name, err)
 	}
@@ -42,6 +52,19 @@ func (c *converter) load(ctx context.Context, files []manifest.Text, o Options) 
 	}
 	c.problems, c.warnings = c.enabled(c.problems), c.enabled(c.warnings)
 	return nil
+}
+
+// decodeAll returns files in UTF-8.
+func decodeAll(files []manifest.Text) ([]manifest.Text, error) {
+	decoded := make([]manifest.Text, len(files))
+	for i, f := range files {
+		text, err := textfile.Decode(f.Data)
+		if bad, ok := errors.AsType[*textfile.Error](err); ok {
+			return nil, &manifest.Problems{List: []manifest.Problem{{File: f.Name, Line: bad.Line, Problem: meta.Problem{Reason: bad.Reason}}}}
+		}
+		decoded[i], decoded[i].Data = f, text
+	}
+	return decoded, nil
 }
 
 // stdin is the name of the standard input.
@@ -107,11 +130,7 @@ func (c *converter) parse(ctx context.Context, files []manifest.Text, o Options)
 		return nil, err
 	}
 	o.Profiles = withProfilesOfServices(o.Profiles, section(model, "services")) // which options reads
-	project, err := loader.ModelToProject(model, loader.ToOptions(&d, options), d)
-	if err != nil {
-		return nil, err
-	}
-	return project, resolveFiles(envTree{c.tree, &c.budget}, project)
+	return loader.ModelToProject(model, loader.ToOptions(&d, options), d)
 }
 
 // withProfilesOfServices adds the profiles that composename.ProfilesOf stands for.

@@ -151,11 +151,15 @@ func (c *conversion) addDocuments(docs []manifest.Document) {
 
 // compose converts projects, except those that are a part of another one.
 func (c *conversion) compose(all []*project) {
+	load := compose.Load
+	if c.OnlyOutlines {
+		load = compose.Outline
+	}
 	for _, p := range all {
 		if c.ctx.Err() != nil || c.isSpent() {
 			return
 		}
-		p.out, p.err = compose.Load(c.ctx, p.files, c.composeOptions(p))
+		p.out, p.err = load(c.ctx, p.files, c.composeOptions(p))
 		if p.err == nil {
 			c.spendObjects(p.files[0].Name, p.out.Objects)
 		}

@@ -56,6 +56,8 @@ type Options struct {
 	MostBytes int
 	// Deployed is that of compose.Options.
 	Deployed func(name string) *v1.Service
+	// OnlyOutlines reads Compose projects with compose.Outline, so their objects cannot be applied.
+	OnlyOutlines bool
 
 	// masked is manifest.Reader.Masked. With it, the result has the objects that could be read, even after a mistake.
 	masked func(variable string) bool

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/urfave/cli/v2"
+
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
@@ -14,6 +16,15 @@ import (
 	"warren.io/warren/runtime/policy/projects"
 	"warren.io/warren/runtime/policy/provenance"
 )
+
+func downCommand(action toAction) *cli.Command {
+	return &cli.Command{Name: "down", Usage: "delete the project, but not its volumes", ArgsUsage: "[SERVICE...]", Action: action((*call).down),
+		Description: "This is delete --wait for what the files have. With -p and without -f, it is for the whole project.",
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "volumes", Aliases: []string{"v"}, Usage: "also delete the named and anonymous volumes, with their data"},
+			orphansFlag(), dryRunFlag(),
+		}}
+}
 
 // removal is what down knows about its project.
 type removal struct {
@@ -30,10 +41,14 @@ func (x *call) down() error {
 	if err != nil {
 		return err
 	}
-	if x.c.Args().Present() {
-		return st.run(x.deleteVerb(), x.services()...)
-	}
 	r := newRemoval(st)
+	if x.c.Args().Present() {
+		services, err := st.deployed(x.c.Args().Slice())
+		if err != nil {
+			return err
+		}
+		return r.delete(ctl.Collect(services, (*v1.Service).Key), nil)
+	}
 	var volumes []*v1.Volume
 	if x.c.Bool("volumes") {
 		if volumes, err = r.volumes(); err != nil {
@@ -74,10 +89,23 @@ func newRemoval(st *stack) *removal {
 		}
 	}
 	r.decided.Files = r.read.Objects()
+	r.decided.Files = append(r.decided.Files, r.loginsOfRoutes()...)
 	if r.c.Bool("remove-orphans") {
 		r.decided.IsOrphan = func(key meta.Key) bool { return !r.read.Project.KeepsPruned(key) }
 	}
 	return r
+}
+
+// loginsOfRoutes returns the Secrets that the labels for the Ingresses of the files have become.
+func (r *removal) loginsOfRoutes() (secrets []meta.Object) {
+	for _, ingress := range resource.All[*v1.Ingress](r.index.Deployed(r.decided.Stack)) {
+		for _, rule := range ingress.Spec.Rules {
+			if rule.BasicAuth != nil && r.decided.IsWritten(ingress.Key()) {
+				secrets = append(secrets, meta.New[v1.Secret](rule.BasicAuth.Secret))
+			}
+		}
+	}
+	return secrets
 }
 
 // readsFiles reports whether a command is only for what the files have. As in Docker, a name in the environment does not

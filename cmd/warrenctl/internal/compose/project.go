@@ -12,6 +12,8 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/loader"
+	"warren.io/warren/runtime/policy/composename"
+	"warren.io/warren/runtime/sops"
 )
 
 // files returns the Compose files that docker compose would read.
@@ -28,8 +30,9 @@ func (x *call) files() ([]string, error) {
 	if files := defaultFiles(); files != nil {
 		return files, nil
 	}
+	needsFiles := slices.Contains([]string{"up", "run", "build", "pull", "config"}, x.c.Command.Name)
 	return nil, ctl.WithHint(ctl.Usagef("there is no compose.yaml in this directory or above it"),
-		"warrenctl compose -f FILE %s%s", x.c.Command.Name, ctl.When(x.c.Command.Name != "up", ", or -p PROJECT in place of -f"))
+		"warrenctl compose -f FILE %s%s", x.c.Command.Name, ctl.When(!needsFiles, ", or -p PROJECT in place of -f"))
 }
 
 // setting returns a variable that chooses the files: from the environment, or else from --env-file or .env.
@@ -72,15 +75,19 @@ func firstIn(dir string, names ...string) []string {
 	return nil
 }
 
-// load reads the files, without the warnings about running them.
-func (x *call) load() (*loader.Result, error) {
+// load reads the outline of the files: the names of their objects, and what their services build and pull.
+func (x *call) load() (*loader.Result, error) { return x.loadWith(sops.WithoutKeys(), nil) }
+
+// loadWith is load with the profiles of some services.
+func (x *call) loadWith(d *sops.Decrypter, services []string) (*loader.Result, error) {
 	files, err := x.files()
 	if err != nil {
 		return nil, err
 	}
 	o := ctl.LoadOptions(x.p, x.c)
 	o.Project, _ = x.givenName()
-	read, err := ctl.UserDecrypter(x.p).Load(x.c.Context, o, files...)
+	o.Profiles = slices.Concat(o.Profiles, ctl.Collect(services, composename.ProfilesOf))
+	read, err := d.Outline(x.c.Context, o, files...)
 	if err == nil && read.Project == nil {
 		err = ctl.WithHint(errors.New(files[0]+" is not a Compose file"), "warrenctl get projects, and -p with one of them")
 	}

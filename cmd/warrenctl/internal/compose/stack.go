@@ -1,7 +1,10 @@
 package compose
 
 import (
+	"cmp"
+
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/loader"
@@ -9,19 +12,32 @@ import (
 	"warren.io/warren/runtime/policy/projects"
 )
 
-// stack is the project of a command that changes something, as the cluster has it.
+// stack is the project of a command, as the cluster has it.
 type stack struct {
 	*call
 	s       *client.Store
 	project resource.Project
 	name    string         // as Docker writes it
-	read    *loader.Result // nil if the project is given by its name alone
+	read    *loader.Result // an outline, or nil if the project is given by its name alone
 	index   *projects.Index
+	// misspelled says that the cluster has another project under the name, or is nil.
+	misspelled error
 }
 
 // openStack finds the project, and refuses one that only has the same name in the cluster. It reads the files if they
 // are asked for, or nothing else names the project.
-func (x *call) openStack(needsFiles bool) (st *stack, err error) {
+func (x *call) openStack(needsFiles bool) (*stack, error) {
+	st, err := x.findStack(needsFiles)
+	if err != nil {
+		return nil, err
+	}
+	return st, st.misspelled
+}
+
+// openToRead is openStack for a command that only shows something, and so takes either spelling of a name.
+func (x *call) openToRead() (*stack, error) { return x.findStack(false) }
+
+func (x *call) findStack(needsFiles bool) (st *stack, err error) {
 	st = &stack{call: x}
 	name, isNamed := x.givenName()
 	if isNamed {
@@ -43,7 +59,8 @@ func (x *call) openStack(needsFiles bool) (st *stack, err error) {
 		return nil, err
 	}
 	st.name, st.index = name, projects.NewIndex(all)
-	return st, composename.CheckSpelling(name, all)
+	st.misspelled = composename.CheckSpelling(name, all)
+	return st, nil
 }
 
 // kinds returns those that the command has to know. Configs can be large.
@@ -52,6 +69,38 @@ func (st *stack) kinds() []string {
 		return projects.Kinds
 	}
 	return []string{v1.ServiceKind.Name}
+}
+
+// deployed returns those of some services that the cluster has. Each of the others has to be in the files.
+func (st *stack) deployed(names []string) (found []*v1.Service, _ error) {
+	all := st.index.Deployed(string(st.project))
+	for _, name := range names {
+		full := composename.Service(string(st.project), name)
+		svc := cmp.Or(resource.Find[*v1.Service](all, full), resource.Find[*v1.Service](all, name))
+		if svc != nil {
+			found = append(found, svc)
+		} else if !st.isWritten(full) {
+			return nil, st.project.Lacks(ctl.RefName(v1.ServiceKind.Name, name))
+		}
+	}
+	return found, nil
+}
+
+// isWritten reports whether the files have a service, in any profile.
+func (st *stack) isWritten(service string) bool {
+	read := st.read
+	if read == nil && st.readsFiles() {
+		read, _ = st.load() // the name of the project has been enough so far
+	}
+	if read == nil || read.Project == nil {
+		return false
+	}
+	_, ok := read.Project.Written(service)
+	return ok
+}
+
+func refsOf(services []*v1.Service) []string {
+	return ctl.Collect(services, func(s *v1.Service) string { return ctl.RefName(s.Kind, s.Metadata.Name) })
 }
 
 // run runs a verb that has --project.

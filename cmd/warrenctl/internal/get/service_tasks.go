@@ -1,6 +1,7 @@
 package get
 
 import (
+	"context"
 	"slices"
 
 	"github.com/urfave/cli/v2"
@@ -52,6 +53,15 @@ func runServiceTasks(p *ctl.Program, c *cli.Context) error {
 		return watchQuery(p, c.Context, s, q)
 	}
 	return runGet(p, c, s, q)
+}
+
+// PrintTasks prints some tasks of a project, as a table or in the form of --output.
+func PrintTasks(p *ctl.Program, ctx context.Context, project resource.Project, output string, tasks []meta.Object) error {
+	q := &query{kinds: []*meta.Kind{v1.TaskKind}, project: project, output: output}
+	if err := q.loadRollouts(ctx, p.Conn); err != nil {
+		return err
+	}
+	return printObjects(p, q, tasks)
 }
 
 // isOwned reports whether a task belongs to one of the query's owners, or is named among them.
