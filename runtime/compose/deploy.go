@@ -15,7 +15,6 @@ import (
 func deploy(s *types.ServiceConfig, x *v1.ServiceSpec) {
 	x.Resources.Limits.ResourceList = v1.ResourceList{CPU: cores(s.CPUS), Memory: meta.Bytes(s.MemLimit), Pids: max(s.PidsLimit, 0)}
 	x.Resources.Reservations.Memory = meta.Bytes(s.MemReservation)
-	platform(s.Platform, x)
 	if s.Scale != nil || s.Deploy != nil && s.Deploy.Replicas != nil {
 		n := s.GetScale()
 		x.Replicas = &n

@@ -47,6 +47,11 @@ var samples = map[string]string{
 	"[].mode": "0400", "x.file": "two", "secrets.x.environment": "SET", "configs.x.environment": "SET", "soft": "1", "hard": "9",
 	"depends_on.x.restart": "true", "build.ssh": "[default]", "storage_opt": "{size: 1G}", "mem_swappiness": "50",
 	"watch.[].action": "restart", "concurrency": "queue", "missed_fires": "skip", "cron": "'0 0 * * *'",
+	"include.[].path": "second.yaml", "include.[].env_file": "two", "project_directory": "sub", "cpuset": "'0'", "cpu_quota": "50000",
+	"cpu_period": "200000", "cpu_shares": "512", "device_cgroup_rules": "['c 1:3 r']", "mac_address": "'02:00:00:00:00:01'",
+	"delay": "7s", "monitor": "7s", "window": "7s", "interval": "7s", "timeout": "7s", "start_period": "7s", "start_interval": "7s",
+	"stop_grace_period": "7s", "memory": "74m", "mem_limit": "74m", "mem_reservation": "74m", "memswap_limit": "74m", "shm_size": "74m",
+	"size": "74m", "pids_limit": "77", "pids": "77", "jobs": "{a: {image: a}}", "pre_start": "[{command: [a]}]",
 }
 
 // contexts are what a field needs beside it to mean anything. They are merged into the map at the end of a path, outer ones first. A
@@ -60,22 +65,12 @@ var contexts = map[string]string{
 	"devices.[].device_ids": "{count: }", "services.x.network_mode": "{networks: }", "build": "{context: .}",
 	"volumes.[].bind": "{type: bind, source: /srv}", "volumes.[].tmpfs": "{type: tmpfs, source: }", "volumes.[].image": "{type: image}",
 	"secrets.x.environment": "{file: }", "configs.x.environment": "{file: }", "x.content": "{file: }", "x.external": "{file: }",
-	"watch.[]": "{path: ., action: rebuild}", "exec": "{command: [a]}", "build.secrets.[]": "{source: x}",
+	"watch.[]": "{path: ., action: rebuild, target: /a}", "exec": "{command: [a]}", "build.secrets.[]": "{source: x}",
+	"include.[]": "{path: first.yaml}", "cpu_period": "{cpu_quota: 50000}", "networks.x.name": "{external: true}",
 }
 
 // keyNames are the keys of maps that cannot be called x.
 var keyNames = map[string]string{"depends_on": "y", "ulimits": "nofile"}
-
-// TestEveryFieldCounts sets each field of the library's types in turn. That must change the objects or builds, or cause a warning or a refusal.
-func TestEveryFieldCounts(t *testing.T) {
-	w := newFieldWalker(t)
-	w.visit = w.judge
-	w.walk(reflect.TypeFor[types.Project](), nil)
-	t.Log(w.counts)
-	if w.counts["takes effect"] < 150 || w.counts["warns"] < 90 || w.counts["refuses"] < 20 {
-		t.Errorf("the walk has missed fields: %v", w.counts)
-	}
-}
 
 type fieldWalker struct {
 	t      *testing.T
@@ -87,8 +82,11 @@ type fieldWalker struct {
 func newFieldWalker(t *testing.T) *fieldWalker {
 	t.Helper()
 	t.Chdir(t.TempDir())
-	for name, text := range map[string]string{"one": "A='1'\n", "two": "B=2\n", "other.yaml": "services: {y: {user: y}, z: {user: z}}\n"} {
-		if err := os.WriteFile(name, []byte(text), 0o644); err != nil {
+	for name, text := range map[string]string{
+		"one": "A='1'\n", "two": "B=2\n", "sub/one": "C=3\n", "other.yaml": "services: {y: {user: y}, z: {user: z}}\n",
+		"first.yaml": "services: {i: {image: 'a${B:-}', env_file: one}}\n", "second.yaml": "services: {j: {image: a}}\n",
+	} {
+		if err := errors.Join(os.MkdirAll("sub", 0o755), os.WriteFile(name, []byte(text), 0o644)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -127,28 +125,6 @@ func (w *fieldWalker) walk(t reflect.Type, path []string) {
 	}
 }
 
-func (w *fieldWalker) judge(t reflect.Type, path []string) {
-	value, found := longestMatch(samples, path)
-	if !found {
-		value = sampleOf(t)
-	}
-	without, with := w.convert(path, ""), w.convert(path, value)
-	// The library and its schema know nothing of Warren: what they say about a key that they know means that the sample is wrong.
-	var verdict string
-	switch {
-	case strings.Contains(with.refusal, "unknown key"), with.refusal != "" && (reportsAbove(with.problems, path) || inRefused(path)):
-		verdict = "refuses"
-	case with.refusal != "":
-	case with.objects != without.objects, with.builds != without.builds:
-		verdict = "takes effect"
-	case !slices.Equal(with.problems, without.problems) && len(with.problems) >= len(without.problems), leftOutAbove(with.problems, path):
-		verdict = "warns"
-	}
-	if w.counts[verdict]++; verdict == "" {
-		w.t.Errorf("%s: %s is dropped silently, or is no valid sample: %s", strings.Join(path, "."), value, with.refusal)
-	}
-}
-
 // inRefused reports whether a field is part of a key that is refused as a whole, so that its sample need not be valid.
 func inRefused(path []string) bool {
 	return slices.ContainsFunc(path, func(key string) bool { return slices.Contains([]string{"jobs", "models", "pre_start"}, key) })
@@ -172,7 +148,7 @@ func reportsAbove(all []manifest.Problem, path []string) bool {
 func leftOutAbove(all []manifest.Problem, path []string) bool {
 	return slices.ContainsFunc(all, func(p manifest.Problem) bool {
 		return strings.HasPrefix(strings.Join(path, "."), p.Path+".") &&
-			(strings.HasPrefix(p.Reason, "is left out") || strings.Contains(p.Reason, "not built"))
+			strings.HasPrefix(p.Reason, "is left out")
 	})
 }
 
@@ -208,6 +184,8 @@ type outcome struct {
 	builds           string
 	problems         []manifest.Problem
 }
+
+func (o outcome) effect() string { return o.objects + o.builds }
 
 // convert converts the base project with the contexts of a field, and with its value unless that is empty.
 func (w *fieldWalker) convert(path []string, value string) outcome {
@@ -269,6 +247,13 @@ func (w *fieldWalker) load(text []byte) (o outcome) {
 	for _, warning := range p.Warnings {
 		warning.Line = 0
 		o.problems = append(o.problems, warning)
+	}
+	for i, b := range p.Builds {
+		for _, warning := range slices.Concat(b.Warnings, b.Problems) {
+			warning.Line = 0
+			o.problems = append(o.problems, warning)
+		}
+		p.Builds[i].Warnings, p.Builds[i].Problems = nil, nil
 	}
 	o.objects, o.builds = string(objects), fmt.Sprint(p.Builds)
 	return o

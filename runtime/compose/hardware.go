@@ -81,7 +81,7 @@ func (c *serviceConverter) deviceAccess() {
 		if d.Target != d.Source {
 			paths[i] = d.Target
 		}
-		isRestricted := d.Permissions != "" && !strings.Contains(d.Permissions, "w")
+		isRestricted := d.Permissions != "" && !(strings.Contains(d.Permissions, "r") && strings.Contains(d.Permissions, "w"))
 		if isRestricted && !c.in.Privileged { // which lifts that in Docker, too
 			c.refuse(at("services", c.in.Name, "devices", d.Source, "permissions"),
 				"cannot be enforced here: a task may read and write its devices; if that is right, write rw")

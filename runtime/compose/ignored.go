@@ -2,6 +2,7 @@ package compose
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -34,15 +35,39 @@ func (c *serviceConverter) ignoredKeys() {
 	health := cmp.Or(s.HealthCheck, &types.HealthCheckConfig{})
 	c.warnIgnored(here, []ignored{
 		{"attach", isFalse(s.Attach), "compose up shows the logs of all services"},
+		{"ports", len(s.Ports) > 0 && c.spec.HostNetwork, "the task listens in the network of its node, as in Docker"},
+		{"network_mode", s.NetworkMode == "bridge" || s.NetworkMode == "default", "the service joins the network of its project"},
 		{"develop", s.Develop != nil, "nothing watches files here"},
 		{"pull_refresh_after", s.PullRefreshAfter != "", "tags are not pulled on a schedule: warrenctl help images"},
 		{"healthcheck.start_interval", health.StartInterval != nil, "a task that is not ready yet is checked often anyway"},
 	})
+	c.unknownValues()
 	for _, m := range s.Volumes {
 		c.ignoredMountKeys(m)
 	}
 	for _, name := range meta.SortedKeys(s.Networks) {
 		c.ignoredNetworkKeys(name)
+	}
+}
+
+// unknownValues reports what the schema lets pass, and means nothing.
+func (c *serviceConverter) unknownValues() {
+	check := func(key, value, known string) {
+		if value != "" && !slices.Contains(strings.Split(known, ", "), value) {
+			c.warn(slices.Concat(at("services", c.in.Name), strings.Split(key, ".")), "is left out: %q is not one of %s", value, known)
+		}
+	}
+	for _, p := range c.in.Ports {
+		check(fmt.Sprint("ports.", p.Target, ".mode"), p.Mode, "ingress, host")
+	}
+	d := cmp.Or(c.in.Deploy, &types.DeployConfig{})
+	check("deploy.mode", d.Mode, "replicated, global, replicated-job, global-job")
+	check("deploy.endpoint_mode", d.EndpointMode, "vip, dnsrr")
+	if u := d.UpdateConfig; u != nil {
+		check("deploy.update_config.failure_action", u.FailureAction, "continue, pause, rollback")
+	}
+	if r := d.RestartPolicy; r != nil {
+		check("deploy.restart_policy.condition", r.Condition, "none, no, on-failure, any, always, unless-stopped")
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 	"warren.io/warren/runtime/manifest"
 )
 
-// Masked returns the services and the Configs with a content of their own as the Compose files alone tell them: with
+// Masked returns the services and the Configs with private content as the Compose files alone tell them: with
 // manifest.Mask for each variable that is private, and without env_file. What differs from the real objects has a private
 // value. The services have only what their programs read: variables, commands and checks.
 func (p *Project) Masked(ctx context.Context, isPrivate func(variable string) bool) (map[meta.Key]meta.Object, error) {
@@ -33,12 +33,22 @@ func (p *Project) Masked(ctx context.Context, isPrivate func(variable string) bo
 	}
 	for name, f := range p.project.Configs {
 		content, _ := section(section(m, "configs"), name)["content"].(string)
-		if f.File == "" && !bool(f.External) && content != f.Content {
+		hasPrivateValues := f.File == "" && !bool(f.External) && content != f.Content
+		if hasPrivateValues || p.isPrivateFile(f.File) {
 			config := meta.New[v1.Config](truncateName(label(f.Name)))
 			all[config.Key()] = config
 		}
 	}
 	return all, nil
+}
+
+// isPrivateFile reports whether a file is one that not everybody on this machine may read.
+func (p *Project) isPrivateFile(name string) bool {
+	if name == "" {
+		return false
+	}
+	info, err := p.tree.Stat(name)
+	return err == nil && isSecret(info)
 }
 
 func (c *converter) maskedModel(ctx context.Context, files []manifest.Text, o Options, isPrivate func(string) bool) (model, error) {

@@ -110,9 +110,13 @@ func (c *converter) tmpfs(here []string, target string, options []string) v1.Mou
 				m.Mode = fmt.Sprintf("%03s", value)
 			}
 		case "uid":
-			m.UID = number(value)
+			if m.UID = number(value); m.UID == nil {
+				c.refuse(here, "uid and gid are numbers")
+			}
 		case "gid":
-			m.GID = number(value)
+			if m.GID = number(value); m.GID == nil {
+				c.refuse(here, "uid and gid are numbers")
+			}
 		case "ro":
 			m.ReadOnly = true
 		case "", "rw", "defaults", "exec", "nosuid", "nodev":

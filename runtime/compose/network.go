@@ -42,6 +42,9 @@ func (c *serviceConverter) network() {
 			c.askPermission(v1.AllowHostNetwork, at("networks", name))
 			return
 		}
+		if bool(n.External) && n.Name == "none" {
+			c.refuse(at("networks", name), "has no equivalent here, and cannot be left out: tasks can reach outside networks")
+		}
 		c.spec.Networks = append(c.spec.Networks, truncateName(label(n.Name)))
 	}
 	if c.spec.Internal = c.isInternal(); !c.spec.Internal {
@@ -103,13 +106,22 @@ func (c *serviceConverter) groups() {
 func (c *serviceConverter) aliases() (out []string) {
 	add := func(name string) {
 		name = strings.ToLower(name)
-		if v1.IsAlias(name) && (label(name) != label(c.in.Name) || strings.Contains(name, ".")) && !slices.Contains(out, name) && len(out) < v1.MaxAliases {
+		isOwnName := label(name) == label(c.in.Name) && !strings.Contains(name, ".")
+		switch {
+		case isOwnName || slices.Contains(out, name):
+		case !v1.IsAlias(name):
+			c.warn(at("services", c.in.Name), "is not found as %q, which is no valid name in DNS", name)
+		case len(out) == v1.MaxAliases:
+			c.warn(at("services", c.in.Name), "is not found as %q, since a service has at most %d aliases", name, v1.MaxAliases)
+		default:
 			out = append(out, name)
 		}
 	}
-	add(c.in.Name)
-	add(c.in.ContainerName)
-	add(c.in.Hostname)
+	for _, name := range []string{c.in.Name, c.in.ContainerName, c.in.Hostname} {
+		if v1.IsAlias(strings.ToLower(name)) { // these have other uses, and a hostname may be a template
+			add(name)
+		}
+	}
 	for _, name := range meta.SortedKeys(c.in.Networks) {
 		if n := c.in.Networks[name]; n != nil {
 			for _, a := range n.Aliases {

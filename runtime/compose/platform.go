@@ -3,15 +3,18 @@ package compose
 import (
 	"cmp"
 	"strings"
-
-	v1 "warren.io/warren/apis/v1"
 )
 
 // platform converts the key of that name. A 64-bit one is only a constraint, since its nodes run nothing else
 // by default.
-func platform(text string, x *v1.ServiceSpec) {
-	_, rest, ok := strings.Cut(strings.ToLower(text), "/")
-	if !ok {
+func (c *serviceConverter) platform() {
+	x, text := c.spec, strings.ToLower(c.in.Platform)
+	if text == "" || text == "linux" {
+		return
+	}
+	rest, isLinux := strings.CutPrefix(text, "linux/")
+	if isArchitecture := !strings.Contains(text, "/") && text != "windows"; !isLinux && !isArchitecture {
+		c.refuse(at("services", c.in.Name, "platform"), "only Linux runs here")
 		return
 	}
 	name, variant, _ := strings.Cut(rest, "/")

@@ -84,13 +84,18 @@ func (c *serviceConverter) open(all []v1.NodePort) {
 
 // nodePort converts a single port, with the defaults left out. It returns false for one that is not opened.
 func (c *serviceConverter) nodePort(p types.ServicePortConfig) (n v1.NodePort, ok bool) {
-	first, _, _ := strings.Cut(p.Published, "-")
-	n.HostPort, _ = strconv.Atoi(first)
 	n.TargetPort = int(p.Target)
 	if p.Mode == "host" {
 		n.Publish = v1.PublishHost
 	}
 	here := at("services", c.in.Name, "ports", strconv.Itoa(n.TargetPort))
+	first, _, isRange := strings.Cut(p.Published, "-")
+	var err error
+	if n.HostPort, err = strconv.Atoi(cmp.Or(first, "0")); err != nil {
+		c.refuse(here, "%q is neither a port nor a range of ports", p.Published)
+	} else if isRange {
+		c.warnMinor(here, "is published at %d alone, which leads to all replicas", n.HostPort)
+	}
 	switch strings.ToLower(p.Protocol) {
 	case "", "tcp":
 	case "udp":

@@ -61,6 +61,7 @@ func (all *converter) service(s *types.ServiceConfig) *v1.Service {
 	c.groups()
 	c.network()
 	c.allPorts(o)
+	c.platform()
 	deploy(s, x)
 	c.priority()
 	c.mounts()
@@ -133,7 +134,7 @@ func (c *serviceConverter) pullPolicy() v1.PullPolicy {
 		return v1.PullNever
 	case policy == types.PullPolicyMissing, policy == types.PullPolicyIfNotPresent:
 		return v1.PullIfNotPresent
-	case policy == "daily", policy == "weekly", strings.HasPrefix(policy, "every_"):
+	case policy == types.PullPolicyRefresh, policy == "daily", policy == "weekly", strings.HasPrefix(policy, "every_"):
 		c.warnMinor(at("services", c.in.Name, "pull_policy"), "counts as always: each apply asks the registry, however recent the last one is")
 		return v1.PullAlways
 	}
@@ -233,7 +234,7 @@ func restart(s *types.ServiceConfig) v1.Restart {
 func swarmRestart(p *types.RestartPolicy) v1.Restart {
 	r := v1.Restart{}
 	switch p.Condition {
-	case "none":
+	case "none", types.RestartPolicyNo:
 		r.Policy = v1.RestartNever
 	case "on-failure":
 		r.Policy = v1.RestartOnFailure
@@ -315,16 +316,21 @@ func (c *serviceConverter) hook() {
 	}
 }
 
-// unrestricting are the values in security_opt that confine a container no more than Docker does by default.
-var unrestricting = []string{"unconfined", "builtin", "docker-default", "disable", "type:spc_t", "type:container_runtime_t"}
+// likeDefault are the values in security_opt that ask for Docker's default, or only lift the rules of SELinux.
+var likeDefault = []string{"builtin", "docker-default", "disable", "type:spc_t", "type:container_runtime_t"}
 
 func (c *serviceConverter) security() {
 	here := at("services", c.in.Name, "security_opt")
 	for _, option := range c.in.SecurityOpt {
 		switch name, value, _ := strings.Cut(strings.Replace(option, "=", ":", 1), ":"); {
 		case name == "no-new-privileges":
-			c.spec.AllowPrivilegeEscalation = value == "false"
-		case slices.Contains(unrestricting, value) || name == "writable-cgroups":
+			isDenied, err := strconv.ParseBool(cmp.Or(value, "true"))
+			if c.spec.AllowPrivilegeEscalation = !isDenied; err != nil {
+				c.refuse(append(here, option), "is neither true nor false")
+			}
+		case slices.Contains(likeDefault, value):
+			c.warnMinor(append(here, option), "%s is left out: tasks have the profiles that Docker has by default", option)
+		case value == "unconfined" || name == "writable-cgroups":
 			c.warn(append(here, option), "%s is left out: tasks have the profiles that Docker has by default", option)
 		default:
 			c.refuse(append(here, option), "cannot be enforced here; remove it to run with the profiles that Docker has by default")
@@ -353,6 +359,9 @@ func (c *serviceConverter) devices() {
 	all := c.in.Gpus
 	if c.in.Deploy != nil && c.in.Deploy.Resources.Reservations != nil {
 		all = append(all, c.in.Deploy.Resources.Reservations.Devices...)
+	}
+	if c.in.Runtime == "nvidia" && len(all)+len(c.in.Devices) == 0 {
+		c.warn(at("services", c.in.Name, "runtime"), "gives the task no GPU here; add gpus: [{count: 1}]")
 	}
 	for _, d := range all {
 		if len(d.Options) > 0 || slices.ContainsFunc(d.Capabilities, func(name string) bool { return name != "gpu" }) {

@@ -66,8 +66,13 @@ func (c *serviceConverter) named(m types.ServiceVolumeConfig, out v1.Mount) (v1.
 		return memory, true
 	case strings.HasPrefix(kind, "nfs"), kind == "cifs":
 		c.server(append(here, "driver_opts", "o"), name, kind, device, options)
-	case slices.Contains(options, "bind"):
-		out.Volume, out.HostPath = "", device
+	case slices.Contains(options, "bind"), slices.Contains(options, "rbind"):
+		out.Volume, out.HostPath, out.ReadOnly = "", device, out.ReadOnly || slices.Contains(options, "ro")
+		for _, o := range options {
+			if !slices.Contains([]string{"bind", "rbind", "ro", "rw", "defaults"}, o) {
+				c.warnMinor(append(here, "driver_opts", "o"), "%s is left out: the directory keeps the options that it has on the node", o)
+			}
+		}
 		c.ask(manifest.Grant{HostPath: device}, here,
 			"is a directory of the node where the task runs, which has to allow it: %s",
 			nodesettings.CommandFor(nodesettings.HostPath, device))
@@ -174,5 +179,8 @@ func (c *converter) server(here []string, name, kind, device string, options []s
 		secret := meta.New[v1.Secret](name)
 		secret.Spec.StringData.Values = login
 		c.secrets[name] = secret
+	}
+	if !strings.Contains(v.Spec.Source, address) {
+		c.warn(here, "addr is left out: the server is the one that device names")
 	}
 }
