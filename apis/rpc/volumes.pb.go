@@ -559,6 +559,211 @@ func (*RemoveKeptResponse) Descriptor() ([]byte, []int) {
 	return file_volumes_proto_rawDescGZIP(), []int{9}
 }
 
+// The package runtime/compose/upload has the meaning of the fields.
+type CompareUploadRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Data          string                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`                // like db-17
+	Summary       []uint64               `protobuf:"fixed64,2,rep,packed,name=summary,proto3" json:"summary,omitempty"` // a checksum for each bucket of files
+	Files         []*UploadedFile        `protobuf:"bytes,3,rep,name=files,proto3" json:"files,omitempty"`              // of the buckets that the node has asked for
+	Resolution    string                 `protobuf:"bytes,4,opt,name=resolution,proto3" json:"resolution,omitempty"`    // keep or overwrite, for the task that brings these files; if it is empty, the call changes nothing
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CompareUploadRequest) Reset() {
+	*x = CompareUploadRequest{}
+	mi := &file_volumes_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CompareUploadRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CompareUploadRequest) ProtoMessage() {}
+
+func (x *CompareUploadRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_volumes_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CompareUploadRequest.ProtoReflect.Descriptor instead.
+func (*CompareUploadRequest) Descriptor() ([]byte, []int) {
+	return file_volumes_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *CompareUploadRequest) GetData() string {
+	if x != nil {
+		return x.Data
+	}
+	return ""
+}
+
+func (x *CompareUploadRequest) GetSummary() []uint64 {
+	if x != nil {
+		return x.Summary
+	}
+	return nil
+}
+
+func (x *CompareUploadRequest) GetFiles() []*UploadedFile {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+func (x *CompareUploadRequest) GetResolution() string {
+	if x != nil {
+		return x.Resolution
+	}
+	return ""
+}
+
+type UploadedFile struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Path          []byte                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	Kind          uint32                 `protobuf:"varint,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	Size          int64                  `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"`
+	Sum           []byte                 `protobuf:"bytes,4,opt,name=sum,proto3" json:"sum,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UploadedFile) Reset() {
+	*x = UploadedFile{}
+	mi := &file_volumes_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UploadedFile) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UploadedFile) ProtoMessage() {}
+
+func (x *UploadedFile) ProtoReflect() protoreflect.Message {
+	mi := &file_volumes_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UploadedFile.ProtoReflect.Descriptor instead.
+func (*UploadedFile) Descriptor() ([]byte, []int) {
+	return file_volumes_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *UploadedFile) GetPath() []byte {
+	if x != nil {
+		return x.Path
+	}
+	return nil
+}
+
+func (x *UploadedFile) GetKind() uint32 {
+	if x != nil {
+		return x.Kind
+	}
+	return 0
+}
+
+func (x *UploadedFile) GetSize() int64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+func (x *UploadedFile) GetSum() []byte {
+	if x != nil {
+		return x.Sum
+	}
+	return nil
+}
+
+type CompareUploadResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Buckets       []uint32               `protobuf:"varint,1,rep,packed,name=buckets,proto3" json:"buckets,omitempty"`                 // whose files the node needs for an answer
+	Conflicts     []string               `protobuf:"bytes,2,rep,name=conflicts,proto3" json:"conflicts,omitempty"`                     // the first ones
+	Count         int64                  `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`                            // of all conflicts
+	HasNoBase     bool                   `protobuf:"varint,4,opt,name=has_no_base,json=hasNoBase,proto3" json:"has_no_base,omitempty"` // the node does not know the earlier version, so every difference counts
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CompareUploadResponse) Reset() {
+	*x = CompareUploadResponse{}
+	mi := &file_volumes_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CompareUploadResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CompareUploadResponse) ProtoMessage() {}
+
+func (x *CompareUploadResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_volumes_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CompareUploadResponse.ProtoReflect.Descriptor instead.
+func (*CompareUploadResponse) Descriptor() ([]byte, []int) {
+	return file_volumes_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *CompareUploadResponse) GetBuckets() []uint32 {
+	if x != nil {
+		return x.Buckets
+	}
+	return nil
+}
+
+func (x *CompareUploadResponse) GetConflicts() []string {
+	if x != nil {
+		return x.Conflicts
+	}
+	return nil
+}
+
+func (x *CompareUploadResponse) GetCount() int64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *CompareUploadResponse) GetHasNoBase() bool {
+	if x != nil {
+		return x.HasNoBase
+	}
+	return false
+}
+
 var File_volumes_proto protoreflect.FileDescriptor
 
 const file_volumes_proto_rawDesc = "" +
@@ -597,17 +802,35 @@ const file_volumes_proto_rawDesc = "" +
 	"\x03uid\x18\x01 \x01(\rR\x03uid\x12\x10\n" +
 	"\x03gid\x18\x02 \x01(\rR\x03gid\x12\x12\n" +
 	"\x04mode\x18\x03 \x01(\rR\x04mode\"\x14\n" +
-	"\x12RemoveKeptResponse2\xc3\x02\n" +
+	"\x12RemoveKeptResponse\"\x93\x01\n" +
+	"\x14CompareUploadRequest\x12\x12\n" +
+	"\x04data\x18\x01 \x01(\tR\x04data\x12\x18\n" +
+	"\asummary\x18\x02 \x03(\x06R\asummary\x12-\n" +
+	"\x05files\x18\x03 \x03(\v2\x17.warren.v1.UploadedFileR\x05files\x12\x1e\n" +
+	"\n" +
+	"resolution\x18\x04 \x01(\tR\n" +
+	"resolution\"\\\n" +
+	"\fUploadedFile\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\fR\x04path\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x12\n" +
+	"\x04size\x18\x03 \x01(\x03R\x04size\x12\x10\n" +
+	"\x03sum\x18\x04 \x01(\fR\x03sum\"\x85\x01\n" +
+	"\x15CompareUploadResponse\x12\x18\n" +
+	"\abuckets\x18\x01 \x03(\rR\abuckets\x12\x1c\n" +
+	"\tconflicts\x18\x02 \x03(\tR\tconflicts\x12\x14\n" +
+	"\x05count\x18\x03 \x01(\x03R\x05count\x12\x1e\n" +
+	"\vhas_no_base\x18\x04 \x01(\bR\thasNoBase2\xc3\x02\n" +
 	"\aVolumes\x12E\n" +
 	"\bSnapshot\x12\x1a.warren.v1.SnapshotRequest\x1a\x1b.warren.v1.SnapshotResponse0\x01\x12R\n" +
 	"\rListSnapshots\x12\x1f.warren.v1.ListSnapshotsRequest\x1a .warren.v1.ListSnapshotsResponse\x12L\n" +
 	"\x0fRestoreSnapshot\x12\x1a.warren.v1.SnapshotRequest\x1a\x1b.warren.v1.SnapshotResponse0\x01\x12O\n" +
-	"\x0eRemoveSnapshot\x12\x1a.warren.v1.SnapshotRequest\x1a!.warren.v1.RemoveSnapshotResponse2\x90\x01\n" +
+	"\x0eRemoveSnapshot\x12\x1a.warren.v1.SnapshotRequest\x1a!.warren.v1.RemoveSnapshotResponse2\xe4\x01\n" +
 	"\n" +
 	"VolumeData\x12=\n" +
 	"\aHasData\x12\x16.warren.v1.DataRequest\x1a\x1a.warren.v1.HasDataResponse\x12C\n" +
 	"\n" +
-	"RemoveKept\x12\x16.warren.v1.DataRequest\x1a\x1d.warren.v1.RemoveKeptResponseB\x1fZ\x1dwarren.io/warren/apis/rpc;rpcb\x06proto3"
+	"RemoveKept\x12\x16.warren.v1.DataRequest\x1a\x1d.warren.v1.RemoveKeptResponse\x12R\n" +
+	"\rCompareUpload\x12\x1f.warren.v1.CompareUploadRequest\x1a .warren.v1.CompareUploadResponseB\x1fZ\x1dwarren.io/warren/apis/rpc;rpcb\x06proto3"
 
 var (
 	file_volumes_proto_rawDescOnce sync.Once
@@ -621,7 +844,7 @@ func file_volumes_proto_rawDescGZIP() []byte {
 	return file_volumes_proto_rawDescData
 }
 
-var file_volumes_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_volumes_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_volumes_proto_goTypes = []any{
 	(*VolumeSnapshot)(nil),         // 0: warren.v1.VolumeSnapshot
 	(*SnapshotRequest)(nil),        // 1: warren.v1.SnapshotRequest
@@ -633,28 +856,34 @@ var file_volumes_proto_goTypes = []any{
 	(*HasDataResponse)(nil),        // 7: warren.v1.HasDataResponse
 	(*Ownership)(nil),              // 8: warren.v1.Ownership
 	(*RemoveKeptResponse)(nil),     // 9: warren.v1.RemoveKeptResponse
+	(*CompareUploadRequest)(nil),   // 10: warren.v1.CompareUploadRequest
+	(*UploadedFile)(nil),           // 11: warren.v1.UploadedFile
+	(*CompareUploadResponse)(nil),  // 12: warren.v1.CompareUploadResponse
 }
 var file_volumes_proto_depIdxs = []int32{
-	0, // 0: warren.v1.SnapshotResponse.snapshot:type_name -> warren.v1.VolumeSnapshot
-	0, // 1: warren.v1.ListSnapshotsResponse.snapshots:type_name -> warren.v1.VolumeSnapshot
-	8, // 2: warren.v1.HasDataResponse.root:type_name -> warren.v1.Ownership
-	1, // 3: warren.v1.Volumes.Snapshot:input_type -> warren.v1.SnapshotRequest
-	3, // 4: warren.v1.Volumes.ListSnapshots:input_type -> warren.v1.ListSnapshotsRequest
-	1, // 5: warren.v1.Volumes.RestoreSnapshot:input_type -> warren.v1.SnapshotRequest
-	1, // 6: warren.v1.Volumes.RemoveSnapshot:input_type -> warren.v1.SnapshotRequest
-	6, // 7: warren.v1.VolumeData.HasData:input_type -> warren.v1.DataRequest
-	6, // 8: warren.v1.VolumeData.RemoveKept:input_type -> warren.v1.DataRequest
-	2, // 9: warren.v1.Volumes.Snapshot:output_type -> warren.v1.SnapshotResponse
-	4, // 10: warren.v1.Volumes.ListSnapshots:output_type -> warren.v1.ListSnapshotsResponse
-	2, // 11: warren.v1.Volumes.RestoreSnapshot:output_type -> warren.v1.SnapshotResponse
-	5, // 12: warren.v1.Volumes.RemoveSnapshot:output_type -> warren.v1.RemoveSnapshotResponse
-	7, // 13: warren.v1.VolumeData.HasData:output_type -> warren.v1.HasDataResponse
-	9, // 14: warren.v1.VolumeData.RemoveKept:output_type -> warren.v1.RemoveKeptResponse
-	9, // [9:15] is the sub-list for method output_type
-	3, // [3:9] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	0,  // 0: warren.v1.SnapshotResponse.snapshot:type_name -> warren.v1.VolumeSnapshot
+	0,  // 1: warren.v1.ListSnapshotsResponse.snapshots:type_name -> warren.v1.VolumeSnapshot
+	8,  // 2: warren.v1.HasDataResponse.root:type_name -> warren.v1.Ownership
+	11, // 3: warren.v1.CompareUploadRequest.files:type_name -> warren.v1.UploadedFile
+	1,  // 4: warren.v1.Volumes.Snapshot:input_type -> warren.v1.SnapshotRequest
+	3,  // 5: warren.v1.Volumes.ListSnapshots:input_type -> warren.v1.ListSnapshotsRequest
+	1,  // 6: warren.v1.Volumes.RestoreSnapshot:input_type -> warren.v1.SnapshotRequest
+	1,  // 7: warren.v1.Volumes.RemoveSnapshot:input_type -> warren.v1.SnapshotRequest
+	6,  // 8: warren.v1.VolumeData.HasData:input_type -> warren.v1.DataRequest
+	6,  // 9: warren.v1.VolumeData.RemoveKept:input_type -> warren.v1.DataRequest
+	10, // 10: warren.v1.VolumeData.CompareUpload:input_type -> warren.v1.CompareUploadRequest
+	2,  // 11: warren.v1.Volumes.Snapshot:output_type -> warren.v1.SnapshotResponse
+	4,  // 12: warren.v1.Volumes.ListSnapshots:output_type -> warren.v1.ListSnapshotsResponse
+	2,  // 13: warren.v1.Volumes.RestoreSnapshot:output_type -> warren.v1.SnapshotResponse
+	5,  // 14: warren.v1.Volumes.RemoveSnapshot:output_type -> warren.v1.RemoveSnapshotResponse
+	7,  // 15: warren.v1.VolumeData.HasData:output_type -> warren.v1.HasDataResponse
+	9,  // 16: warren.v1.VolumeData.RemoveKept:output_type -> warren.v1.RemoveKeptResponse
+	12, // 17: warren.v1.VolumeData.CompareUpload:output_type -> warren.v1.CompareUploadResponse
+	11, // [11:18] is the sub-list for method output_type
+	4,  // [4:11] is the sub-list for method input_type
+	4,  // [4:4] is the sub-list for extension type_name
+	4,  // [4:4] is the sub-list for extension extendee
+	0,  // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_volumes_proto_init() }
@@ -668,7 +897,7 @@ func file_volumes_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volumes_proto_rawDesc), len(file_volumes_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

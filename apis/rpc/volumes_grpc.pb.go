@@ -256,8 +256,9 @@ var Volumes_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
-	VolumeData_HasData_FullMethodName    = "/warren.v1.VolumeData/HasData"
-	VolumeData_RemoveKept_FullMethodName = "/warren.v1.VolumeData/RemoveKept"
+	VolumeData_HasData_FullMethodName       = "/warren.v1.VolumeData/HasData"
+	VolumeData_RemoveKept_FullMethodName    = "/warren.v1.VolumeData/RemoveKept"
+	VolumeData_CompareUpload_FullMethodName = "/warren.v1.VolumeData/CompareUpload"
 )
 
 // VolumeDataClient is the client API for VolumeData service.
@@ -271,6 +272,8 @@ type VolumeDataClient interface {
 	HasData(ctx context.Context, in *DataRequest, opts ...grpc.CallOption) (*HasDataResponse, error)
 	// RemoveKept removes kept data of a node, with its snapshots, for good.
 	RemoveKept(ctx context.Context, in *DataRequest, opts ...grpc.CallOption) (*RemoveKeptResponse, error)
+	// CompareUpload names the files of a volume that both tasks and a new version of its seed have changed. Since 0.2.7.
+	CompareUpload(ctx context.Context, in *CompareUploadRequest, opts ...grpc.CallOption) (*CompareUploadResponse, error)
 }
 
 type volumeDataClient struct {
@@ -301,6 +304,16 @@ func (c *volumeDataClient) RemoveKept(ctx context.Context, in *DataRequest, opts
 	return out, nil
 }
 
+func (c *volumeDataClient) CompareUpload(ctx context.Context, in *CompareUploadRequest, opts ...grpc.CallOption) (*CompareUploadResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CompareUploadResponse)
+	err := c.cc.Invoke(ctx, VolumeData_CompareUpload_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // VolumeDataServer is the server API for VolumeData service.
 // All implementations must embed UnimplementedVolumeDataServer
 // for forward compatibility.
@@ -312,6 +325,8 @@ type VolumeDataServer interface {
 	HasData(context.Context, *DataRequest) (*HasDataResponse, error)
 	// RemoveKept removes kept data of a node, with its snapshots, for good.
 	RemoveKept(context.Context, *DataRequest) (*RemoveKeptResponse, error)
+	// CompareUpload names the files of a volume that both tasks and a new version of its seed have changed. Since 0.2.7.
+	CompareUpload(context.Context, *CompareUploadRequest) (*CompareUploadResponse, error)
 	mustEmbedUnimplementedVolumeDataServer()
 }
 
@@ -327,6 +342,9 @@ func (UnimplementedVolumeDataServer) HasData(context.Context, *DataRequest) (*Ha
 }
 func (UnimplementedVolumeDataServer) RemoveKept(context.Context, *DataRequest) (*RemoveKeptResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RemoveKept not implemented")
+}
+func (UnimplementedVolumeDataServer) CompareUpload(context.Context, *CompareUploadRequest) (*CompareUploadResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CompareUpload not implemented")
 }
 func (UnimplementedVolumeDataServer) mustEmbedUnimplementedVolumeDataServer() {}
 func (UnimplementedVolumeDataServer) testEmbeddedByValue()                    {}
@@ -385,6 +403,24 @@ func _VolumeData_RemoveKept_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _VolumeData_CompareUpload_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CompareUploadRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(VolumeDataServer).CompareUpload(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: VolumeData_CompareUpload_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(VolumeDataServer).CompareUpload(ctx, req.(*CompareUploadRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // VolumeData_ServiceDesc is the grpc.ServiceDesc for VolumeData service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -399,6 +435,10 @@ var VolumeData_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RemoveKept",
 			Handler:    _VolumeData_RemoveKept_Handler,
+		},
+		{
+			MethodName: "CompareUpload",
+			Handler:    _VolumeData_CompareUpload_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

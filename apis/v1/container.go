@@ -165,8 +165,13 @@ func (t *TaskTemplate) AllEnv() iter.Seq[EnvVar] {
 	}
 }
 
-// AllImages returns the images of all containers.
+// AllImages returns the images that a node needs for a task. That of the main container is the first.
 func (t *TaskTemplate) AllImages() []string {
+	return append(t.ContainerImages(), t.ArchiveImages()...)
+}
+
+// ContainerImages returns the images of all containers.
+func (t *TaskTemplate) ContainerImages() []string {
 	all := []string{t.Image}
 	for c := range t.containers() {
 		if c.Image != "" {

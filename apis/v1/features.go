@@ -24,9 +24,11 @@ const (
 	FeatureRunRequests = Feature("RunRequests")
 	// FeatureStandbySets is copying the volumes of a task at one instant, and status.standby.copy.set.
 	FeatureStandbySets = Feature("StandbySets")
+	// FeatureUploads is seeds with follow, archiveImage, and the call CompareUpload.
+	FeatureUploads = Feature("Uploads")
 )
 
-var features = []Feature{FeatureCheckpoints, FeatureFirewalls, FeatureImageVolumes, FeatureRunRequests, FeatureStandbySets}
+var features = []Feature{FeatureCheckpoints, FeatureFirewalls, FeatureImageVolumes, FeatureRunRequests, FeatureStandbySets, FeatureUploads}
 
 // lastFeatures are those that the last release asks for. It takes a node to lack all that it does not announce.
 var lastFeatures = []Feature{

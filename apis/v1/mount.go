@@ -55,8 +55,11 @@ type Mount struct {
 	// Extract mounts one file or directory of the archive that is stored under Key, or the whole archive if it is ".". The archive is a
 	// gzip-compressed tar file with at most 32Mi in 10,000 entries. The entries keep their modes and numeric owners.
 	Extract string `json:"extract,omitempty"`
-	// Seed fills a new local volume from an archive instead of from the image. It never changes a volume that has data.
+	// Seed fills a new local volume from an archive instead of from the image. Without follow, it never changes a volume that has data.
 	Seed VolumeSeed `json:"seed,omitzero"`
+	// ArchiveImage is the image, with its digest, that has the archive of extract or seed in encrypted parts. The Secret then has only
+	// their keys. warrenctl makes both for a large directory of a Compose project. Since 0.2.7.
+	ArchiveImage string `json:"archiveImage,omitempty"`
 	// NoCopy leaves a new volume empty instead of filling it with what the image has at the path.
 	NoCopy bool `json:"noCopy,omitempty"`
 }
@@ -264,7 +267,11 @@ func (t *TaskTemplate) Sources() (all, pinned []meta.Key) {
 			}
 		}
 		if m.Seed.Secret != "" {
-			all = append(all, meta.Key{Kind: "Secret", Name: m.Seed.Secret}) // the volume of a running task is filled already
+			key := meta.Key{Kind: "Secret", Name: m.Seed.Secret}
+			all = append(all, key)
+			if m.Seed.Follow { // otherwise the volume of a running task is filled already
+				pinned = append(pinned, key)
+			}
 		}
 	}
 	for _, use := range t.envUses() {

@@ -2,6 +2,7 @@ package v1
 
 import (
 	"io/fs"
+	"slices"
 
 	"warren.io/warren/apis/meta"
 )
@@ -12,6 +13,9 @@ type VolumeSeed struct {
 	Secret string `json:"secret,omitempty"`
 	// Key is the key under which the archive is stored.
 	Key string `json:"key,omitempty"`
+	// Follow replaces the tasks when the archive changes, and merges the changes into the volume before they start. What tasks have written
+	// stays. If both have changed a file, the new tasks are rejected. Since 0.2.7.
+	Follow bool `json:"follow,omitempty"`
 }
 
 // Limits of what an archive in a Secret or Config contains. A node keeps a mounted one in memory.
@@ -39,6 +43,15 @@ func (m *Mount) checkArchives(p *meta.Problems, at string) {
 	case m.Template || m.Mode != "" || m.UID != nil || m.GID != nil:
 		p.Add(at+".extract", "takes the files as they are in the archive; leave out template, mode, uid and gid")
 	}
+	switch {
+	case m.ArchiveImage == "":
+	case !m.Seed.Follow && (m.Extract != "." || m.Secret == "" || m.Writable || m.Optional || m.Follows()):
+		p.Add(at+".archiveImage", "is for a seed with follow, or a read-only secret with extract: .; leave it out")
+	case ImageDigest(m.ArchiveImage) == "":
+		p.Add(at+".archiveImage", "has no digest; write it like shop-dir-app:files@sha256:...")
+	default:
+		checkImageReference(p, at+".archiveImage", m.ArchiveImage)
+	}
 	if m.NoCopy && m.Volume == "" {
 		p.Add(at+".noCopy", "only has an effect with volume; leave it out")
 	}
@@ -51,4 +64,14 @@ func (m *Mount) checkArchives(p *meta.Problems, at string) {
 	case meta.CheckName(m.Seed.Secret) != "" || m.Seed.Key == "":
 		p.Add(at+".seed", "is not complete; write {secret: NAME, key: KEY}, a key of a Secret")
 	}
+}
+
+// ArchiveImages returns the images that the mounts of all containers need.
+func (t *TaskTemplate) ArchiveImages() (images []string) {
+	for m := range t.AllMounts() {
+		if m.ArchiveImage != "" && !slices.Contains(images, m.ArchiveImage) {
+			images = append(images, m.ArchiveImage)
+		}
+	}
+	return images
 }

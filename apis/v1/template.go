@@ -426,17 +426,12 @@ func ImageDigest(ref string) string {
 	return digest
 }
 
-// NamesImage reports whether one of a task's containers runs an image, given by its full name or its digest.
+// NamesImage reports whether a task runs or mounts an image, given by its full name or its digest.
 func NamesImage(t *Task, image string) bool {
 	names := func(ref string) bool {
 		return ref != "" && (ImageDigest(ref) == image || ImageName(ref) == ImageName(image))
 	}
-	for _, c := range slices.Concat(t.Spec.InitContainers, t.Spec.Sidecars) {
-		if names(c.Image) {
-			return true
-		}
-	}
-	return t.Spec.ImageDigest == image || names(t.Spec.Image) || pinsImage(t, image)
+	return t.Spec.ImageDigest == image || slices.ContainsFunc(t.Spec.AllImages(), names) || pinsImage(t, image)
 }
 
 // HasImage reports whether a node has the image of a task.

@@ -87,7 +87,7 @@ func TestComposeWritableBinds(t *testing.T) {
 	w.StartAlone("--allow-host-path", cleared)
 	w.AwaitReady()
 	write(t, at("cups/cupsd.conf"), "second")
-	os.RemoveAll(at("cups/ppd")) // which turns the Secret into a Config
+	os.RemoveAll(at("cups/ppd"))
 	apply()
 	check("an update", "second", noFile)
 	web = awaitReplicas(w, "office-web", 1)[0]
@@ -116,34 +116,30 @@ func TestChangedUploadsAreKept(t *testing.T) {
 	t.Parallel()
 	backups, pass := backupDir(t)
 	w, dir := startNode(t, "--allow-host-path", backups), t.TempDir()
-	const project = "name: office\nservices: {cups: {image: 'warren.io/hello:1', volumes: ['%s:/etc/cups']}}\n"
+	const project = "name: office\nservices: {cups: {image: 'warren.io/hello:1', volumes: ['%s']}}\n"
+	const uploaded = "./printers.conf:/etc/cups/printers.conf"
 	apply := func(text string) v1.Task {
 		applyProject(w, dir+"/compose.yaml", text, "--wait")
 		return awaitReplicas(w, "office-cups", 1)[0]
 	}
 	check := func(after string, cups v1.Task) {
 		t.Helper()
-		if got := fileIn(cups, "/etc/cups/printers.conf") + fileIn(cups, "/etc/cups/ppd/laser"); got != "ownown" {
+		if got := fileIn(cups, "/etc/cups/printers.conf"); got != "own" {
 			t.Fatalf("after %s the task has %q", after, got)
 		}
 	}
-	write(t, dir+"/cups/printers.conf", "good")
-	cups := apply(fmt.Sprintf(project, "./cups"))
+	write(t, dir+"/printers.conf", "good")
+	cups := apply(fmt.Sprintf(project, uploaded))
 	write(t, inTask(cups, "/etc/cups/printers.conf"), "own")
-	write(t, inTask(cups, "/etc/cups/ppd/laser"), "own")
 	w.AwaitTask("office-cups", "has data", func(t v1.Task) bool { return t.Status.ChangedFiles })
 
-	write(t, dir+"/cups/printers.conf", "bad")
-	write(t, dir+"/cups/ppd", "bad")
-	if got := fileIn(apply(fmt.Sprintf(project, "./cups")), "/etc/cups/ppd"); got != "bad" {
+	write(t, dir+"/printers.conf", "bad")
+	if got := fileIn(apply(fmt.Sprintf(project, uploaded)), "/etc/cups/printers.conf"); got != "bad" {
 		t.Fatalf("after the update the task has %q", got)
 	}
-	w.Await("an event names both", func() bool {
-		return regexp.MustCompile(`ChangeReplaced.*/ppd, .*/printers.conf`).MatchString(w.Ctl("events"))
-	})
-	write(t, dir+"/cups/printers.conf", "good")
-	os.Remove(dir + "/cups/ppd")
-	check("the rollback", apply(fmt.Sprintf(project, "./cups")))
+	w.Await("an event names it", func() bool { return regexp.MustCompile(`ChangeReplaced.*printers.conf`).MatchString(w.Ctl("events")) })
+	write(t, dir+"/printers.conf", "good")
+	check("the rollback", apply(fmt.Sprintf(project, uploaded)))
 
 	const changes = "what service office-cups has changed in /etc/cups"
 	w.Apply("{apiVersion: warren.io/v1, kind: Secret, metadata: {name: vault}, " +
@@ -163,7 +159,7 @@ func TestChangedUploadsAreKept(t *testing.T) {
 	saved := t.TempDir()
 	w.Run(w.Ctl("cp", "office-cups:/etc/cups", "-"), "tar", "-xp", "-C", saved)
 	w.Ctl("volume", "import", "office-printers", saved+"/cups")
-	check("the move to a volume", apply(fmt.Sprintf(project, "printers")+"volumes: {printers: }"))
+	check("the move to a volume", apply(fmt.Sprintf(project, "printers:/etc/cups")+"volumes: {printers: }"))
 	if run := w.Try("backup", "run", "stick"); strings.Contains(run.Stderr, changes) {
 		t.Errorf("with a volume, backup run still says: %s", run.Stderr)
 	}

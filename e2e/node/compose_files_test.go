@@ -80,7 +80,7 @@ services:
 volumes: {bare: }
 `
 
-// TestComposeDirectories checks that a directory fills its volume once, whatever happens later, and that a read-only one follows the files.
+// TestComposeDirectories checks that edits reach a directory beside what tasks write there, whatever happens to its volume.
 func TestComposeDirectories(t *testing.T) {
 	t.Parallel()
 	cluster, dir := harness.New(t), t.TempDir()
@@ -127,20 +127,35 @@ func TestComposeDirectories(t *testing.T) {
 
 	w.Await("the data is known", func() bool { return strings.Contains(w.Ctl("get", "volume/shop-dir-data", "-o", "yaml"), "made: true") })
 	write(t, at("data/db/rows"), "second")
+	write(t, at("data/page"), "new")
 	write(t, at("conf/tls/key"), "two")
-	contains(t, "apply", applyProject(w, at("compose.yaml"), fmt.Sprintf(withDirectories, 2), "--wait"), "volume shop-dir-data already has data")
+	write(t, at("compose.yaml"), fmt.Sprintf(withDirectories, 2))
+	refused := w.Try("apply", "-f", at("compose.yaml"))
+	if refused.Code != 1 || w.Service("shop-app").Spec.Env[0].Value != "1" {
+		t.Fatalf("a conflict has changed the service, or exits with %d", refused.Code)
+	}
+	contains(t, "apply", refused.Stderr, "both you and tasks have changed files of ./data (volume shop-dir-data): db/rows\n")
+	w.Ctl("apply", "-f", at("compose.yaml"), "--wait", "--on-conflict=keep")
 	replaced()
 	has("another apply", "written", noFile, "two")
+	hasPage := func(after, want string) {
+		t.Helper()
+		if got := fileIn(task, "/data/page"); got != want {
+			t.Fatalf("after %s the page is %q, want %q", after, got, want)
+		}
+	}
+	hasPage("another apply", "new")
 	w.Ctl("rollout", "undo", "service/shop-app", "--with-sources")
 	replaced()
 	has("an undo", "written", noFile, "one")
+	hasPage("an undo", noFile)
 
 	write(t, at("pass"), "a passphrase for the test")
 	backup := []string{at("data.volume"), "--passphrase-file=" + at("pass"), "--alone"}
 	w.Ctl(append([]string{"volume", "backup", "shop-dir-data", "-o"}, backup...)...)
 	w.Ctl("volume", "reset", "shop-dir-data")
 	replaced()
-	has("a reset", "second", "", "one")
+	has("a reset", "first", "", "one")
 	w.Ctl(append([]string{"volume", "restore", "shop-dir-data", "--from"}, backup...)...)
 	replaced()
 	has("a restore", "written", noFile, "one")
@@ -153,6 +168,11 @@ func TestComposeDirectories(t *testing.T) {
 	}
 	task = w.AwaitTask("shop-app", "has moved", func(t v1.Task) bool { return t.Spec.Node == "b" && ready(t) })
 	has("a move", "written", noFile, "one")
+
+	w.Ctl("apply", "-f", at("compose.yaml"), "--wait", "--on-conflict=overwrite")
+	replaced()
+	has("an apply after the move", "second", noFile, "two")
+	hasPage("an apply after the move", "new")
 }
 
 // TestComposeDirectoryInBundle checks that a bundle has all of a directory, not only its files.
@@ -226,24 +246,28 @@ const ofLastRelease = `
 name: my_shop
 services:
   db: {image: "warren.io/hello:1", volumes: ["rows:/named", "./data:/dir", "/anonymous", "./conf:/conf:ro"]}
+  web: {image: "warren.io/hello:1", volumes: ["./site:/www", "./cups:/etc/cups"]}
   worker: {image: "warren.io/hello:1", deploy: {replicas: 2}, volumes: ["/anonymous"]}
 volumes: {rows: }
 `
 
 // TestComposeOfLastRelease applies a project again that the last release has applied.
-// It keeps its names, its tasks and its data.
+// It keeps its data, and gets the edits that it has missed.
 func TestComposeOfLastRelease(t *testing.T) {
 	t.Parallel()
 	w, dir := harness.New(t).Add("a"), t.TempDir()
 	file := filepath.Join(dir, "compose.yaml")
-	write(t, filepath.Join(dir, "conf/app.ini"), "setting")
+	for _, name := range []string{"conf/app.ini", "site/index.html", "cups/cupsd.conf", "cups/printers.conf"} {
+		write(t, filepath.Join(dir, name), "first")
+	}
 	w.BinDir = harness.LastRelease(t)
 	w.StartAlone()
 	w.AwaitReady()
 	w.Ctl("image", "import", artifacts.HelloTar)
 	applyProject(w, file, ofLastRelease)
-	replicas := map[string]int{"my-shop-db": 1, "my-shop-worker": 2}
-	files := map[string][]string{"my-shop-db": {"/named/a", "/dir/a", "/anonymous/a"}, "my-shop-worker": {"/anonymous/a"}}
+	replicas := map[string]int{"my-shop-db": 1, "my-shop-web": 1, "my-shop-worker": 2}
+	files := map[string][]string{"my-shop-db": {"/named/a", "/dir/a", "/anonymous/a"}, "my-shop-worker": {"/anonymous/a"},
+		"my-shop-web": {"/www/a", "/etc/cups/a", "/etc/cups/printers.conf"}}
 	for name, paths := range files {
 		for _, task := range awaitReplicas(w, name, replicas[name]) {
 			for _, path := range paths {
@@ -264,26 +288,32 @@ func TestComposeOfLastRelease(t *testing.T) {
 		}
 	}
 	check("the apply of the last release")
-	names := func(kinds string) string { return w.Ctl("get", kinds, "-o", "name") }
-	all, volumes := names("services,volumes,configs,secrets,tasks"), names("volumes")
+	write(t, filepath.Join(dir, "site/index.html"), "second")
+	applyProject(w, file, ofLastRelease)
+	worker := w.Tasks("my-shop-worker")[0].Metadata.Name
 
 	w.Terminate()
 	w.BinDir = ""
 	w.StartAlone()
 	w.AwaitReady()
-	applyProject(w, file, ofLastRelease, "--prune", "--wait")
+	w.Await("the node has its new release", func() bool { return v1.Supports(new(harness.First[v1.Node](w, "nodes")), v1.FeatureUploads) })
+	write(t, filepath.Join(dir, "cups/cupsd.conf"), "second")
+	contains(t, "apply", w.Try("apply", "-f", file).Stderr, "volume my-shop-dir-site differs from ./site, and has no record of who has changed what: index.html\n")
+	applyProject(w, file, ofLastRelease, "--prune", "--force", "--wait", "--on-conflict=overwrite")
 	check("the apply of this release")
-	if now := names("services,volumes,configs,secrets,tasks"); now != all {
-		t.Errorf("the objects were\n%s\nand are\n%s", all, now)
+	web := awaitReplicas(w, "my-shop-web", 1)[0]
+	if got := fileIn(web, "/www/index.html") + " " + fileIn(web, "/etc/cups/cupsd.conf"); got != "second second" {
+		t.Errorf("the edited files have %q", got)
+	}
+	if now := w.Tasks("my-shop-worker")[0].Metadata.Name; now != worker {
+		t.Errorf("%s, which has no directory, was replaced by %s", worker, now)
 	}
 
-	// New tasks, and files that would fill the volume if it were new.
-	write(t, filepath.Join(dir, "data/a"), "seed")
-	contains(t, "apply", applyProject(w, file, ofLastRelease, "--prune"), "volume my-shop-dir-data already has data")
-	w.Ctl("restart", "service/my-shop-worker", "--wait")
-	check("new tasks")
-	if now := names("volumes"); now != volumes {
-		t.Errorf("the volumes were\n%s\nand are\n%s", volumes, now)
+	write(t, filepath.Join(dir, "data/b"), "new")
+	applyProject(w, file, ofLastRelease, "--wait")
+	check("the first file in a directory")
+	if got := fileIn(awaitReplicas(w, "my-shop-db", 1)[0], "/dir/b"); got != "new" {
+		t.Errorf("the new file has %q", got)
 	}
 }
 

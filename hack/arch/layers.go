@@ -22,7 +22,7 @@ var layers = []struct {
 		runtime/volumetar runtime/host runtime/host/freezer runtime/host/leases runtime/host/netif
 		runtime/host/volumes runtime/policy/clock runtime/policy/records runtime/policy/imported runtime/policy/ties
 		runtime/policy/checkpoint runtime/policy/provenance runtime/policy/composename runtime/policy/routing
-		runtime/policy/skew`},
+		runtime/policy/skew runtime/compose/upload`},
 	{"core", `runtime/control/... runtime/store/... runtime/etcd/... runtime/pki/... runtime/backup/...
 		runtime/manifest/... runtime/compose/... runtime/kubernetes/... runtime/loader/... runtime/sops/...
 		runtime/bundle/... runtime/git/... runtime/why/... runtime/policy/... runtime/internal/trust/former

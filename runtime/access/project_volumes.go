@@ -66,6 +66,10 @@ func (c *Confinement) changeData(id string) error {
 	return cmp.Or(c.ownData(id), c.scope.CheckUsers(projects.VolumeOfData(id)))
 }
 
+func (c *Confinement) compareUpload(r *rpc.CompareUploadRequest) error {
+	return c.changeData(r.GetData())
+}
+
 func (c *Confinement) saveVolume(r *rpc.SaveVolumeRequest) error {
 	return cmp.Or(c.ownData(r.GetData()), c.scope.CheckBackupDirectory(projects.VolumeOfData(r.GetData()), r.GetDirectory()))
 }

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc"
 
 	"warren.io/warren/apis/rpc"
+	"warren.io/warren/runtime/compose/upload"
 	"warren.io/warren/runtime/host"
 )
 
@@ -83,6 +84,12 @@ func (h Host) HasData(ctx context.Context, id string) (host.DataState, error) {
 func (h Host) RemoveKept(ctx context.Context, id string) error {
 	_, err := rpc.NewVolumeDataClient(h.conn.transport).RemoveKept(ctx, &rpc.DataRequest{Data: id})
 	return h.conn.explain(ctx, err)
+}
+
+// CompareUpload implements host.VolumeData.
+func (h Host) CompareUpload(ctx context.Context, id string, q upload.Question) (upload.Answer, error) {
+	m, err := rpc.NewVolumeDataClient(h.conn.transport).CompareUpload(ctx, rpc.ToCompareUpload(id, q))
+	return m.Answer(), h.conn.explain(ctx, err)
 }
 
 // SaveVolume implements host.VolumeBackups.

@@ -19,6 +19,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/compose/upload"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/policy/composename"
 	"warren.io/warren/runtime/textfile"
@@ -40,9 +41,12 @@ type Options struct {
 	Strict bool
 	// OnInclude and OnExtend, if not nil, are called with the absolute name of each file that include or extends names.
 	OnInclude, OnExtend func(name string)
-	// Deployed, if not nil, returns the service of the cluster with a name, or nil. It is called only for a directory
-	// that services share.
-	Deployed func(name string) *v1.Service
+	// Deployed, if not nil, returns the volumes of the cluster. It is called only for a project that mounts directories.
+	Deployed func() []*v1.Volume
+	// Large, if not nil, reads the directories that do not fit into a Secret. The caller has to send Project.Images.
+	Large LargeTree
+
+	images map[string]*upload.Image // by the name of the Secret; further readings of the files share them
 }
 
 // Project is the converted content of Compose files.
@@ -126,9 +130,12 @@ func Load(ctx context.Context, files []manifest.Text, o Options) (*Project, erro
 		}
 		files[i].Data = text
 	}
+	if o.images == nil {
+		o.images = map[string]*upload.Image{}
+	}
 	c := &converter{sources: newSources(files), volumes: map[string]*v1.Volume{}, writers: map[string]int{}, configs: map[string]*v1.Config{},
-		secrets: map[string]*v1.Secret{}, healthAwaited: map[string]bool{}, origins: map[string]string{}, dirs: map[string][]string{},
-		sent: map[string][]string{}, globalWriters: map[string]int{}, strict: o.Strict, deployed: o.Deployed}
+		secrets: map[string]*v1.Secret{}, healthAwaited: map[string]bool{}, origins: map[string]string{},
+		globalWriters: map[string]int{}, strict: o.Strict, deployed: o.Deployed, large: o.Large, images: o.images}
 	if err := c.load(ctx, files, o); err != nil {
 		return nil, err
 	}
@@ -165,7 +172,6 @@ func Load(ctx context.Context, files []manifest.Text, o Options) (*Project, erro
 	}
 	out.Objects = slices.Concat(c.shared(), services, ingresses)
 	c.checkDuplicates(services)
-	c.checkNestedDirs()
 	if len(c.problems) > 0 {
 		c.problems = append(distinct(c.problems), c.unset...) // they may be the cause
 		byLine(c.problems)
@@ -218,7 +224,9 @@ type converter struct {
 	warnings, problems []manifest.Problem
 	noted              []note
 	builds             []Build
-	deployed           func(name string) *v1.Service // may be nil
+	deployed           func() []*v1.Volume // may be nil
+	large              LargeTree           // likewise
+	images             map[string]*upload.Image
 	unpublished        map[string]writtenPorts
 	// volumes, configs and secrets are created when services use them, by name. writers counts the tasks that write a volume.
 	volumes map[string]*v1.Volume
@@ -227,10 +235,9 @@ type converter struct {
 	secrets map[string]*v1.Secret
 	// healthAwaited are the services whose health other services wait for.
 	healthAwaited map[string]bool
-	// origins maps kinds and names in the cluster to their names in the files; dirs are the directories that became volumes,
-	// sent those that come along.
-	origins    map[string]string
-	dirs, sent map[string][]string
+	// origins maps kinds and names in the cluster to their names in the files.
+	origins map[string]string
+	dirs    []string // see volumeDirs
 	// globalWriters counts the global services that write a volume.
 	globalWriters map[string]int
 	unset         []manifest.Problem // variables without a value

@@ -48,14 +48,12 @@ func (c *converter) bind(here []string, m types.ServiceVolumeConfig, out v1.Moun
 		c.refuse(here, "%v", osfile.Cause(err))
 		return out, false
 	}
-	var ok bool
 	if missing || info.IsDir() {
-		out, ok = c.directory(here, m, near, out)
-	} else {
-		out, ok = c.bindFile(here, m, near, info, out)
+		return c.directory(here, m.Source, out)
 	}
-	if ok {
-		c.allowWrites(here, m, near, &out)
+	out, ok := c.bindFile(here, m, near, info, out)
+	if ok && !m.ReadOnly {
+		c.allowWrites(here, near, info, &out)
 	}
 	return out, ok
 }
@@ -87,7 +85,7 @@ func (c *converter) bindFile(here []string, m types.ServiceVolumeConfig, near st
 	}
 	if large {
 		out.Secret, out.Key, out.Extract = name, archiveKey, key
-		return out, c.archive(here, name, near, func() ([]byte, error) { return pack(c.tree, m.Source, key, false) })
+		return out, c.archive(here, name, near, func() ([]byte, error) { return pack(c.tree, m.Source, key, nil) })
 	}
 	c.claimName(here, kind, name, "./"+near)
 	out.Config, out.Key = name, key
@@ -95,7 +93,7 @@ func (c *converter) bindFile(here []string, m types.ServiceVolumeConfig, near st
 		return c.secretFile(here, out, m.Source, info)
 	}
 	c.giveSudoFileToRoot(&out)
-	return out, c.addFiles(here, &out, m.Source)
+	return out, c.addFile(here, &out, m.Source, info)
 }
 
 // giveSudoFileToRoot sets the only owner that sudo accepts. Other files stay with the task's user, on which programs
@@ -127,33 +125,36 @@ func secretOf(name, key string, data []byte) *v1.Secret {
 	return o
 }
 
-// addFiles adds files to the config of a mount.
-func (c *converter) addFiles(here []string, out *v1.Mount, files ...string) bool {
-	if c.configs[out.Config] == nil {
-		c.configs[out.Config] = meta.New[v1.Config](out.Config)
+// addFile adds a file to the config of a mount.
+func (c *converter) addFile(here []string, out *v1.Mount, file string, info fs.FileInfo) bool {
+	if !info.Mode().IsRegular() {
+		c.refuse(here, "is neither a file nor a directory; for a socket or a device of the node, write its absolute path")
+		return false
 	}
-	size := int64(0)
-	for _, file := range files {
-		info, err := c.tree.Stat(file)
-		if err != nil {
-			c.refuse(here, "%v", osfile.Cause(err))
-			return false
-		}
-		if size += info.Size(); size > v1.MaxData || !info.Mode().IsRegular() {
-			c.refuse(here, "at most %s of files can be included; name a volume in its place, and copy them: warrenctl cp", meta.Bytes(v1.MaxData))
-			return false
-		}
-		if info.Mode()&0o111 != 0 {
-			out.Mode = "0555"
-		}
-		data, err := c.tree.ReadFile(file)
-		if err != nil {
-			c.refuse(here, "%v", osfile.Cause(err))
-			return false
-		}
-		c.put(out.Config, dataKey(file), data)
+	if info.Mode()&0o111 != 0 {
+		out.Mode = "0555"
 	}
+	data, err := c.tree.ReadFile(file)
+	if err != nil {
+		c.refuse(here, "%v", osfile.Cause(err))
+		return false
+	}
+	c.put(out.Config, dataKey(file), data)
 	return true
+}
+
+// allowWrites makes an uploaded file writable.
+func (c *converter) allowWrites(here []string, near string, info fs.FileInfo, out *v1.Mount) {
+	if _, isEncrypted := info.(Decrypted); isEncrypted {
+		c.warn(here, "is read-only, so that what is encrypted in %s never reaches a disk in the clear; write :ro", near)
+		return
+	}
+	out.Writable = true
+	if out.Config != "" { // whose files have no write permission by default
+		out.Mode = map[string]string{"": "0644", "0555": "0755"}[out.Mode]
+	}
+	c.warnMinor(here, "what a replica writes there stays on its node, and does not reach %s, other tasks or backups; "+
+		"for data mount its directory, and if tasks only read, write :ro", near)
 }
 
 func (c *converter) put(config, key string, data []byte) {

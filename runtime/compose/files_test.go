@@ -124,7 +124,7 @@ func TestLargeFiles(t *testing.T) {
 	put(t, "access.log", 0o644, bytes.Repeat([]byte("GET /\n"), v1.MaxData))
 	for _, mount := range []string{"./noise:/a", "./noise:/a:ro", "./noise/file:/a:ro", "./zeros:/a"} {
 		_, err := tryProject(t, "services: {web: {image: a, volumes: ['"+mount+"']}}")
-		if err == nil || !strings.Contains(err.Error(), "at most 512Ki when compressed, 32Mi when not") {
+		if err == nil || !strings.Contains(err.Error(), "may have 512Ki when compressed, and else 32Mi") {
 			t.Errorf("%s: %v", mount, err)
 		}
 	}

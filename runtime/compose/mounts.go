@@ -40,6 +40,7 @@ func (c *serviceConverter) mounts() {
 		c.config(f.Source, &out)
 		c.spec.Mounts = append(c.spec.Mounts, out)
 	}
+	c.mountNestedVolumes()
 	for _, m := range c.spec.Mounts {
 		if m.Volume == "" || m.ReadOnly || slices.Contains(c.anonymousVolumes, m.Volume) {
 			continue

@@ -1,11 +1,9 @@
 package compose_test
 
 import (
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
@@ -30,8 +28,7 @@ func TestWritableBinds(t *testing.T) {
 	put(t, "private/key", 0o600, nil)
 	put(t, "sealed/deep/key.enc", 0o644, nil)
 	for bind, want := range map[string]bool{
-		"./flat:/etc/a": true, "./flat/a:/a": true, "./private:/etc/a": true, "./private/key:/a": true,
-		"./flat:/etc/a:ro": false, "./sealed:/etc/a": false, "./sealed/deep/key.enc:/a": false,
+		"./flat/a:/a": true, "./private/key:/a": true, "./flat/a:/a:ro": false, "./sealed/deep/key.enc:/a": false,
 	} {
 		file := manifest.Text{Name: "compose.yaml", Data: []byte("services: {a: {image: a, volumes: ['" + bind + "']}}")}
 		p, err := compose.Load(t.Context(), []manifest.Text{file}, compose.Options{Name: "p", Tree: encryptedTree{}})
@@ -40,9 +37,6 @@ func TestWritableBinds(t *testing.T) {
 		}
 		if m := named[v1.Service](p, "p-a").Spec.Mounts[0]; m.Writable != want {
 			t.Errorf("%s: %+v", bind, m)
-		}
-		if warns := strings.Contains(fmt.Sprint(p.Warnings), "unencrypted"); warns != strings.Contains(bind, "private") {
-			t.Errorf("%s: %v", bind, p.Warnings)
 		}
 	}
 }

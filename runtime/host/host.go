@@ -50,6 +50,10 @@ type Task struct {
 	// Ended stops the process if it runs, and starts none. The container gives up its address and files, and keeps its State and logs.
 	// One that had not ended by itself has the Reason Stopped.
 	Ended bool
+	// MayResume lets a container that is Ended keep all that it holds between two attempts, since another one may follow.
+	MayResume bool
+	// StopGrace, if not nil, is the grace period of the process that Ended or a higher Attempt stops.
+	StopGrace *time.Duration
 	// KeepFiles keeps what the container has written to its root file system from one attempt to the next.
 	KeepFiles bool
 	// NeedsImageVolumes starts nothing if the image declares a volume at which the template has no mount. The State is then Pulling with the

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/compose/upload"
 )
 
 // Volumes manages the volumes of this node. Their data is created when the first task that mounts them starts.
@@ -22,6 +23,8 @@ type VolumeData interface {
 	HasData(ctx context.Context, id string) (DataState, error)
 	// RemoveKept removes kept data and its snapshots for good.
 	RemoveKept(ctx context.Context, id string) error
+	// CompareUpload finds the files that both tasks and a new version of the volume's seed have changed.
+	CompareUpload(ctx context.Context, id string, q upload.Question) (upload.Answer, error)
 }
 
 // DirectReader reads the data of a volume without a snapshot.

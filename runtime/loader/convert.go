@@ -196,6 +196,9 @@ func (l *loader) isPart(p *project) bool {
 func (l *loader) composeOptions(p *project) compose.Options {
 	o := compose.Options{Env: slices.Clone(l.Env), Profiles: l.Profiles, Tree: l.tree, Strict: l.FS != nil}
 	o.Deployed = l.Deployed
+	if l.SendsImages && l.FS == nil {
+		o.Large = largeTree{decrypt: l.tree.open}
+	}
 	noteIn := func(all map[string]bool) func(string) {
 		return func(name string) {
 			if !slices.ContainsFunc(p.files, func(t manifest.Text) bool { return l.tree.abs(t.Name) == name }) {

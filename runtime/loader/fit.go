@@ -26,6 +26,7 @@ func (r *Result) FitToSite(ctx context.Context, site Site) error {
 				continue
 			}
 			warnings = append(warnings, p.LeaveOutForbidden(s, d)...)
+			d.fitSeeds(s)
 			if kept := d.keepReachable(p, s); kept != "" {
 				file, line := p.Place(s.Key())
 				warnings = append(warnings, problem(file, line, "unlike in Docker, service %s %s", s.Metadata.Name, kept))
@@ -34,6 +35,20 @@ func (r *Result) FitToSite(ctx context.Context, site Site) error {
 	}
 	r.Warnings = append(warnings, r.Warnings...) // a status shows only the first ones
 	return d.err
+}
+
+// fitSeeds lets a service with directories be deployed in the middle of an upgrade. An edit of them has to wait for its
+// end, for which manifest.Compare refuses it.
+func (d *deployed) fitSeeds(s *v1.Service) {
+	for i := range s.Spec.Mounts {
+		m := &s.Spec.Mounts[i]
+		if !m.Seed.Follow || m.ArchiveImage != "" {
+			continue
+		}
+		sample := meta.New[v1.Service]("sample")
+		sample.Spec.Mounts = []v1.Mount{*m}
+		m.Seed.Follow = !d.hasNodeWithout(sample)
+	}
 }
 
 // keepReachable says what a service keeps, if anything. Files that are read again unasked close nothing at all.

@@ -55,9 +55,11 @@ type Options struct {
 	// MostBytes, if not 0, replaces the limit of what all files together expand to.
 	MostBytes int
 	// Deployed is that of compose.Options.
-	Deployed func(name string) *v1.Service
+	Deployed func() []*v1.Volume
 	// OnlyOutlines reads Compose projects with compose.Outline, so their objects cannot be applied.
 	OnlyOutlines bool
+	// SendsImages says that the caller sends Result.Images, so that the directories of this machine may be large.
+	SendsImages bool
 
 	// masked is manifest.Reader.Masked. With it, the result has the objects that could be read, even after a mistake.
 	masked func(variable string) bool

@@ -21,11 +21,16 @@ type Site struct {
 	Submitted func(*Result) ([]meta.Object, error)
 }
 
-// Services returns a function for Options.Deployed, and one that returns its error.
-func (s Site) Services(ctx context.Context) (find func(name string) *v1.Service, failure func() error) {
+// Volumes returns a function for Options.Deployed, and one that returns its error.
+func (s Site) Volumes(ctx context.Context) (list func() []*v1.Volume, failure func() error) {
 	d := &deployed{Site: s, ctx: ctx}
-	find = func(name string) *v1.Service { return d.Service(meta.Key{Kind: v1.ServiceKind.Name, Name: name}) }
-	return find, func() error { return d.err }
+	list = func() (all []*v1.Volume) {
+		for _, o := range d.list(v1.VolumeKind.Name) {
+			all = append(all, o.(*v1.Volume))
+		}
+		return all
+	}
+	return list, func() error { return d.err }
 }
 
 // deployed says what runs at a site. It asks the site only once, and only if need be.
@@ -111,6 +116,11 @@ func (d *deployed) hasOldNodes(o meta.Object) bool {
 	}
 	sample := meta.New[v1.Service]("sample")
 	sample.Spec.Readiness = &v1.Readiness{Exec: &v1.ExecCheck{Command: []string{"$(" + v1.PrivateVariable(1) + ")"}}}
+	return d.hasNodeWithout(sample)
+}
+
+// hasNodeWithout reports whether a node does not know all fields of an object.
+func (d *deployed) hasNodeWithout(sample meta.Object) bool {
 	return slices.ContainsFunc(d.list(v1.NodeKind.Name), func(o meta.Object) bool {
 		n := o.(*v1.Node)
 		return n.Status.Version != "" && len(v1.UnsupportedFields(sample, v1.EffectiveRelease(n))) > 0

@@ -24,6 +24,8 @@ const (
 	maxFile  = 16 << 20
 	maxTotal = 128 << 20
 	maxLinks = 40 // on the way to a file, as in Linux
+	// maxEncrypted is the size of the largest file that is looked at for encryption.
+	maxEncrypted = 2 * manifest.MaxFile
 )
 
 var (
@@ -140,7 +142,7 @@ func (t *tree) isDir(name string) bool {
 // Stat implements compose.Tree.
 func (t *tree) Stat(name string) (fs.FileInfo, error) {
 	info, err := t.stat(name)
-	if err != nil || !info.Mode().IsRegular() || info.Size() == 0 || info.Size() > 2*manifest.MaxFile {
+	if err != nil || !info.Mode().IsRegular() || info.Size() == 0 || info.Size() > maxEncrypted {
 		return info, err
 	}
 	if c := t.load(name); c.Encrypted {

@@ -26,8 +26,11 @@ type Abandoned struct {
 	Successor, Empty string
 	// Below is the part of Path that lies within Empty, if that is mounted further up.
 	Below string
-	// InUpload is set if Service has uploaded files at Path so far, which it may have changed.
-	InUpload bool
+	// InUpload is set if Service has uploaded files at Path so far, which it may have changed. With IsSpread it has not,
+	// but Empty would hold tasks of several nodes on one.
+	InUpload, IsSpread bool
+	// Within is the directory of Volume that Empty would cover.
+	Within string
 	// Files is the Secret or Config that Successor would have at Path instead.
 	Files meta.Key
 	// PerSlot is set if the data is in the volumes of slots, and OfImage if it is in one that the image declares.
@@ -44,11 +47,17 @@ func (a Abandoned) String() string {
 		return fmt.Sprintf("service %s gets %s at %s, and leaves the data in volume %s behind; to keep the data, keep the mount, "+
 			"or add the data to the files: warrenctl volume export %[4]s", a.Successor, refName(a.Files), a.Path, a.Volume)
 	}
-	if a.InUpload {
-		return fmt.Sprintf("service %s gets the new volume %s at %s, which unlike its uploaded files follows no edits, and "+
-			"lacks what tasks have changed; if they only read, write :ro in all services; to keep the changes, "+
-			`see "Moving changes to a volume" in warrenctl help compose`,
-			a.Successor, a.Empty, a.Path)
+	switch {
+	case a.IsSpread:
+		return fmt.Sprintf("service %s can write the directory at %s, so all that mount it would share the volume %s on one node; "+
+			"if they only read, write :ro in all services", a.Successor, a.Path, a.Empty)
+	case a.InUpload:
+		return fmt.Sprintf("service %s gets the new volume %s at %s, which lacks what tasks have changed in its uploaded files; "+
+			`to keep the changes, see "Moving changes to a volume" in warrenctl help storage`, a.Successor, a.Empty, a.Path)
+	case a.Within != "":
+		return fmt.Sprintf("service %s gets the new volume %s at %s, which hides what tasks have written there in volume %s; to keep that, "+
+			"copy it: warrenctl volume export %[4]s | sudo tar -xp --numeric-owner -C EMPTY && sudo warrenctl volume import %[2]s EMPTY/%[5]s",
+			a.Successor, a.Empty, a.Path, a.Volume, a.Within)
 	}
 	gets := fmt.Sprintf("service %s gets %s at %s", a.Successor, strings.TrimSpace("an empty volume "+a.Empty), a.Path)
 	if a.HostPath != "" {
@@ -159,7 +168,7 @@ func findAbandoned(before State, objects []meta.Object, o Options, byHand bool) 
 				all, mounted[a.place()] = append(all, a), true // once is enough
 			}
 		}
-		all = append(all, there.replacedUploads(s, wanted, byHand)...)
+		all = slices.Concat(all, there.replacedUploads(s, wanted, byHand), there.coveredDirectories(s, wanted))
 	}
 	return all
 }
@@ -186,13 +195,14 @@ type storage struct {
 	writtenBy     map[string][]*v1.Volume // by the last service
 	ofImage       map[string][]*v1.Volume // by service
 	nodes         []string
-	nodeOf        map[string]string // by volume
+	nodeOf        map[string]string   // by volume
+	runsOn        map[string][]string // by service
 }
 
 func storageOf(before State) *storage {
 	s := &storage{services: map[string]*v1.Service{}, known: map[string]bool{}, filled: map[string]bool{}, perSlot: map[string]bool{},
 		ofImage: map[string][]*v1.Volume{}, nodeOf: map[string]string{}, mounted: map[string]bool{}, writtenBy: map[string][]*v1.Volume{},
-		spare: map[string]*v1.Volume{}, inSet: map[string]bool{}, changed: map[string]bool{}}
+		spare: map[string]*v1.Volume{}, inSet: map[string]bool{}, changed: map[string]bool{}, runsOn: map[string][]string{}}
 	all := slices.Concat(before(v1.ServiceKind), before(v1.VolumeKind), before(v1.NodeKind), before(v1.TaskKind))
 	for _, o := range all {
 		switch name, present := o.Meta().Name, o.Meta().Deleted.IsZero(); o := o.(type) {
@@ -220,6 +230,9 @@ func storageOf(before State) *storage {
 			}
 		case *v1.Task:
 			s.changed[o.Spec.Service] = s.changed[o.Spec.Service] || o.Status.ChangedFiles
+			if present && o.Spec.Node != "" {
+				s.runsOn[o.Spec.Service] = append(s.runsOn[o.Spec.Service], o.Spec.Node)
+			}
 		case *v1.Node:
 			s.nodes = append(s.nodes, name)
 			for _, home := range o.Status.Homes {

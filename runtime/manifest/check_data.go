@@ -92,7 +92,7 @@ func (c *checker) unusedSeeds() {
 	for _, step := range c.steps {
 		if t := v1.LiveTemplateOf(step.To); t != nil {
 			for m := range t.AllMounts() {
-				if seed := c.byKey[meta.Key{Kind: v1.SecretKind.Name, Name: m.Seed.Secret}]; seed.writes() {
+				if seed := c.byKey[meta.Key{Kind: v1.SecretKind.Name, Name: m.Seed.Secret}]; seed.writes() && !m.Seed.Follow {
 					seeded[m.Volume] = true
 				}
 			}

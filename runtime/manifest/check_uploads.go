@@ -1,11 +1,14 @@
 package manifest
 
 import (
+	"fmt"
+	"path"
 	"slices"
 	"strings"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/policy/composename"
 )
 
 // hiddenChanges finds writable mounts that a service loses after its tasks have changed files.
@@ -20,7 +23,7 @@ func (c *checker) hiddenChanges(step Step) {
 		return t.Spec.Service == step.Key.Name && t.Status.ChangedFiles
 	}
 	for _, was := range from.Spec.Mounts {
-		isSame := func(m v1.Mount) bool { return m.Writable && m.Target() == was.Target() }
+		isSame := func(m v1.Mount) bool { return (m.Writable || m.Seed.Follow) && m.Target() == was.Target() }
 		isLost := was.Writable && !slices.ContainsFunc(to.Spec.Mounts, isSame)
 		if isLost && slices.ContainsFunc(c.before(v1.TaskKind), hasChanges) {
 			c.add(DataHidden, step.Key, "service %s no longer sees any changes that it has made in %s; "+
@@ -31,39 +34,105 @@ func (c *checker) hiddenChanges(step Step) {
 }
 
 // replacedUploads returns the uploaded files of a service that a new volume must not replace unasked: it would hide what
-// tasks have changed, or keep edits from several services that have got them so far. With byHand, the changes of a
-// deleted service count, too.
+// tasks have changed, or gather on one node the tasks of several. With byHand, the changes of a deleted service count, too.
 func (s *storage) replacedUploads(next *v1.Service, wanted map[meta.Key]meta.Object, byHand bool) (all []Abandoned) {
 	name := next.Metadata.Name
 	for _, m := range next.Spec.Mounts {
 		if !s.isNew(m.Volume, wanted) {
 			continue
 		}
-		isDirectory := m.Seed.Secret != "" && !m.ReadOnly
-		var matters bool
+		var isChanged, isSpread bool
 		if was := s.services[name]; was != nil {
-			matters = slices.ContainsFunc(was.Spec.Mounts, func(u v1.Mount) bool {
-				return u.Target() == m.Target() && (u.Writable && s.changed[name] || isDirectory && s.isShared(u, was))
-			})
-		} else if byHand && isDirectory && strings.HasPrefix(m.Target(), "/etc/") { // elsewhere none is an upload
-			matters = s.changed[name] || s.hasLeftVolume(next)
+			for _, u := range was.Spec.Mounts {
+				if _, isUpload := u.Source(); isUpload && u.Target() == m.Target() {
+					isChanged, isSpread = u.Writable && s.changed[name], s.isSpread(m.Volume, wanted)
+				}
+			}
+		} else if byHand && m.Seed.Secret != "" && !m.ReadOnly && wasWritableUpload(m) {
+			isChanged = s.changed[name] || s.hasLeftVolume(next)
 		}
-		if matters {
-			all = append(all, Abandoned{Service: name, Successor: name, Path: m.Target(), Empty: m.Volume, InUpload: true})
+		if hides := isChanged && !s.takesChangesAlong(next, m, wanted); hides || isSpread {
+			all = append(all, Abandoned{Service: name, Successor: name, Path: m.Target(), Empty: m.Volume, InUpload: true, IsSpread: !hides})
 		}
 	}
 	return all
 }
 
-// isShared reports whether another service has the files of a mount, too.
-func (s *storage) isShared(m v1.Mount, of *v1.Service) bool {
-	files, isUpload := m.Source()
-	for _, other := range s.services {
-		if isUpload && other != of && slices.Contains(other.Spec.References(), files) {
-			return true
+// mountersOf returns the wanted services that mount a volume.
+func mountersOf(volume string, wanted map[meta.Key]meta.Object) (all []*v1.Service) {
+	for _, o := range wanted {
+		if s, ok := o.(*v1.Service); ok && slices.ContainsFunc(s.Spec.Mounts, func(m v1.Mount) bool { return m.Volume == volume }) {
+			all = append(all, s)
 		}
 	}
-	return false
+	return all
+}
+
+// takesChangesAlong reports whether a new volume gets what a service has written to its upload at that path. The first
+// task to mount the volume brings its own changes, if it is on their node.
+func (s *storage) takesChangesAlong(next *v1.Service, m v1.Mount, wanted map[meta.Key]meta.Object) bool {
+	isOnlyTask := len(mountersOf(m.Volume, wanted)) == 1 && (next.Spec.Replicas == nil || *next.Spec.Replicas <= 1)
+	return m.Seed.Follow && m.ArchiveImage == "" && len(s.nodes) == 1 && isOnlyTask
+}
+
+// isSpread reports whether the services that would share a new volume run on several nodes.
+func (s *storage) isSpread(volume string, wanted map[meta.Key]meta.Object) bool {
+	v, _ := wanted[meta.Key{Kind: v1.VolumeKind.Name, Name: volume}].(*v1.Volume)
+	if v == nil || v.Spec.PerSlot || !composename.OriginOf(v).IsDirectory() {
+		return false
+	}
+	var nodes []string
+	for _, service := range mountersOf(volume, wanted) {
+		nodes = append(nodes, s.runsOn[service.Metadata.Name]...)
+	}
+	slices.Sort(nodes)
+	return len(slices.Compact(nodes)) > 1
+}
+
+// coveredDirectories returns the directories that get a volume of their own, although that of one above them may have
+// what tasks have written there.
+func (s *storage) coveredDirectories(next *v1.Service, wanted map[meta.Key]meta.Object) (all []Abandoned) {
+	directoryOf := func(m v1.Mount) string {
+		if v := wanted[meta.Key{Kind: v1.VolumeKind.Name, Name: m.Volume}]; v != nil && composename.OriginOf(v).IsDirectory() {
+			return path.Clean("/" + composename.OriginOf(v).Source)
+		}
+		return ""
+	}
+	for _, inner := range next.Spec.Mounts {
+		outer := mountAbove(next, path.Dir(inner.Target()))
+		if outer == nil || !s.filled[outer.Volume] || directoryOf(*outer) == "" || !s.isNew(inner.Volume, wanted) {
+			continue
+		}
+		if below := strings.TrimPrefix(inner.Target(), outer.Target()+"/"); directoryOf(inner) == path.Join(directoryOf(*outer), below) {
+			name := next.Metadata.Name
+			all = append(all, Abandoned{Service: name, Successor: name, Path: inner.Target(), Volume: outer.Volume, Empty: inner.Volume, Within: below})
+		}
+	}
+	return all
+}
+
+// checkSeedsArrive refuses an edit of a Compose directory whose volume cannot follow it yet.
+func (p Plan) checkSeedsArrive() error {
+	steps := map[meta.Key]Step{}
+	for _, step := range p.Steps {
+		steps[step.Key] = step
+	}
+	for _, step := range p.Steps {
+		next, ok := step.To.(*v1.Service)
+		if !ok || !isCompose(next) {
+			continue
+		}
+		for _, m := range next.Spec.Mounts {
+			volume := steps[meta.Key{Kind: v1.VolumeKind.Name, Name: m.Volume}]
+			stored, exists := volume.From.(*v1.Volume)
+			isEdited := steps[meta.Key{Kind: v1.SecretKind.Name, Name: m.Seed.Secret}].Action == Configured
+			if exists && stored.Status.Made && isEdited && !m.Seed.Follow && volume.To != nil && composename.OriginOf(volume.To).IsDirectory() {
+				return fmt.Errorf("the changes in %s would not reach volume %s; upgrade all nodes and confirm that first: warrenctl help upgrade",
+					composename.OriginOf(volume.To).Source, m.Volume)
+			}
+		}
+	}
+	return nil
 }
 
 // hasLeftVolume reports whether a new service gets back a volume that it has written. Its node then does not record

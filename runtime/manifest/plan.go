@@ -223,7 +223,8 @@ func Compare(ctx context.Context, in store.Store, objects []meta.Object, o Optio
 	}
 	plan.joinTeam(o, before)
 	wrong = append(wrong, plan.confine(before))
-	wrong = append(wrong, plan.checkStacks(before), plan.checkRenames(o, before), plan.checkEmptyStarts(ctx, in, objects, o))
+	wrong = append(wrong, plan.checkStacks(before), plan.checkRenames(o, before), plan.checkEmptyStarts(ctx, in, objects, o),
+		plan.checkSeedsArrive())
 	if o.Check && o.Guard != GuardNone {
 		wrong = append(wrong, plan.checkPruned(o, before))
 	}

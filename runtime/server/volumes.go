@@ -121,6 +121,16 @@ func (v volumeDataServer) RemoveKept(ctx context.Context, r *rpc.DataRequest) (*
 	return &rpc.RemoveKeptResponse{}, h.RemoveKept(ctx, r.GetData())
 }
 
+// CompareUpload implements the API.
+func (v volumeDataServer) CompareUpload(ctx context.Context, r *rpc.CompareUploadRequest) (*rpc.CompareUploadResponse, error) {
+	h, err := v.machines.ofNode(ctx, "volumes")
+	if err != nil {
+		return nil, err
+	}
+	a, err := h.CompareUpload(ctx, r.GetData(), r.Question())
+	return rpc.ToUploadAnswer(a), err
+}
+
 // volumeBackupsServer implements the VolumeBackups service.
 type volumeBackupsServer struct {
 	rpc.UnimplementedVolumeBackupsServer

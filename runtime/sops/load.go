@@ -28,7 +28,7 @@ func (d *Decrypter) Load(ctx context.Context, o loader.Options, paths ...string)
 		return masked, nil
 	}
 	var errSite func() error
-	o.Deployed, errSite = d.site().Services(ctx)
+	o.Deployed, errSite = d.site().Volumes(ctx)
 	r, err := loader.Load(ctx, o, paths...)
 	if err == nil {
 		err = errSite()

@@ -67,7 +67,7 @@ func (j *Judge) newWriters(svc *v1.Service, c Change) (templates []*v1.TaskTempl
 	}
 	add := func(t *v1.TaskTemplate, digest string) {
 		hasMoved := digest != "" && before.Status.Image.Digest != "" && digest != before.Status.Image.Digest
-		if hasMoved || !slices.Equal(t.AllImages(), before.Spec.Template.AllImages()) {
+		if hasMoved || !slices.Equal(t.ContainerImages(), before.Spec.Template.ContainerImages()) {
 			templates = append(templates, t)
 		}
 	}

@@ -179,7 +179,7 @@ func (w *worker) prepare(ctx context.Context, want host.Task, img *images.Image)
 	spec, err := runtimespec.Build(runtimespec.Input{
 		Task: want, Image: img.Config, User: usr, Attachment: network, Node: w.h.cfg.NodeName, Cgroup: w.h.groups.NewGroup(w.name),
 		Files: w.h.paths.TaskFiles(w.name), Secrets: w.h.sources.Path(w.name), SecretEnv: secretEnv, SecretArgs: secretArgs,
-		Init: w.h.programs.Init, Mounts: made.List,
+		Uploads: w.h.mounts.UploadsOf(want), Init: w.h.programs.Init, Mounts: made.List,
 		Support: w.h.support, AppArmor: w.h.appArmor.Load(), Limits: runtimespec.ReadProcessLimits(),
 	})
 	if err == nil && w.h.short.IsOff() {

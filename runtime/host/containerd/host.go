@@ -20,6 +20,7 @@ import (
 	"github.com/containerd/containerd/v2/pkg/namespaces"
 	"github.com/containerd/containerd/v2/version"
 	"github.com/go-logr/logr"
+	"github.com/opencontainers/go-digest"
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/cgroups"
@@ -273,7 +274,8 @@ func (h *Host) makeParts() {
 	h.hostPaths = hostdata.Paths{DataDir: cfg.DataDir, NodeName: cfg.NodeName, Fixed: cfg.HostPaths,
 		Allowed: cfg.AllowedPaths, Log: h.log}
 	h.mounts = mounts.Maker{Paths: h.paths, NodeName: cfg.NodeName, Log: h.log, Emit: h.emit, Sources: h.sources,
-		HostPaths: &h.hostPaths, Shares: h.shares, Volumes: h.volumes}
+		HostPaths: &h.hostPaths, Shares: h.shares, Volumes: h.volumes,
+		ReadPart: func(sum digest.Digest) ([]byte, error) { return h.imageStore.ReadPart(h.ctx, sum) }}
 	h.short, h.history = h.newShortages(), h.newHistory()
 }
 

@@ -24,6 +24,9 @@ import (
 func (w *worker) acquireImage() error {
 	r := w.life
 	err := w.untilSuperseded(func(ctx context.Context) (err error) {
+		if err := w.ensureArchiveImages(ctx); err != nil {
+			return err
+		}
 		w.image, err = w.ensureImage(images.WithPlatform(ctx, r.Task.Template.Platform), *r.Task)
 		return err
 	})
@@ -47,6 +50,18 @@ func (w *worker) acquireImage() error {
 	return cmp.Or(errs[:]...)
 }
 
+// ensureArchiveImages gets the images that the task mounts. No registry has them.
+func (w *worker) ensureArchiveImages(ctx context.Context) error {
+	for _, ref := range w.life.Task.Template.ArchiveImages() {
+		want := *w.life.Task
+		want.Template.Image, want.ImageDigest, want.PullPolicy = ref, "", v1.PullNever
+		if _, err := w.ensureImage(ctx, want); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // publishPulling reports a pull. failure is that of the last try, or nil.
 func (w *worker) publishPulling(message string, retry time.Time, failure error) {
 	wait := lifecycle.Wait{Phase: host.Pulling, Message: message, RetryAt: retry}
@@ -67,7 +82,7 @@ func (w *worker) ensureImage(ctx context.Context, want host.Task) (*images.Image
 	given := want.ImageDigest
 	begins, failed := func() { w.publishPulling("pulling "+want.Template.Image, time.Time{}, nil) }, false
 	news := func(known *images.Image) {
-		if known != nil { // all further tries are for the same image, whatever its tag means then, since other tasks use it now
+		if known != nil && want.Template.Image == w.life.Task.Template.Image { // all further tries are for the same image, whatever its tag means then, since other tasks use it now
 			want.ImageDigest, w.life.Digest, w.life.Platforms = known.Digest, known.Digest, known.Platforms
 		}
 		begins()

@@ -171,6 +171,9 @@ func (t *table) wantedImages() (wanted map[string]bool, ok bool) {
 			wanted[name] = true
 		}
 		wanted[ociarchive.PinnedDigest(ref, w.want.ImageDigest)] = true
+		for _, parts := range w.want.Template.ArchiveImages() {
+			wanted[ociarchive.PinnedDigest(parts, "")] = true
+		}
 	}
 	delete(wanted, "")
 	return wanted, t.ready && t.desiredKnown

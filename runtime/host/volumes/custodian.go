@@ -34,6 +34,7 @@ type volume struct {
 	frozen   atomic.Pointer[custody.Freeze]
 	outgoing atomic.Pointer[blocks.Sender] // during a move; with its index, the last pass hashes only what has changed
 	diverged atomic.Pointer[string]        // kept data that has not been reported yet
+	merging  sync.Mutex                    // held while an upload is compared or merged
 	readers
 
 	step, retirement, clearing job

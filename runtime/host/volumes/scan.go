@@ -38,6 +38,7 @@ const (
 	contentDir = "data"        // what tasks mount
 	markFile   = "volume.json" // the custody.Mark
 	notesDir   = "notes"       // of a copy, for its next round; they have the custody.Label
+	uploadFile = "upload.gob"  // what a seed with follow has brought
 )
 
 // entryOf returns the name of a place that can be scanned.

@@ -103,10 +103,10 @@ func fields() map[string]typeRules {
 		"Mount": {"path tmpfs emptyDir hostPath sameOnAllNodes key optional readOnly writable uid gid mode onChange signal " +
 			"template extract seed noCopy",
 			rules{"": on((*check).hostMount), "volume": reference(v1.VolumeKind, "volumes"), "secret": secret, "config": config,
-				"share": refused("only Warren sets it")}},
+				"archiveImage": image, "share": refused("only Warren sets it")}},
 		"EnvVar":        {"name value key", rules{"secret": secret}},
 		"EnvSource":     {"name key field prefix optional", rules{"secret": secret, "config": config}},
-		"VolumeSeed":    {"key", rules{"secret": secret}},
+		"VolumeSeed":    {"key follow", rules{"secret": secret}},
 		"Dependency":    {"condition restart optional", rules{"service": service, "job": reference(v1.JobKind, "services")}},
 		"Capabilities":  {"drop", rules{"add": each(on((*check).capability))}},
 		"DeviceRequest": {"count shared path", rules{"class": granted("devices")}},

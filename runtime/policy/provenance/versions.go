@@ -23,7 +23,7 @@ func VersionOf(t *v1.TaskTemplate, digest string) Version {
 	if digest == "" {
 		return Version{Image: t.Image}
 	}
-	sum := sha256.Sum256([]byte(digest + " " + strings.Join(t.AllImages(), " ")))
+	sum := sha256.Sum256([]byte(digest + " " + strings.Join(t.ContainerImages(), " ")))
 	return Version{Image: t.Image, Content: hex.EncodeToString(sum[:6])}
 }
 

@@ -44,7 +44,7 @@ func Command(p *ctl.Program) *cli.Command {
 // changeFlags returns the flags that decide what is changed. apply and diff have all of them.
 func changeFlags() []cli.Flag {
 	return slices.Concat(ctl.FileFlags(), ctl.KustomizeFlags(), []cli.Flag{
-		pullFlag(),
+		pullFlag(), resource.OnConflictFlag(),
 		&cli.BoolFlag{Name: "force", Usage: "prune even if that deletes more than half of the set, or files are skipped"},
 		&cli.DurationFlag{Name: "confirm", Usage: "undo the change after `TIME`, such as 10m, unless it is confirmed with warrenctl confirm"},
 	}, buildFlags(), setFlags(), ctl.ComposeFlags())

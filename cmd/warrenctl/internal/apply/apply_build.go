@@ -159,13 +159,8 @@ func (x *change) runBuilds(ctx context.Context, r build.Request) (*build.Images,
 		return &build.Images{}, nil
 	}
 	if x.mode == realRun {
-		trial := *x
-		trial.dry = resource.NewDryStore(x.p, ctx, x.s)
-		if trial.dry.ReadOnly {
-			return nil, fmt.Errorf("%w: sending a build requires the role operator", store.ErrForbidden)
-		}
-		if err := trial.preview(ctx); err != nil {
-			return nil, refusal(x.p, trial.plan, err)
+		if err := x.rehearse(ctx); err != nil {
+			return nil, err
 		}
 		if err := x.checkImageNames(ctx, r.Wanted); err != nil {
 			return nil, err

@@ -17,6 +17,7 @@ import (
 	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/policy/mask"
+	"warren.io/warren/runtime/store"
 )
 
 // mode is what becomes of a change.
@@ -75,7 +76,7 @@ func makeChange(p *ctl.Program, c *cli.Context, m mode) (x *change, err error) {
 	if x.volumes, err = resource.VolumesAndNodes(c.Context, x.s, x.options.Prune); err != nil {
 		return nil, err
 	}
-	if err := x.provideImages(c); err != nil {
+	if err := x.provideContent(c); err != nil {
 		return nil, err
 	}
 	if x.options.Prune {
@@ -93,6 +94,34 @@ func makeChange(p *ctl.Program, c *cli.Context, m mode) (x *change, err error) {
 		up.IsCommitted = m == realRun
 	}
 	return x, nil
+}
+
+// provideContent gives the cluster what the objects need besides each other.
+func (x *change) provideContent(c *cli.Context) error {
+	contested, err := x.findConflicts(c)
+	if err != nil {
+		return err
+	}
+	if err := x.provideImages(c); err != nil || x.mode != realRun {
+		return err
+	}
+	if err := x.sendUploads(c.Context); err != nil {
+		return err
+	}
+	return x.resolveConflicts(c, contested)
+}
+
+// rehearse has the cluster check the change, so that a refusal comes before any long work, and leaves nothing behind.
+func (x *change) rehearse(ctx context.Context) error {
+	trial := *x
+	trial.dry = resource.NewDryStore(x.p, ctx, x.s)
+	if trial.dry.ReadOnly {
+		return fmt.Errorf("%w: sending a build or a directory requires the role operator", store.ErrForbidden)
+	}
+	if err := trial.preview(ctx); err != nil {
+		return refusal(x.p, trial.plan, err)
+	}
+	return nil
 }
 
 // provideImages builds, pulls and sends images. Sending comes last, so that a failure leaves no new image in the cluster.

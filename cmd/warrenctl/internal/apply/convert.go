@@ -2,6 +2,7 @@ package apply
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/urfave/cli/v2"
@@ -29,6 +30,10 @@ func ConvertCommand(p *ctl.Program) *cli.Command {
 			}
 			if err != nil {
 				return err
+			}
+			if images := read.Images(); len(images) > 0 {
+				return ctl.WithHint(fmt.Errorf("the directory of %s is too large for a manifest", images[0].Tag),
+					"a named volume in its place, and warrenctl volume import")
 			}
 			printNotes(p, read)
 			return printer.Objects(p, form, read.Objects(), false)

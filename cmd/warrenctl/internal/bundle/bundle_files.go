@@ -19,7 +19,7 @@ import (
 // addFiles reads the files of the command, and adds those that the site needs unchanged.
 func (x *bundleBuilder) addFiles(c *cli.Context) error {
 	o := ctl.LoadOptions(x.Program, c)
-	o.Env = nil // the site does not have it
+	o.Env, o.SendsImages = nil, false // the site has no environment, and converts the files itself
 	read, err := ctl.LoadWith(c, sops.WithoutKeys(), o)
 	if err != nil {
 		return err

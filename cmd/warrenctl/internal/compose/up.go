@@ -27,12 +27,12 @@ func upCommand(action toAction) *cli.Command {
 			&cli.StringFlag{Name: "pull", Usage: "always, to pull newer images for all tags"},
 			&cli.BoolFlag{Name: "build", Usage: "build the images, and send them to the cluster"},
 			&cli.BoolFlag{Name: "no-build", Usage: "build no image, even if the cluster lacks it"},
-			build.BuilderFlag(), orphansFlag(), dryRunFlag(),
+			build.BuilderFlag(), resource.OnConflictFlag(), orphansFlag(), dryRunFlag(),
 		}}
 }
 
 func (x *call) up() error {
-	apply := append([]string{"apply", "--wait"}, x.passOn("profile", "env-file", "build", "builder")...)
+	apply := append([]string{"apply", "--wait"}, x.passOn("profile", "env-file", "build", "builder", resource.OnConflict)...)
 	if x.c.Bool("build") && x.c.Bool("no-build") {
 		return ctl.Usagef("use either --build or --no-build")
 	}

@@ -51,7 +51,7 @@ func checkKustomize(c *cli.Context) error {
 // LoadOptions returns how a command reads its files.
 func LoadOptions(p *Program, c *cli.Context) loader.Options {
 	o := loader.Options{Stdin: p.In, Recursive: c.Bool("recursive"), Env: os.Environ(), EnvFiles: c.StringSlice("env-file"),
-		Profiles: c.StringSlice("profile"), Project: c.String("set")}
+		Profiles: c.StringSlice("profile"), Project: c.String("set"), SendsImages: true}
 	if p.Listed != nil {
 		o.Values = p.Listed.Values
 	}

@@ -159,6 +159,9 @@ var withSyncedUnpack = client.WithUnpackApplyOpts(diff.WithSyncFs(true))
 
 // prepare makes sure that an image is complete and unpacked. The error is host.ErrNotFound if content is missing.
 func (c *catalog) prepare(ctx context.Context, img images.Image) (*Image, error) {
+	if c.isUpload(ctx, img) {
+		return c.keepPacked(ctx, img)
+	}
 	prepared, err := c.open(ctx, img)
 	if !errors.Is(err, errPacked) {
 		return prepared, err

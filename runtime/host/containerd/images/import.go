@@ -22,6 +22,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	dirupload "warren.io/warren/runtime/compose/upload"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/internal/room"
 	"warren.io/warren/runtime/host/containerd/internal/standin"
@@ -242,6 +243,9 @@ func (c *catalog) verify(ctx context.Context, img images.Image) error {
 		// The image would run on what another project has unpacked, for which its diff IDs must not be enough.
 		if _, err := cs.Info(ctx, layer.Digest); err != nil && imageguard.From(ctx) != nil {
 			return host.MissingPartError{Digest: layer.Digest.String()}
+		}
+		if layer.MediaType == dirupload.MediaTypePart { // it is verified when it is decrypted
+			continue
 		}
 		got, err := images.GetDiffID(ctx, cs, layer)
 		if err != nil && !errdefs.IsNotFound(err) {

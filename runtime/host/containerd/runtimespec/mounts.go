@@ -34,7 +34,7 @@ func mounts(defaults []specs.Mount, in Input) ([]specs.Mount, error) {
 	own = slices.DeleteFunc(append(own, consoleMounts(in)...), func(m specs.Mount) bool {
 		return indexOfMount(in.Mounts, m.Destination) >= 0
 	})
-	own, err := sortMounts(slices.Concat(own, in.Mounts, initMounts(in), updateLockMounts(in)), in.Secrets)
+	own, err := sortMounts(slices.Concat(own, in.Mounts, initMounts(in), updateLockMounts(in)), in.Secrets, in.Uploads)
 	if err != nil {
 		return nil, err
 	}
@@ -63,9 +63,9 @@ func updateLockMounts(in Input) []specs.Mount {
 		Options: []string{"nosuid", "noexec", "nodev", "mode=1777", "size=64k"}}}
 }
 
-// sortMounts puts mounts after those that they lie in. It makes the mount points in directories of secrets, where runc cannot, since they are
-// read-only there.
-func sortMounts(all []specs.Mount, secrets string) ([]specs.Mount, error) {
+// sortMounts puts mounts after those that they lie in. It makes the mount points below the directories of sources, where runc cannot, since
+// they are read-only there.
+func sortMounts(all []specs.Mount, sources ...string) ([]specs.Mount, error) {
 	slices.SortStableFunc(all, func(a, b specs.Mount) int { return strings.Compare(a.Destination, b.Destination) })
 	for i, m := range all {
 		outer := -1
@@ -74,7 +74,8 @@ func sortMounts(all []specs.Mount, secrets string) ([]specs.Mount, error) {
 				outer = j // the last one is the innermost
 			}
 		}
-		if outer < 0 || !strings.HasPrefix(all[outer].Source, secrets+"/") {
+		hasOuter := func(dir string) bool { return dir != "" && strings.HasPrefix(all[outer].Source, dir+"/") }
+		if outer < 0 || !slices.ContainsFunc(sources, hasOuter) {
 			continue
 		}
 		if err := makeMountPoint(all[outer].Source, strings.TrimPrefix(m.Destination, all[outer].Destination+"/"), m); err != nil {

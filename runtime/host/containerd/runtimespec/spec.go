@@ -36,6 +36,7 @@ type Input struct {
 	Cgroup     string
 	Files      string // directory with the task's hosts and hostname
 	Secrets    string // directory with the content of its Secrets and Configs
+	Uploads    string // directory with the archives that are too large for that
 	SecretEnv  bool   // Secrets has a file with environment variables
 	SecretArgs bool   // and one with the last arguments
 	Init       string // program

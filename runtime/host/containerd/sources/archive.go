@@ -2,8 +2,7 @@ package sources
 
 import (
 	"archive/tar"
-	"bytes"
-	"compress/gzip"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -14,25 +13,27 @@ import (
 
 	"github.com/opencontainers/runtime-spec/specs-go"
 
-	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/compose/upload"
 	"warren.io/warren/runtime/host"
 )
 
 // extracted is the name of what a mount extracts, in the directory of the mount.
 const extracted = "files"
 
-// maxPath is the length of the longest path that programs can open.
-const maxPath = 4095
+// Archive returns the value that the seed of a mount names, or else the one that it extracts.
+func (s Store) Archive(t host.Task, m *v1.Mount) ([]byte, error) {
+	key := SecretKey(cmp.Or(m.Seed.Secret, m.Secret))
+	all, err := s.Read(t, key)
+	if err != nil {
+		return nil, err
+	}
+	return valueOf(all, key, cmp.Or(m.Seed.Key, m.Key))
+}
 
 // Seed fills the directory of a new volume with the archive that its mount names.
 func (s Store) Seed(t host.Task, m *v1.Mount, usr specs.User, dir string) error {
-	key := SecretKey(m.Seed.Secret)
-	all, err := s.Read(t, key)
-	if err != nil {
-		return err
-	}
-	archive, err := valueOf(all, key, m.Seed.Key)
+	archive, err := s.Archive(t, m)
 	if err != nil {
 		return err
 	}
@@ -42,7 +43,7 @@ func (s Store) Seed(t host.Task, m *v1.Mount, usr specs.User, dir string) error 
 	}
 	defer func() { _ = root.Close() }()
 	if err := (&unpacker{root: root, from: ".", to: ".", usr: usr}).unpack(archive); err != nil {
-		return fmt.Errorf("%s, key %s: %w", key, m.Seed.Key, err)
+		return fmt.Errorf("%s, key %s: %w", SecretKey(m.Seed.Secret), m.Seed.Key, err)
 	}
 	return nil
 }
@@ -75,45 +76,21 @@ type unpacker struct {
 }
 
 func (u *unpacker) unpack(archive []byte) error {
-	plain, err := gzip.NewReader(bytes.NewReader(archive))
-	if err != nil {
-		return damaged(err)
-	}
-	in, size, paths := tar.NewReader(plain), int64(0), map[string]bool{}
-	for n := 1; ; n++ {
-		h, err := in.Next()
-		if errors.Is(err, io.EOF) {
-			return nil
-		} else if err != nil {
-			return damaged(err)
+	return Classify(upload.FromGzip(archive).Each(func(name string, h *tar.Header, content io.Reader) error {
+		data, err := io.ReadAll(content)
+		if rest, ok := u.below(name); ok && err == nil {
+			return u.write(path.Join(u.to, rest), h, data)
 		}
-		name := path.Clean(h.Name)
-		switch {
-		case len(name) > maxPath:
-			return fmt.Errorf("%w: a path in the archive has more than %d bytes", errInvalid, maxPath)
-		case !fs.ValidPath(name):
-			return fmt.Errorf("%w: %q points outside the archive", errInvalid, h.Name)
-		}
-		for p := name; p != "." && !paths[p]; p = path.Dir(p) { // directories without an entry take room, too
-			paths[p] = true
-		}
-		if size += min(h.Size, v1.MaxArchiveBytes+1); size > v1.MaxArchiveBytes || max(n, len(paths)) > v1.MaxArchiveEntries {
-			return fmt.Errorf("%w: the archive has more than %s or %d entries", errInvalid, meta.Bytes(v1.MaxArchiveBytes), v1.MaxArchiveEntries)
-		}
-		data, err := io.ReadAll(in)
-		if err != nil {
-			return damaged(err)
-		}
-		if rest, ok := u.below(name); ok && h.Typeflag != tar.TypeXGlobalHeader {
-			if err := u.write(path.Join(u.to, rest), h, data); err != nil {
-				return err
-			}
-		}
-	}
+		return err
+	}))
 }
 
-func damaged(err error) error {
-	return fmt.Errorf("%w: it is not a gzip-compressed tar file: %w", errInvalid, err)
+// Classify marks the errors of an upload that no other attempt would avoid.
+func Classify(err error) error {
+	if errors.Is(err, upload.ErrInvalid) || errors.As(err, new(upload.ConflictError)) {
+		return fmt.Errorf("%w: %w", errInvalid, err)
+	}
+	return err
 }
 
 // below returns a name relative to what is unpacked. ok is false for other entries.
@@ -133,19 +110,16 @@ func (u *unpacker) write(name string, h *tar.Header, data []byte) error {
 		uid, gid = int(u.usr.UID), int(u.usr.GID)
 	}
 	var err error
-	mode := h.FileInfo().Mode()
 	switch h.Typeflag {
 	case tar.TypeSymlink:
 		return errors.Join(u.root.Symlink(h.Linkname, name), u.root.Lchown(name, uid, gid))
 	case tar.TypeDir:
-		err, mode = u.root.MkdirAll(name, 0o700), mode&(fs.ModePerm|fs.ModeSetgid|fs.ModeSticky)
-	case tar.TypeReg:
-		err, mode = u.root.WriteFile(name, data, 0o600), mode.Perm()
+		err = u.root.MkdirAll(name, 0o700)
 	default:
-		err = fmt.Errorf("%w: %q in the archive is not a file, directory or symbolic link", errInvalid, h.Name)
+		err = u.root.WriteFile(name, data, 0o600)
 	}
 	if err != nil {
 		return err
 	}
-	return errors.Join(u.root.Chown(name, uid, gid), u.root.Chmod(name, mode))
+	return errors.Join(u.root.Chown(name, uid, gid), u.root.Chmod(name, upload.Mode(h)))
 }

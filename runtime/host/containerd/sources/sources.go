@@ -74,7 +74,7 @@ func (s Store) Write(t host.Task, usr specs.User) (mounts []specs.Mount, err err
 	for i := range t.Template.Mounts {
 		m := &t.Template.Mounts[i]
 		key, ok := m.Source()
-		if !ok {
+		if !ok || m.ArchiveImage != "" { // that is too large for memory
 			continue
 		}
 		files, err := s.files(t, m)

@@ -13,6 +13,7 @@ import (
 	"github.com/go-logr/logr"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/compose/upload"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/cgroups"
 	"warren.io/warren/runtime/host/internal/gauge"
@@ -94,6 +95,15 @@ func (v *Supervisor) HasData(_ context.Context, id string) (host.DataState, erro
 // RemoveKept implements host.VolumeData.
 func (v *Supervisor) RemoveKept(_ context.Context, id string) error {
 	return v.volumes.RetryWithRoom(func() error { return v.volumes.RemoveKept(id) })
+}
+
+// CompareUpload implements host.VolumeData.
+func (v *Supervisor) CompareUpload(_ context.Context, id string, q upload.Question) (a upload.Answer, err error) {
+	err = v.volumes.WithUpload(id, func(dir upload.Volume) error {
+		a, err = dir.Compare(q)
+		return err
+	})
+	return a, err
 }
 
 // ReadDirect implements host.DirectReader.

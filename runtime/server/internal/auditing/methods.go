@@ -98,6 +98,9 @@ var recorded = map[string]describer{
 	rpc.VolumeData_RemoveKept_FullMethodName: from(func(r *rpc.DataRequest) action {
 		return act("delete kept data of", volumeOf(r.GetData()), r.GetData())
 	}),
+	rpc.VolumeData_CompareUpload_FullMethodName: from(func(r *rpc.CompareUploadRequest) action {
+		return act("compare an upload with", volumeOf(r.GetData()), r.GetResolution())
+	}),
 	rpc.Moves_Fetch_FullMethodName: from(func(r *rpc.FetchRequest) action {
 		return act("fetch the data of", volumeOf(r.GetVolume()))
 	}),

@@ -12,6 +12,7 @@ import (
 
 	"github.com/containerd/containerd/v2/core/mount"
 	"github.com/go-logr/logr"
+	"github.com/opencontainers/go-digest"
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 
@@ -40,6 +41,8 @@ type Maker struct {
 	HostPaths *hostdata.Paths
 	Shares    *taskshares.Supervisor
 	Volumes   *volumes.Store
+	// ReadPart returns a blob of an image that a task mounts.
+	ReadPart func(digest.Digest) ([]byte, error)
 
 	makingEmptyDir sync.Mutex // sidecars start at the same time
 }
@@ -89,6 +92,9 @@ func (mk *Maker) Make(ctx context.Context, t host.Task, usr specs.User, rootfs [
 	}
 	if err == nil {
 		err = mk.mountEmptyDirs(m, t)
+	}
+	if err == nil {
+		err = mk.mountLargeUploads(m, t, usr)
 	}
 	if err == nil {
 		err = applyFSGroup(&t.Template, m.List, emptyDirsOf(mk.Paths, t))
@@ -188,13 +194,17 @@ func (mk *Maker) mountVolumes(made *Set, t host.Task, usr specs.User, fill func(
 		if at < 0 {
 			return fmt.Errorf("volume %s is not on this node", m.Volume)
 		}
-		v := t.Volumes[at]
+		v, isFilled := t.Volumes[at], false
 		from, err := mk.Volumes.Provide(v, func(dir string) error {
+			isFilled = true
 			if err := fill(m, dir); err != nil {
 				return err
 			}
 			return ownNew(dir, v, writerOf(&t.Template, usr))
 		})
+		if err == nil {
+			err = mk.follow(t, m, v, usr, isFilled)
+		}
 		if err == nil && !m.ReadOnly {
 			err = ownEmpty(from, v, writerOf(&t.Template, usr))
 		}
@@ -211,9 +221,12 @@ func (mk *Maker) mountVolumes(made *Set, t host.Task, usr specs.User, fill func(
 func (mk *Maker) fillVolume(ctx context.Context, t host.Task, m *v1.Mount, usr specs.User, rootfs []mount.Mount, dir string) error {
 	var err error
 	what := "its seed"
-	if m.Seed.Secret != "" {
+	switch {
+	case m.Seed.Follow:
+		err = mk.fillFromUpload(t, m, usr, dir)
+	case m.Seed.Secret != "":
 		err = mk.Sources.Seed(t, m, usr, dir)
-	} else if !m.NoCopy {
+	case !m.NoCopy:
 		what = "what the image has there"
 		err = roots.CopyDir(ctx, rootfs, m.Target(), dir)
 	}

@@ -127,6 +127,17 @@ func (s *Store) MayHaveChanges(key string) bool {
 	return err != nil || slices.ContainsFunc(append(mounted, idle...), layer.isTouched)
 }
 
+// Discard removes the changes of a key, unless a task has them mounted.
+func (s *Store) Discard(key string) error {
+	mounting.Lock()
+	defer mounting.Unlock()
+	_, idle, err := s.layers("", key)
+	for _, l := range idle {
+		err = errors.Join(err, l.remove())
+	}
+	return err
+}
+
 // UpperDirs returns the directories on the disk that a task writes through its overlays.
 func (s *Store) UpperDirs(task string) (dirs []string) {
 	for _, l := range s.layersOf(task) {

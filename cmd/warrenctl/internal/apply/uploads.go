@@ -1,0 +1,180 @@
+package apply
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/compose/upload"
+	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/policy/composename"
+)
+
+// followed is a volume with data, and the files that are about to be merged into it.
+type followed struct {
+	volume *v1.Volume
+	files  upload.Index
+}
+
+func resolutionOf(c *cli.Context) (upload.Resolution, error) {
+	r := upload.Resolution(c.String(resource.OnConflict))
+	if r != upload.Refuse && r != upload.Keep && r != upload.Overwrite {
+		return r, ctl.Usagef("unknown --%s %q; use keep or overwrite", resource.OnConflict, r)
+	}
+	return r, nil
+}
+
+// findConflicts refuses files that tasks have changed, too, unless the user has decided. It returns the volumes for
+// which that decision is needed.
+func (x *change) findConflicts(c *cli.Context) (contested []followed, _ error) {
+	r, err := resolutionOf(c)
+	if err != nil || !x.mayWrite() {
+		return nil, err
+	}
+	all, err := x.followedVolumes(c.Context)
+	if err != nil {
+		return nil, err
+	}
+	var conflicts []string
+	for _, f := range all {
+		a, err := x.compareUpload(c.Context, f, upload.Refuse)
+		if err != nil {
+			return nil, err
+		}
+		if a.Count > 0 {
+			contested, conflicts = append(contested, f), append(conflicts, describeConflicts(f.volume, a))
+		}
+	}
+	if len(contested) == 0 || r != upload.Refuse {
+		return contested, nil
+	}
+	return nil, x.refuse(ctl.WithHint(fmt.Errorf("%s\nnothing was changed", strings.Join(conflicts, "\n")),
+		"--%s overwrite for your version, or --%[1]s keep for that of the tasks; warrenctl cp copies single files either way", resource.OnConflict))
+}
+
+func describeConflicts(v *v1.Volume, a upload.Answer) string {
+	dir, files := cmp.Or(composename.OriginOf(v).Source, "the seed"), upload.Abbreviate(a.Conflicts, a.Count)
+	if a.HasNoBase {
+		return fmt.Sprintf("volume %s differs from %s, and has no record of who has changed what: %s", v.Metadata.Name, dir, files)
+	}
+	return fmt.Sprintf("both you and tasks have changed files of %s (volume %s): %s", dir, v.Metadata.Name, files)
+}
+
+// resolveConflicts tells the nodes what the user has decided.
+func (x *change) resolveConflicts(c *cli.Context, contested []followed) error {
+	for _, f := range contested {
+		if _, err := x.compareUpload(c.Context, f, upload.Resolution(c.String(resource.OnConflict))); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (x *change) compareUpload(ctx context.Context, f followed, r upload.Resolution) (upload.Answer, error) {
+	v := f.volume
+	a, err := f.files.Compare(r, func(q upload.Question) (upload.Answer, error) {
+		return x.s.Host.CompareUpload(client.WithNode(ctx, v.Status.Node), v1.DataID(v.Metadata.Name, v.Metadata.UID), q)
+	})
+	if err != nil && !errors.Is(err, host.ErrNotFound) {
+		return a, fmt.Errorf("compare your files with volume %s: %w", v.Metadata.Name, err)
+	}
+	return a, nil
+}
+
+// followedVolumes leaves out the volumes whose node cannot be asked. That node rejects a task whose files are in conflict.
+func (x *change) followedVolumes(ctx context.Context) (all []followed, _ error) {
+	seeds := map[string]*v1.Mount{}
+	for _, t := range x.templates() {
+		for m := range t.AllMounts() {
+			if m.Seed.Follow {
+				seeds[m.Volume] = m
+			}
+		}
+	}
+	if len(seeds) == 0 {
+		return nil, nil
+	}
+	state, _, err := x.s.Only(v1.VolumeKind.Name, v1.NodeKind.Name).List(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, v := range resource.All[*v1.Volume](state) {
+		m, node := seeds[cmp.Or(v.Spec.SlotOf, v.Metadata.Name)], resource.Find[*v1.Node](state, v.Status.Node)
+		if m == nil || node == nil || node.Status.State != v1.NodeReady || !v1.Supports(node, v1.FeatureUploads) {
+			continue
+		}
+		if files := x.indexOf(m); files != nil {
+			all = append(all, followed{v, files})
+		}
+	}
+	return all, nil
+}
+
+func (x *change) templates() (all []*v1.TaskTemplate) {
+	for _, o := range x.objects {
+		if t := v1.TemplateOf(o); t != nil {
+			all = append(all, t)
+		}
+	}
+	return all
+}
+
+// indexOf returns the files of a seed, or nil if the change does not have them, or a node would reject them.
+func (x *change) indexOf(m *v1.Mount) upload.Index {
+	for _, image := range x.read.Images() {
+		if image.Ref() == m.ArchiveImage {
+			return image.Index
+		}
+	}
+	secret := resource.Find[*v1.Secret](x.objects, m.Seed.Secret)
+	if secret == nil {
+		return nil
+	}
+	files, err := upload.FromGzip(secret.Spec.Data.Values[m.Seed.Key]).Index()
+	if err != nil {
+		return nil
+	}
+	return files
+}
+
+// sendUploads sends the large directories that the cluster lacks.
+func (x *change) sendUploads(ctx context.Context) error {
+	images := slices.DeleteFunc(x.read.Images(), func(image *upload.Image) bool {
+		return !slices.ContainsFunc(x.templates(), func(t *v1.TaskTemplate) bool { return slices.Contains(t.ArchiveImages(), image.Ref()) })
+	})
+	if len(images) == 0 {
+		return nil
+	}
+	copies, _, err := x.s.Only(v1.ImageCopyKind.Name).List(ctx)
+	if err != nil {
+		return err
+	}
+	images = slices.DeleteFunc(images, func(image *upload.Image) bool {
+		return slices.ContainsFunc(copies, func(o meta.Object) bool {
+			stored := o.(*v1.ImageCopy).Spec
+			return v1.ImageName(stored.Name)+"@"+stored.Digest == image.Ref()
+		})
+	})
+	if len(images) == 0 {
+		return nil
+	}
+	if err := x.rehearse(ctx); err != nil {
+		return err
+	}
+	for _, image := range images {
+		if err := x.s.Host.ImportUpload(ctx, image); err != nil {
+			return fmt.Errorf("send the files of %s: %w", image.Tag, err)
+		}
+	}
+	return nil
+}

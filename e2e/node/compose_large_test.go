@@ -1,0 +1,79 @@
+//go:build e2e
+
+package node
+
+import (
+	"crypto/rand"
+	"fmt"
+	"path/filepath"
+	"testing"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
+)
+
+const withLargeDirectories = `
+name: shop
+services:
+  app:
+    image: warren.io/hello:1
+    volumes: ["./code:/app"]
+  proxy:
+    image: warren.io/hello:1
+    volumes: ["./code/static:/static:ro"]
+  reader:
+    image: warren.io/hello:1
+    volumes: ["./manuals:/manuals:ro", "/manuals/cache/of/reader"]
+`
+
+// TestComposeLargeDirectories has a worker get directories that do not fit into the store, and their edits.
+func TestComposeLargeDirectories(t *testing.T) {
+	t.Parallel()
+	cluster, dir := harness.New(t), t.TempDir()
+	w, worker := cluster.Add("a"), cluster.Add("b")
+	w.StartCluster()
+	w.ImportImage(w)
+	worker.Join(w)
+	w.AwaitNodes(v1.NodeReady, "b")
+	w.Ctl("node", "cordon", "a")
+	at := func(name string) string { return filepath.Join(dir, name) }
+	noise := make([]byte, 4<<20)
+	rand.Read(noise)
+	for _, top := range []string{"code", "manuals"} {
+		write(t, at(top+"/noise"), string(noise))
+		for i := range 50 {
+			write(t, at(fmt.Sprintf("%s/%d/page", top, i)), "first")
+		}
+	}
+	task := func(service string) v1.Task { return awaitReplicas(w, "shop-"+service, 1)[0] }
+	expect := func(service, path, want string) {
+		t.Helper()
+		if got := fileIn(task(service), path); got != want {
+			t.Fatalf("%s has %.40q in %s, want %.40q", service, got, path, want)
+		}
+	}
+	applyProject(w, at("compose.yaml"), withLargeDirectories, "--wait")
+	expect("app", "/app/noise", string(noise))
+	expect("reader", "/manuals/noise", string(noise))
+	write(t, inTask(task("app"), "/app/1/page"), "own")
+	write(t, inTask(task("app"), "/app/static/collected"), "own")
+	expect("proxy", "/static/collected", "own")
+
+	proxy := task("proxy").Metadata.Name
+	write(t, at("code/2/page"), "second")
+	write(t, at("manuals/2/page"), "second")
+	applyProject(w, at("compose.yaml"), withLargeDirectories, "--wait")
+	expect("app", "/app/1/page", "own")
+	expect("app", "/app/2/page", "second")
+	expect("reader", "/manuals/2/page", "second")
+	if now := task("proxy").Metadata.Name; now != proxy {
+		t.Errorf("%s was replaced by %s, although its directory is the same", proxy, now)
+	}
+
+	w.Ctl("delete", "-f", at("compose.yaml"), "--wait")
+	write(t, at("code/1/page"), "third")
+	contains(t, "apply", w.Try("apply", "-f", at("compose.yaml")).Stderr, "(volume shop-dir-code): 1/page\n")
+	applyProject(w, at("compose.yaml"), withLargeDirectories, "--wait", "--on-conflict=overwrite")
+	expect("app", "/app/1/page", "third")
+	expect("proxy", "/static/collected", "own")
+}
