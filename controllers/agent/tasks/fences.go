@@ -40,10 +40,11 @@ func (c *Controller) setFences(ctx context.Context, tx *control.Tx, all []*v1.Ta
 			guests[owner] = append(guests[owner], t)
 		}
 	}
+	node, _ := control.Get[v1.Node](tx, c.Node)
 	f.cluster, f.wanted = &cluster.Spec, make(map[string]fence.Fence, len(all))
 	for _, t := range all {
 		if name := t.Metadata.Name; networkOwner(t, all) == name {
-			f.wanted[name] = fence.Of(f.cluster, t, guests[name]...)
+			f.wanted[name] = fence.Of(f.cluster, t, guests[name]...).WithHosts(fence.HostsOf(t, node))
 		}
 	}
 	f.failed = c.Fences.SetFences(ctx, f.wanted)

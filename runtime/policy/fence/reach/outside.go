@@ -7,14 +7,16 @@ import (
 	"strconv"
 	"strings"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/policy/fence"
 )
 
 // outside words the verdict of a source's fence.
 func (v *View) outside(from Source, to fence.Target) Answer {
-	f, owner := from.Fence, workloadOf(from.owner)
-	extraHost, isExtraHost := extraHostOf(from.owner, to)
+	hosts, missing := v.hostsOf(from), to.Destination()
+	f, owner := from.Fence.WithHosts(hosts), workloadOf(from.owner)
+	extraHost, isExtraHost := hosts.Lookup(to.Name)
 	if isExtraHost {
 		to.Address, to.Name = extraHost, ""
 	}
@@ -23,14 +25,17 @@ func (v *View) outside(from Source, to fence.Target) Answer {
 	switch verdict.Cause {
 	case fence.ByRule:
 		a.Reason = fmt.Sprintf("egress.allow[%d] of %s allows it: %s", verdict.Rule, owner, Entry(f.Egress.Allow[verdict.Rule]))
+		if verdict.Rule >= len(from.Fence.Egress.Allow) {
+			a.Reason = fmt.Sprintf("egress.allow of %s allows it, by a name in extraHosts", owner)
+		}
 	case fence.Internal:
 		a.Reason, a.Remedy = owner+" is internal", "write egress in place of internal"
 	case fence.Closed:
 		a.Reason = fmt.Sprintf("the range %s is closed", verdict.Range)
-		a.Remedy = v.remedyForClosed(from, to)
+		a.Remedy = v.remedyForClosed(from, f.Egress, to)
 	case fence.NoRule, fence.Reported:
 		a.Reason = fmt.Sprintf("no entry in egress.allow of %s covers it", owner)
-		a.Remedy = "add to egress.allow: - " + Entry(to.Destination())
+		a.Remedy = "add to egress.allow: - " + Entry(missing)
 		if a.Allowed {
 			a.Reason += ", but the mode is Report"
 		}
@@ -41,7 +46,7 @@ func (v *View) outside(from Source, to fence.Target) Answer {
 		}
 	}
 	if isExtraHost {
-		a.note("extraHosts gives the name the address %s, and rules for names do not cover it", extraHost)
+		a.note("extraHosts gives the name the address %s", extraHost)
 	}
 	a.byNames = doubtsOfNames(a, f, to)
 	v.addExceptions(&a, from, to.Address)
@@ -66,25 +71,29 @@ func (v *View) check(f fence.Fence, to fence.Target) fence.Verdict {
 	return verdict
 }
 
-func extraHostOf(t *v1.Task, to fence.Target) (netip.Addr, bool) {
-	for _, line := range t.Spec.ExtraHosts {
-		name, address, _ := strings.Cut(line, ":")
-		if a, err := netip.ParseAddr(address); err == nil && !to.Address.IsValid() && strings.EqualFold(name, to.Name) {
-			return a, true
-		}
+// hostsOf takes host-gateway from the node of a source's first task, or else from any node.
+func (v *View) hostsOf(s Source) fence.Hosts {
+	var node *v1.Node
+	if len(s.Namespaces) > 0 {
+		node, _ = get[*v1.Node](v, v1.NodeKind, s.Namespaces[0].Spec.Node)
+	} else {
+		v.snap.Each(v1.NodeKind.Name, func(o meta.Object) bool {
+			node = o.(*v1.Node)
+			return node.Status.Subnet == ""
+		})
 	}
-	return netip.Addr{}, false
+	return fence.HostsOf(s.owner, node)
 }
 
 // remedyForClosed names all that is in the way: each closed range with the address, and the source's own egress.
-func (v *View) remedyForClosed(from Source, to fence.Target) string {
+func (v *View) remedyForClosed(from Source, egress *v1.Egress, to fence.Target) string {
 	remedy := "an admin has to run: warrenctl cluster set"
 	for _, closed := range from.Fence.Closed {
 		if closed.Contains(to.Address) {
 			remedy += fmt.Sprintf(" closed-range=%s%s", closed, v.missingExceptions(from, closed))
 		}
 	}
-	if v.check(fence.Fence{Egress: from.Fence.Egress}, to).Cause == fence.NoRule {
+	if v.check(fence.Fence{Egress: egress}, to).Cause == fence.NoRule {
 		return "add " + Entry(to.Destination()) + " to egress.allow, and " + remedy
 	}
 	return remedy
