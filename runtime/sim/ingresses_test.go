@@ -238,6 +238,28 @@ func TestIngressAndPublishedPort(t *testing.T) {
 	}
 }
 
+func TestIngressLeavesAPortThatOnlyRedirects(t *testing.T) {
+	f := newFront(t, 1)
+	check := func(when string) {
+		t.Helper()
+		if c := f.nodes[0].proxy.Config; len(c.Certificates) == 0 || !c.LeavesHTTP {
+			t.Errorf("%s, the ingress has %+v", when, c)
+		}
+	}
+	f.apply("Service", "traefik", "{image: 'hello:1', ports: [{port: 80, publish: Cluster}]}")
+	f.watch(5*time.Second, func() {})
+	f.certificate("a", time.Hour, "shop.test")
+	f.apply("Ingress", "shop", "{rules: [{host: shop.test, service: web}], tls: [{secret: a}]}")
+	f.becomes("shop", v1.IngressServing, "")
+	check("beside the service")
+	f.RestartAgent(0, time.Second)
+	f.becomes("shop", v1.IngressServing, "")
+	check("after a restart")
+	f.apply("Ingress", "plain", "{rules: [{host: plain.test, service: web}]}")
+	f.becomes("plain", v1.IngressNodeError, "TCP port 80 is published by service traefik")
+	check("with a rule that lacks the port")
+}
+
 func TestIngressCertificates(t *testing.T) {
 	f := newFront(t, 1)
 	use := func(secret string) {

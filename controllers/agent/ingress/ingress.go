@@ -121,8 +121,8 @@ func (c *Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (con
 		report.Turn = n.Status.Ingress.Turn
 	}
 	report.Ports = c.ports(config)
-	taken := c.takenPort(report.Ports)
-	if taken != "" && report.Turn == 0 { // the service was first, and the ingress must not get the port by chance
+	taken, isServed := c.sharePorts(&config, selected, report.Turn > 0)
+	if !isServed {
 		config, turn = host.IngressConfig{}, 0
 	}
 	c.set(config, turn, tx.Now())

@@ -78,31 +78,58 @@ func (l Listen) closedPort(all []*v1.Ingress) string {
 			return fmt.Sprintf("ingress %s has TLS, but the node runs with --ingress-https-port 0"+remedy, ing.Metadata.Name)
 		}
 	}
-	secure := tlsHosts(all)
-	plain := func(r v1.IngressRule) bool { return !secure.has(r.Host) && (r.Host != "" || len(secure) == 0) }
-	for _, ing := range all {
-		if l.HTTPPort == 0 && slices.ContainsFunc(ing.Spec.Rules, plain) {
-			return fmt.Sprintf("ingress %s has a rule without TLS, but the node runs with --ingress-http-port 0"+remedy, ing.Metadata.Name)
-		}
+	if ing := firstWithoutTLS(all); ing != nil && l.HTTPPort == 0 {
+		return fmt.Sprintf("ingress %s has a rule without TLS, but the node runs with --ingress-http-port 0"+remedy, ing.Metadata.Name)
 	}
 	return ""
 }
 
-// takenPort says which service publishes one of the ports, or returns "". The kernel would redirect the connections before the ingress sees
-// them, so its listener would not fail.
-func (c *Controller) takenPort(ports []int) string {
-	for _, port := range ports {
-		first := ""
-		for name, v := range c.services {
-			if (first == "" || name < first) && c.publishes(v, port) {
-				first = name
-			}
-		}
-		if first != "" {
-			return fmt.Sprintf("TCP port %d is published by service %s, and only one can have it; change the service, or the node's port for the ingress", port, first)
+// firstWithoutTLS returns an Ingress with a rule that only HTTP serves, or nil.
+func firstWithoutTLS(all []*v1.Ingress) *v1.Ingress {
+	secure := tlsHosts(all)
+	plain := func(r v1.IngressRule) bool { return !secure.has(r.Host) && (r.Host != "" || len(secure) == 0) }
+	for _, ing := range all {
+		if slices.ContainsFunc(ing.Spec.Rules, plain) {
+			return ing
 		}
 	}
-	return ""
+	return nil
+}
+
+// sharePorts keeps the ingress from getting a port by chance that a service has published first. It returns which port
+// the Ingresses lack, or "", and whether anything is left to serve. That for HTTP is not missed if it would only redirect.
+func (c *Controller) sharePorts(config *host.IngressConfig, all []*v1.Ingress, hasServed bool) (lack string, isServed bool) {
+	if len(config.Routes) == 0 {
+		return "", true
+	}
+	allowsHTTP := slices.ContainsFunc(all, func(ing *v1.Ingress) bool { return ing.Spec.AllowHTTP })
+	needsHTTP := allowsHTTP || len(config.Challenges) > 0 || firstWithoutTLS(all) != nil
+	wasFirst := hasServed && !c.config.LeavesHTTP
+	keepsHTTP := needsHTTP && wasFirst
+	config.LeavesHTTP = !keepsHTTP && c.takenPort(c.Listen.HTTPPort) != ""
+	hasHTTPS := len(config.Certificates) > 0 && c.Listen.HTTPSPort != 0
+	if taken := c.takenPort(c.Listen.HTTPSPort); hasHTTPS && taken != "" {
+		return taken, hasServed
+	}
+	if needsHTTP {
+		lack = c.takenPort(c.Listen.HTTPPort)
+	}
+	return lack, hasHTTPS || !config.LeavesHTTP
+}
+
+// takenPort says which service publishes a port, or returns "". The kernel would redirect the connections before the ingress sees
+// them, so its listener would not fail.
+func (c *Controller) takenPort(port int) string {
+	first := ""
+	for name, v := range c.services {
+		if (first == "" || name < first) && c.publishes(v, port) {
+			first = name
+		}
+	}
+	if first == "" {
+		return ""
+	}
+	return fmt.Sprintf("TCP port %d is published by service %s, and only one can have it; change the service, or the node's port for the ingress", port, first)
 }
 
 // publishes reports whether a service has a TCP port of this node at an address of the ingress.

@@ -109,7 +109,7 @@ func (r *runner) takeOver(ctx context.Context) error {
 
 func (r *runner) openSockets(ctx context.Context, want *host.IngressConfig) error {
 	plain, secure := endpoint{Port: r.HTTPPort}, endpoint{Port: r.HTTPSPort, TLS: true}
-	wanted := map[endpoint]bool{plain: plain.Port != 0, secure: secure.Port != 0 && len(want.Certificates) > 0}
+	wanted := map[endpoint]bool{plain: plain.Port != 0 && !want.LeavesHTTP, secure: secure.Port != 0 && len(want.Certificates) > 0}
 	r.sockets.keepOnly(wanted)
 	var errs []error
 	for _, at := range []endpoint{plain, secure} {
