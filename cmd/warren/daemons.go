@@ -5,6 +5,7 @@ import (
 	"os"
 	"runtime"
 
+	"warren.io/warren/runtime/host/containerd"
 	"warren.io/warren/runtime/host/daemon"
 	"warren.io/warren/runtime/host/dns"
 	"warren.io/warren/runtime/host/floating"
@@ -16,11 +17,12 @@ import (
 
 // daemons are the small processes that run beside warren run, by name.
 var daemons = map[string]func(*daemon.Process, []string) error{
-	dns.ProcessName:          dns.Serve,
-	floating.ProcessName:     floating.Serve,
-	ingress.ProcessName:      ingress.Serve,
-	loadbalancer.ProcessName: loadbalancer.Serve,
-	wireguard.ProcessName:    wireguard.Serve,
+	containerd.DockerKeeperName: containerd.KeepDockerSocket,
+	dns.ProcessName:             dns.Serve,
+	floating.ProcessName:        floating.Serve,
+	ingress.ProcessName:         ingress.Serve,
+	loadbalancer.ProcessName:    loadbalancer.Serve,
+	wireguard.ProcessName:       wireguard.Serve,
 }
 
 // runDaemon runs this process as a daemon if args say so, and returns its exit code.

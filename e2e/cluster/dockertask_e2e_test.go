@@ -7,6 +7,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -105,6 +106,12 @@ services:
     volumes: ["/var/run/docker.sock:/tmp/docker.sock" %[1]s]
 `
 
+const blogWithGuest = `name: blog
+services:
+  web: {image: "warren.io/hello:1"}
+  app: {image: "warren.io/hello:1", network_mode: "service:web", environment: [PORT=8081], healthcheck: {disable: true}}
+`
+
 // dockerIn returns the arguments that run the docker client in a task.
 func dockerIn(task v1.Task, args ...string) []string {
 	return append([]string{"exec", task.Metadata.Name, "--", "/docker"}, args...)
@@ -123,8 +130,8 @@ func TestDockerSocketInATask(t *testing.T) {
 	checkRefusal(m, "warrenctl cluster set docker-socket=shop-locked", "", "apply", "-f", shop)
 	m.Ctl("cluster", "set", "docker-socket=shop-locked", "docker-socket=shop-moved")
 	m.Ctl("apply", "-f", shop)
-	m.Ctl("apply", "-f", composeFile(t, "name: blog\nservices: {web: {image: 'warren.io/hello:1'}}"))
-	tasks := m.AwaitTasks(5, "m", "w")
+	m.Ctl("apply", "-f", composeFile(t, blogWithGuest))
+	tasks := m.AwaitTasks(6, "m", "w")
 	clients := append(harness.TasksOf(tasks, "shop-locked"), harness.TasksOf(tasks, "shop-moved")...)
 	onWorker := harness.TasksOn(clients, "w")[0]
 
@@ -155,11 +162,19 @@ func TestDockerSocketInATask(t *testing.T) {
 			m.AwaitSaying("shop-web-1", dockerIn(task, "ps")...)
 		}
 	}
-	c.CheckUntouched("after new labels and restarts of warren", tasks, m.AwaitTasks(5, "m", "w"))
+	c.CheckUntouched("after new labels and restarts of warren", tasks, m.AwaitTasks(6, "m", "w"))
 
 	m.Ctl("cluster", "set", "docker-socket=shop-locked:all")
 	m.AwaitSaying("blog-web-1", dockerIn(onWorker, "ps")...)
 	m.AwaitSaying("listening", dockerIn(onWorker, "logs", "blog-web-1")...)
+	owner := m.Ctl(dockerIn(onWorker, "inspect", "--format", "container:{{.Id}}", "blog-web-1")...)
+	if mode := m.Ctl(dockerIn(onWorker, "inspect", "--format", "{{.HostConfig.NetworkMode}}", "blog-app-1")...); mode != owner {
+		t.Errorf("the guest has the network of %s, want %s", mode, owner)
+	}
+	variables := dockerIn(onWorker, "inspect", "--format", "{{.Config.Env}}", "blog-app-1")
+	m.AwaitSaying(`PORT=\(hidden\)`, variables...)
+	m.Ctl("cluster", "set", "api-read=shop-locked:Task")
+	m.AwaitSaying("PORT=8081", variables...)
 	onWorker = testLimitedOperatorGainsNothing(m, onWorker)
 
 	m.Ctl("cluster", "set", "docker-socket=shop-locked")
@@ -173,9 +188,12 @@ func TestDockerSocketInATask(t *testing.T) {
 	checkRefusal(m, "cluster set docker-socket=shop-locked", "", dockerIn(onWorker, "ps")...)
 	m.AwaitSaying("cannot use its Docker socket", "why", "service/shop-locked")
 
+	m.Ctl("cluster", "set", "docker-socket=shop-locked")
 	m.KillWarren()
-	if r := w.Try(dockerIn(onWorker, "ps")...); r.OK() {
-		t.Errorf("without a manager, the socket answers:\n%s", r.Out)
+	list := w.Begin(dockerIn(onWorker, "ps")...)
+	m.Start("run")
+	if r := list.Wait(); !strings.Contains(r.Out, "shop-web-1") {
+		t.Errorf("a list that has begun without a manager gets %s", r)
 	}
 }
 
@@ -233,8 +251,8 @@ services:
       traefik.http.routers.%[1]s.rule: Host("%[1]s.test")
 `
 
-// throughTraefik returns the environment of the task that answers for a site.
-func throughTraefik(ctx context.Context, m *harness.Node, site string) (string, error) {
+// throughProxy returns the environment of the task that answers for a site, at the port 8000 of a node.
+func throughProxy(ctx context.Context, m *harness.Node, site string) (string, error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+site+".test/env", nil)
 	if err != nil {
 		return "", err
@@ -255,6 +273,62 @@ func throughTraefik(ctx context.Context, m *harness.Node, site string) (string, 
 	return string(body), err
 }
 
+// visitors ask a proxy for a site 50 times a second. Each failure is one of the test.
+type visitors struct {
+	*harness.Node
+	served atomic.Int64
+	// forbidden is in the environment of the tasks that must get no request.
+	forbidden atomic.Pointer[regexp.Regexp]
+	stop      func()
+}
+
+// visit starts visitors. They repeat a request once that has failed with one of the excused errors.
+func visit(proxy *harness.Node, site string, excused ...error) *visitors {
+	t := proxy.T
+	load, cancel := context.WithCancel(t.Context())
+	stopped := make(chan struct{})
+	v := &visitors{Node: proxy}
+	v.stop = func() {
+		cancel()
+		<-stopped
+		t.Logf("%d requests", v.served.Load())
+	}
+	go func() {
+		defer close(stopped)
+		for tick := time.Tick(20 * time.Millisecond); load.Err() == nil; <-tick {
+			forbidden := v.forbidden.Load()
+			env, err := throughProxy(load, proxy, site)
+			if slices.ContainsFunc(excused, func(e error) bool { return errors.Is(err, e) }) {
+				env, err = throughProxy(load, proxy, site)
+			}
+			if forbidden != nil && forbidden.MatchString(env) {
+				err = fmt.Errorf("a task with %s answers", forbidden.FindString(env))
+			}
+			if err != nil && load.Err() == nil {
+				t.Errorf("%s: request %d: %v", time.Now().Format(time.StampMilli), v.served.Load(), err)
+			}
+			v.served.Add(1)
+		}
+	}()
+	return v
+}
+
+// await waits for some more requests.
+func (v *visitors) await(count int64, when string) {
+	v.T.Helper()
+	v.T.Logf("%s: %s", time.Now().Format(time.StampMilli), when)
+	before := v.served.Load()
+	v.Await("the proxy serves "+when, func() bool { return v.served.Load() > before+count })
+}
+
+func showLogAtFailure(on *harness.Node, task v1.Task) {
+	on.T.Cleanup(func() {
+		if on.T.Failed() {
+			on.T.Logf("%s: %s", task.Metadata.Name, on.Try("logs", task.Metadata.Name).Text())
+		}
+	})
+}
+
 func TestTraefikInATask(t *testing.T) {
 	t.Parallel()
 	c := harness.New(t)
@@ -270,41 +344,20 @@ func TestTraefikInATask(t *testing.T) {
 	m1.Ctl("cluster", "set", "docker-socket=edge-traefik:all")
 	m1.Ctl("apply", "--wait", "-f", composeFile(t, edgeWithTraefik, mountsOfProgram(m1, "traefik", "traefik/bin/traefik")))
 	traefik := m1.AwaitTasks(1, "w")
-	t.Cleanup(func() {
-		if t.Failed() {
-			r := w.Try("logs", traefik[0].Metadata.Name)
-			t.Logf("Traefik: %s%s", r.Out, r.Stderr)
-		}
-	})
+	showLogAtFailure(w, traefik[0])
 	deploy := func(at *harness.Node, site string, version int) {
 		t.Helper()
 		at.Ctl("apply", "--wait", "-f", composeFile(t, siteBehindTraefik, site, version))
 		c.Await(fmt.Sprint("Traefik serves version ", version, " of ", site), func() bool {
-			env, _ := throughTraefik(t.Context(), w, site)
+			env, _ := throughProxy(t.Context(), w, site)
 			return strings.Contains(env, fmt.Sprint("VERSION=", version))
 		})
 	}
 	deploy(m1, "shop", 1)
 
-	var served atomic.Int64
-	load, stop := context.WithCancel(t.Context())
-	stopped := make(chan struct{})
-	defer func() { stop(); <-stopped }()
-	go func() {
-		defer close(stopped)
-		for tick := time.Tick(20 * time.Millisecond); load.Err() == nil; <-tick {
-			if _, err := throughTraefik(load, w, "shop"); err != nil && load.Err() == nil {
-				t.Errorf("%s: request %d: %v", time.Now().Format(time.StampMilli), served.Load(), err)
-			}
-			served.Add(1)
-		}
-	}()
-	keepServing := func(when string) {
-		t.Helper()
-		t.Logf("%s: %s", time.Now().Format(time.StampMilli), when)
-		before := served.Load()
-		c.Await("Traefik serves "+when, func() bool { return served.Load() > before+200 }) // it takes a new configuration every 2 s
-	}
+	visitors := visit(w, "shop")
+	defer visitors.stop()
+	keepServing := func(when string) { visitors.await(200, when) } // Traefik takes a new configuration every 2 s
 	deploy(m1, "shop", 2)
 	keepServing("after an update")
 
@@ -331,5 +384,4 @@ func TestTraefikInATask(t *testing.T) {
 	others[0].AwaitQuorum(others...)
 	keepServing("after the managers have returned")
 	c.CheckUntouched("in the end", traefik, others[0].ReadyTasks())
-	t.Logf("%d requests", served.Load())
 }

@@ -47,6 +47,7 @@ type Caller struct {
 	session  *v1.SignOnSession // of the caller, or of that author
 	validity context.Context   // of the credential
 	isTask   bool              // the call has come through the API socket of a task
+	hidesEnv bool              // that task has only a Docker socket, and may not read tasks through the API
 	isBound  bool              // the boundary of the caller's projects has admitted the request
 	service  *serviceIdentity  // of that task, if it has access
 	err      error             // why the certificate is not valid, or the task has no access

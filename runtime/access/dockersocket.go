@@ -15,8 +15,8 @@ import (
 )
 
 // AsDockerTask calls serve as the caller behind the Docker socket of a task: a viewer, or one with an error. serve must
-// offer nothing but Docker's API. Its context ends when the rights of the task change. If they cannot be read, serve
-// is not called. The node has been authenticated, and names the task.
+// offer nothing but Docker's API. Its context ends when the rights of the task change. If they cannot be read, or the
+// node is still taken for down, serve is not called, and the node tries again. It has been authenticated, and names the task.
 func (a *Authorizer) AsDockerTask(ctx context.Context, node, task string, serve func(context.Context)) {
 	ctx, cancel := context.WithCancel(store.WithStaleHandler(ctx, func(store.Stale) {}))
 	defer cancel()
@@ -25,7 +25,7 @@ func (a *Authorizer) AsDockerTask(ctx context.Context, node, task string, serve 
 		return
 	}
 	c, service := a.dockerCaller(ctx, node, task)
-	if c.err != nil && !errors.Is(c.err, store.ErrForbidden) {
+	if c.err != nil && !errors.Is(c.err, store.ErrForbidden) || a.isDown(ctx, node) {
 		return
 	}
 	read := []meta.Key{clusterKey, service, {Kind: v1.TaskKind.Name, Name: task}}
@@ -34,7 +34,7 @@ func (a *Authorizer) AsDockerTask(ctx context.Context, node, task string, serve 
 	}
 	hasChanged := func() bool {
 		now, _ := a.dockerCaller(ctx, node, task)
-		return now.Role != c.Role || now.Project != c.Project
+		return now.Role != c.Role || now.Project != c.Project || now.hidesEnv != c.hidesEnv
 	}
 	go func() {
 		defer cancel()
@@ -45,6 +45,28 @@ func (a *Authorizer) AsDockerTask(ctx context.Context, node, task string, serve 
 		}
 	}()
 	serve(c.Context(ctx))
+}
+
+// isDown reports whether a node has not been heard of since it was taken for down. A proxy that asks just then would
+// drop the tasks beside it.
+func (a *Authorizer) isDown(ctx context.Context, node string) bool {
+	o, _ := listwatch.Find(ctx, a.Store, meta.Key{Kind: v1.NodeKind.Name, Name: node}) // the request then fails, too
+	n, ok := o.(*v1.Node)
+	return ok && n.Status.State == v1.NodeDown
+}
+
+// MaySeeVariables reports whether Docker's API may show the caller the values of variables that its view has. Files have
+// passwords there, and programs with a socket face the internet. So a task sees only what the API would show it.
+func (c Caller) MaySeeVariables() bool { return !c.hidesEnv }
+
+// mayReadTasks reports whether the cluster's apiAccess lets a service read tasks.
+func (a *Authorizer) mayReadTasks(ctx context.Context, service string) bool {
+	o, err := a.Store.Get(ctx, clusterKey)
+	if err != nil {
+		return false
+	}
+	grant := o.(*v1.Cluster).Spec.APIGrantOf(service)
+	return grant != nil && hasKind(slices.Concat(grant.Read, grant.Write), v1.TaskKind.Name)
 }
 
 // dockerCaller also returns the key of the task's service, if it has got that far.
@@ -61,7 +83,8 @@ func (a *Authorizer) dockerCaller(ctx context.Context, node, task string) (c Cal
 	if err != nil { // a node could name any task, so the refusal counts against the node
 		return Caller{Name: "a task on node " + node, isTask: true, err: err}, service
 	}
-	return Caller{Name: "service/" + service.Name, Role: v1.RoleViewer.LimitedTo(project), Project: project, isTask: true}, service
+	return Caller{Name: "service/" + service.Name, Role: v1.RoleViewer.LimitedTo(project), Project: project, isTask: true,
+		hidesEnv: !a.mayReadTasks(ctx, service.Name)}, service
 }
 
 // isBeingStopped reports whether a task on a node is deleted. It may still serve the connections that it has.

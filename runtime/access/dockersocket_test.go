@@ -110,3 +110,29 @@ func TestDockerConnectionEndsWithItsRights(t *testing.T) {
 		})
 	}
 }
+
+func TestDockerSocketShowsVariablesOnlyAsTheAPIWould(t *testing.T) {
+	for _, c := range []struct {
+		grant v1.APIGrant
+		want  bool
+	}{
+		{v1.APIGrant{Service: "other", Read: []string{"Task"}}, false},
+		{v1.APIGrant{Service: "web", Read: []string{"Node"}}, false},
+		{v1.APIGrant{Service: "web", Read: []string{"Task"}}, true},
+	} {
+		a, got := withDockerGrant(t, "shop", true), !c.want
+		change(t, a.Store, clusterKey, func(x *v1.Cluster) { x.Spec.APIAccess = []v1.APIGrant{c.grant} })
+		a.AsDockerTask(t.Context(), "w1", grantedTask.Name, func(ctx context.Context) { got = CallerOf(ctx).MaySeeVariables() })
+		if got != c.want {
+			t.Errorf("with %+v, it sees variables: %v", c.grant, got)
+		}
+	}
+}
+
+func TestDockerSocketWaitsUntilItsNodeIsBack(t *testing.T) {
+	a := withDockerGrant(t, "shop", true)
+	change(t, a.Store, meta.Key{Kind: v1.NodeKind.Name, Name: "w1"}, func(n *v1.Node) { n.Status.State = v1.NodeDown })
+	if got := dockerRights(t, a, "w1"); got != "" {
+		t.Errorf("it is served as %q", got)
+	}
+}

@@ -60,23 +60,20 @@ func (s *Store) checkGrants(ctx context.Context) error {
 
 // forwardTimeout is how long the connection of a task waits for a manager. Its client gives up sooner, and so reports
 // that nobody answers, not that warren has exited.
-var forwardTimeout = 10 * time.Second
+const forwardTimeout = 10 * time.Second
 
 // ForwardTask is for workers. It carries a connection from the API socket of a task to a manager, until either side or
 // ctx ends. The caller closes the connection.
 func (c *Conn) ForwardTask(ctx context.Context, task string, conn net.Conn) {
-	c.forwardTask(ctx, task, conn, func([]byte) bool { return false }, rpc.NewTaskAPIClient(c.transport).Connect)
+	c.forwardTask(ctx, task, conn, rpc.NewTaskAPIClient(c.transport).Connect)
 }
 
-// ForwardDockerTask is like ForwardTask, for the Docker socket. A request to inspect a container waits for a manager as
-// long as its client does: Traefik drops the routes of a container that it fails to inspect.
+// ForwardDockerTask is like ForwardTask, for the Docker socket.
 func (c *Conn) ForwardDockerTask(ctx context.Context, task string, conn net.Conn) {
-	c.forwardTask(ctx, task, conn, inspectRequest().Match, rpc.NewDockerClient(c.transport).Connect)
+	c.forwardTask(ctx, task, conn, rpc.NewDockerClient(c.transport).Connect)
 }
 
-var inspectRequest = meta.Pattern(`^GET (/v[0-9.]+)?/containers/[^/ ]+/json[ ?]`)
-
-func (c *Conn) forwardTask(ctx context.Context, task string, conn net.Conn, mustWait func(start []byte) bool,
+func (c *Conn) forwardTask(ctx context.Context, task string, conn net.Conn,
 	connect func(context.Context, ...grpc.CallOption) (grpc.BidiStreamingClient[rpc.ReachPiece, rpc.ReachPiece], error)) {
 	ctx, cancel := context.WithCancel(metadata.AppendToOutgoingContext(ctx, rpc.TaskHeader, task))
 	defer cancel()
@@ -86,9 +83,6 @@ func (c *Conn) forwardTask(ctx context.Context, task string, conn net.Conn, must
 		defer cancel()
 		for buffer := make([]byte, 32<<10); ; {
 			n, err := conn.Read(buffer)
-			if mustWait(buffer[:n]) {
-				timeout.Stop()
-			}
 			if err != nil || !chans.Send(ctx, received, slices.Clone(buffer[:n])) {
 				return
 			}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -57,31 +56,4 @@ func TestListReportsMissingGrant(t *testing.T) {
 	if _, _, err := api.List(t.Context()); err != nil {
 		t.Errorf("with both grants: %v", err)
 	}
-}
-
-func TestOnlyAnInspectOutwaitsTheManagers(t *testing.T) {
-	worker := dial(t, "unix://"+filepath.Join(t.TempDir(), "none"), client.Options{})
-	ask := func(path string) (net.Conn, <-chan struct{}) {
-		inside, outside := net.Pipe()
-		ended := make(chan struct{})
-		go func() {
-			defer close(ended)
-			worker.ForwardDockerTask(t.Context(), "proxy-1-1", outside)
-			outside.Close()
-		}()
-		fmt.Fprintf(inside, "GET %s HTTP/1.1\r\nHost: docker\r\n\r\n", path)
-		return inside, ended
-	}
-	inspect, inspectEnded := ask("/v1.52/containers/abc/json")
-	for _, path := range []string{"/v1.52/containers/json", "/_ping"} {
-		_, ended := ask(path)
-		<-ended
-	}
-	select {
-	case <-inspectEnded:
-		t.Error("the inspect has failed, so Traefik would drop the container's routes")
-	default:
-	}
-	inspect.Close()
-	<-inspectEnded
 }

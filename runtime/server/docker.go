@@ -61,6 +61,7 @@ func newDockerAPI(s *Server) *dockerapi.API {
 		Authorize: func(ctx context.Context) error {
 			return s.access.Authorize(ctx, access.CallerOf(ctx), rpc.Docker_Connect_FullMethodName)
 		},
+		MaySeeVariables: func(ctx context.Context) bool { return access.CallerOf(ctx).MaySeeVariables() },
 		Info: func(ctx context.Context) (Info, error) {
 			if s.config.Info == nil {
 				return Info{}, notServed("info")

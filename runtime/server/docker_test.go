@@ -117,7 +117,7 @@ func TestDockerEventsContinueFromTheList(t *testing.T) {
 }
 
 // A proxy that is being replaced still serves requests, and would drop the routes of each container that is refused.
-func TestStoppedTaskGetsNoAnswerToAnInspect(t *testing.T) {
+func TestStoppedTaskGetsNoAnswerAboutContainers(t *testing.T) {
 	c := newCluster(t, nil)
 	task := meta.New[v1.Task]("proxy-1-1")
 	task.Spec.Node, task.Spec.DockerSocket, task.Metadata.Deleted = "w1", "/docker.sock", time.Unix(1, 0)
@@ -134,13 +134,13 @@ func TestStoppedTaskGetsNoAnswerToAnInspect(t *testing.T) {
 		}()
 		return status
 	}
-	inspect := ask("/v1.52/containers/abc/json")
-	for range 10 { // time enough for the inspect
-		if status := <-ask("/containers/json"); !strings.Contains(status, " 403 ") {
-			t.Fatalf("the list gets %q", status)
+	inspect, list := ask("/v1.52/containers/abc/json"), ask("/containers/json")
+	for range 10 { // time enough for both
+		if status := <-ask("/info"); !strings.Contains(status, " 403 ") {
+			t.Fatalf("another request gets %q", status)
 		}
 	}
-	if len(inspect) > 0 {
-		t.Errorf("the inspect gets %q", <-inspect)
+	if len(inspect)+len(list) > 0 {
+		t.Error("the inspect or the list is answered")
 	}
 }

@@ -6,6 +6,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -27,10 +28,11 @@ import (
 
 // Program describes a daemon.
 type Program struct {
-	Name   string // it is started as `warren NAME`
-	RunDir string // of the node
-	Args   []string
-	Env    []string // NAME=VALUE; of warren's own environment only PATH is passed on
+	Name    string // it is started as `warren NAME`
+	Command string // takes the place of NAME there, for a daemon of which a node has several
+	RunDir  string // of the node
+	Args    []string
+	Env     []string // NAME=VALUE; of warren's own environment only PATH is passed on
 	// Files are additional descriptors that it inherits, like sockets that must stay open when it exits.
 	Files []int
 	// Version is compared by Ensure, which replaces a daemon of another version. If it is empty, any version will do.
@@ -123,7 +125,7 @@ func (p Program) start(lock *os.File) error {
 		return err
 	}
 	defer osfile.CloseAll(files)
-	cmd := exec.Command("/proc/self/exe", append([]string{p.Name}, p.Args...)...) // this program, even if its file was replaced
+	cmd := exec.Command("/proc/self/exe", append([]string{cmp.Or(p.Command, p.Name)}, p.Args...)...) // this program, even if its file was replaced
 	cmd.Args[0] = "warren"
 	cmd.Env = append([]string{"PATH=" + os.Getenv("PATH"), versionEnv + "=" + p.Version, filesEnv + "=" + strconv.Itoa(len(files))}, p.Env...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = "/", out, out
@@ -193,6 +195,17 @@ func Stop(ctx context.Context, runDir, name string) error {
 			return fmt.Errorf("stop warren %s: %w", name, ctx.Err())
 		}
 	}
+}
+
+// Remove stops a daemon whose name may never be used again, and deletes its files.
+func Remove(ctx context.Context, runDir, name string) error {
+	if !osfile.Exists(lockPath(runDir, name)) {
+		return nil
+	}
+	if err := Stop(ctx, runDir, name); err != nil {
+		return err
+	}
+	return errors.Join(osfile.Remove(LogPath(runDir, name)), osfile.Remove(lockPath(runDir, name)))
 }
 
 // signalRunning checks that the daemon runs after it has opened the process, since the process ID may have been reused.

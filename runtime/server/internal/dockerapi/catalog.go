@@ -153,6 +153,9 @@ func (c *catalog) replica(t *task) replica {
 	r := replica{task: t, workload: w, on: c.nodes[t.node], object: c.objects[t.name], containerName: w.nameOf(t.slot)}
 	hasReady := func(template string) bool { return c.anyReady(version{t.slot.workload, template}) != nil }
 	r.isHeldBack = policy.IsHeldBack(t.template, w.serving, hasReady)
+	if r.networkOwner = t.networkTask; c.tasks[t.networkTask] != nil {
+		r.networkOwner = c.tasks[t.networkTask].id
+	}
 	if t != holder {
 		r.containerName = t.id[:shortID] + "_" + r.containerName
 	}

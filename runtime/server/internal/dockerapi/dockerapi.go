@@ -30,6 +30,8 @@ type Cluster struct {
 	Authorize func(context.Context) error
 	View      func(ctx context.Context, kinds ...string) (store.Store, error)
 	Info      func(context.Context) (rpc.Info, error)
+	// MaySeeVariables reports whether the caller gets the values of variables that its view has.
+	MaySeeVariables func(context.Context) bool
 	// ReadLogs denies a log that the caller may not read.
 	ReadLogs func(ctx context.Context, task string, o host.LogOptions, emit func(host.LogLine) error) error
 	// Usage returns the counters of all tasks on a node, whoever asks.
@@ -113,8 +115,8 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		err = fmt.Errorf("%w: Warren's Docker socket is read-only, and refuses %s %s; make changes with warrenctl",
 			store.ErrForbidden, r.Method, r.URL.Path)
 	}
-	// Traefik drops the routes of a container that it fails to inspect, and keeps them while it waits.
-	if isInspect, _ := path.Match("/containers/*/json", r.URL.Path); isInspect && errors.Is(err, store.ErrUnavailable) {
+	// Proxies drop their routes when a list or an inspect fails, and keep them while they wait.
+	if isListOrInspect := path.Base(r.URL.Path) == "json"; isListOrInspect && errors.Is(err, store.ErrUnavailable) {
 		<-r.Context().Done()
 	}
 	if err != nil {

@@ -36,9 +36,9 @@ var began = time.Unix(1700000000, 0)
 type fixture struct {
 	t *testing.T
 	store.Store
-	url            string
-	lists, samples atomic.Int32
-	isDown         atomic.Bool
+	url                     string
+	lists, samples          atomic.Int32
+	isDown, maySeeVariables atomic.Bool
 }
 
 func (f *fixture) ListRaw(ctx context.Context, kinds ...string) ([]store.RawObject, store.Revision, error) {
@@ -80,8 +80,9 @@ func serve(t *testing.T, objects ...meta.Object) *fixture {
 	}
 	server := httptest.NewServer(New(Cluster{
 		Store: f, Usage: f.usage, ReadLogs: readLogs, Authorize: func(context.Context) error { return nil },
-		View: func(context.Context, ...string) (store.Store, error) { return f, nil },
-		Info: func(context.Context) (rpc.Info, error) { return rpc.Info{Version: "1"}, nil },
+		View:            func(context.Context, ...string) (store.Store, error) { return f, nil },
+		MaySeeVariables: func(context.Context) bool { return f.maySeeVariables.Load() },
+		Info:            func(context.Context) (rpc.Info, error) { return rpc.Info{Version: "1"}, nil },
 	}))
 	t.Cleanup(server.Close)
 	f.url = server.URL
@@ -158,15 +159,18 @@ func TestList(t *testing.T) {
 	f := serve(t, web, db, running("web", 1, 1), checked, ended, global)
 	for query, want := range map[string]string{
 		"": "shop-agent-n1 Postgres shop-web-1", "all=1": "shop-agent-n1 shop-web-2 Postgres shop-web-1", "limit=2": "shop-agent-n1 shop-web-2",
-		filters(`{"status": {"exited": true}}`):                                 "shop-web-2",
-		filters(`{"label": ["role", "com.docker.compose.service=web"]}`):        "shop-web-1",
-		filters(`{"name": ["^/Post", "agent"]}`):                                "shop-agent-n1 Postgres",
-		filters(`{"name": ["web"], "health": ["healthy"]}`):                     "",
-		filters(`{"health": ["healthy"], "expose": ["5432"]}`):                  "Postgres",
-		filters(`{"network": ["shop_default"], "publish": ["80-90/tcp"]}`):      "shop-web-1",
-		filters(`{"ancestor": ["db:1"], "volume": ["rows"]}`):                   "Postgres",
-		filters(`{"since": ["shop-web-1"], "before": ["shop-web-2"]}`):          "Postgres",
-		"all=true&" + filters(`{"exited": ["3"], "label": ["io.warren.node"]}`): "shop-web-2",
+		filters(`{"status": {"exited": true}}`):                                            "shop-web-2",
+		filters(`{"label": ["role", "com.docker.compose.service=web"]}`):                   "shop-web-1",
+		filters(`{"name": ["^/Post", "agent"]}`):                                           "shop-agent-n1 Postgres",
+		filters(`{"name": ["web"], "health": ["healthy"]}`):                                "",
+		filters(`{"health": ["healthy"], "expose": ["5432"]}`):                             "Postgres",
+		filters(`{"network": ["shop_default"], "publish": ["80-90/tcp"]}`):                 "shop-web-1",
+		filters(`{"ancestor": ["db:1"], "volume": ["rows"]}`):                              "Postgres",
+		filters(`{"since": ["shop-web-1"], "before": ["shop-web-2"]}`):                     "Postgres",
+		filters(`{"is-task": ["false"], "isolation": ["default"], "name": ["Post", "("]}`): "Postgres",
+		filters(`{"is-task": ["true"]}`):                                                   "",
+		filters(`{"annotation": ["a=b"]}`):                                                 "",
+		"all=true&" + filters(`{"exited": ["3"], "label": ["io.warren.node"]}`):            "shop-web-2",
 	} {
 		if got := f.names(query); got != want {
 			t.Errorf("%s = %q, want %q", query, got, want)
@@ -228,6 +232,12 @@ func routable(c container.InspectResponse) bool {
 	return c.State.Running && (c.State.Health == nil || c.State.Health.Status == container.Healthy)
 }
 
+// hasAddress is what caddy-docker-proxy asks of a container in a list.
+func hasAddress(c container.Summary) bool {
+	endpoint := c.NetworkSettings.Networks["shop-default"]
+	return endpoint != nil && endpoint.IPAddress.IsValid()
+}
+
 // TestLifeOfASlot follows an update and its sequels, with the events of each step and the task that has the name after it.
 func TestLifeOfASlot(t *testing.T) {
 	web, old, next, node := service("web"), running("web", 1, 1), running("web", 1, 2), meta.New[v1.Node]("n1")
@@ -250,6 +260,9 @@ func TestLifeOfASlot(t *testing.T) {
 		var got []string
 		for _, listed := range get[[]container.Summary](f, "/containers/json?all=1") {
 			c := get[container.InspectResponse](f, "/containers"+listed.Names[0]+"/json")
+			if hasAddress(listed) != routable(c) {
+				t.Errorf("%s: the list has an address of %s: %v", what, c.Name, hasAddress(listed))
+			}
 			if c.ID != listed.ID {
 				t.Errorf("%s: %s is another container than in the list", what, c.Name)
 			} else if routable(c) {
@@ -330,6 +343,48 @@ func TestInspectListsNothingAndHidesValues(t *testing.T) {
 	}
 }
 
+func TestWrittenValuesForWhoMaySeeThem(t *testing.T) {
+	task := running("web", 1, 1)
+	task.Spec.Env = v1.Env{{Name: "VIRTUAL_HOST", Value: "shop.test"}, {Name: "PASSWORD", Secret: "shop-web-private.env", Key: "PASSWORD"}}
+	f := serve(t, service("web"), task)
+	f.maySeeVariables.Store(true)
+	got := get[container.InspectResponse](f, "/containers/shop-web-1/json").Config.Env
+	if want := []string{"VIRTUAL_HOST=shop.test", "PASSWORD=(hidden)"}; !slices.Equal(got, want) {
+		t.Errorf("variables = %q, want %q", got, want)
+	}
+}
+
+// Prometheus takes the address of such a container from the one in the list that has this ID.
+func TestSharedNetworkNamesItsOwnerByID(t *testing.T) {
+	app, guest := service("app"), running("app", 1, 1)
+	app.Spec.NetworkOf, app.Spec.Networks, app.Spec.DNS.Searches = "shop-vpn", nil, nil
+	composename.Origin{Project: "shop"}.Record(app)
+	guest.Spec.NetworkOf, guest.Spec.NetworkTask = "shop-vpn", "shop-vpn-1-1"
+	f := serve(t, service("vpn"), app, running("vpn", 1, 1), guest)
+	all := get[[]container.Summary](f, "/containers/json")
+	inspected := get[container.InspectResponse](f, "/containers/shop-app-1/json").HostConfig.NetworkMode
+	if want := "container:" + all[1].ID; all[0].HostConfig.NetworkMode != want || string(inspected) != want {
+		t.Errorf("the list has %s, and an inspect %s; want %s", all[0].HostConfig.NetworkMode, inspected, want)
+	}
+}
+
+func TestFiltersOfNetworksAndEvents(t *testing.T) {
+	idle := service("idle")
+	idle.Spec.Networks = []string{"unused"}
+	f := serve(t, service("web"), idle, running("web", 1, 1))
+	for value, want := range map[string]string{"true": "unused", "0": "shop-default"} {
+		if got := get[[]network.Summary](f, "/networks?"+filters(`{"dangling": ["`+value+`"]}`)); len(got) != 1 || got[0].Name != want {
+			t.Errorf("dangling=%s: %+v, want %s", value, got, want)
+		}
+	}
+	for name := range strings.FieldsSeq("config container daemon event image label network node plugin scope secret service type volume") {
+		answer := f.open("GET", "/events?since=1&until=1700000001&"+filters(`{"`+name+`": ["x"]}`))
+		if text, _ := io.ReadAll(answer.Body); answer.StatusCode != http.StatusOK || len(text) > 0 {
+			t.Errorf("events with %s=x: %s %s", name, answer.Status, text)
+		}
+	}
+}
+
 func TestLogs(t *testing.T) {
 	terminal := running("web", 2, 2)
 	terminal.Spec.TTY = true
@@ -353,7 +408,7 @@ func TestLogs(t *testing.T) {
 	}
 }
 
-// Dozzle follows a log anew at each create and start.
+// Viewers of logs follow one anew at each create and start.
 func TestFollowedLogEndsWithItsProcess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		task := running("web", 1, 1)
@@ -472,6 +527,8 @@ func TestBlueGreen(t *testing.T) {
 	web.Status.Rollout = &v1.Rollout{Serving: "blue"}
 	f := serve(t, web, blue, green, node)
 	changes := json.NewDecoder(f.open("GET", "/events?"+filters(`{"event": ["health_status"], "container": ["shop-web-2"]}`)).Body)
+	links := json.NewDecoder(f.open("GET", "/events?"+filters(`{"network": ["shop_default"]}`)).Body)
+	hasLink := map[string]bool{}
 	step := func(what string, changed meta.Object, greenServes bool) {
 		t.Helper()
 		f.put(changed)
@@ -479,6 +536,17 @@ func TestBlueGreen(t *testing.T) {
 		listed := strings.Contains(f.names(filters(`{"health": ["none"]}`)), "shop-web-2")
 		if inspected != greenServes || listed != greenServes {
 			t.Fatalf("%s: green serves for an inspect: %v, for a list: %v, want %v", what, inspected, listed, greenServes)
+		}
+		summary := get[[]container.Summary](f, "/containers/json")[0]
+		if hasAddress(summary) != greenServes {
+			t.Fatalf("%s: the list has the address of green: %v", what, !greenServes)
+		}
+		for hasLink[summary.ID] != greenServes {
+			var e event
+			if err := links.Decode(&e); err != nil {
+				t.Fatalf("%s: no event of its network: %v", what, err)
+			}
+			hasLink[e.Actor.Attributes["container"]] = e.Action == "connect"
 		}
 		var e event
 		want := map[bool]string{true: "health_status: healthy", false: "health_status: starting"}[greenServes]

@@ -19,11 +19,11 @@ import (
 	"warren.io/warren/runtime/store"
 )
 
-// event is a message with the fields that clients read before version 1.52, too.
+// event is a message. That of a container has the fields that clients read before version 1.52, too.
 type event struct {
-	Status events.Action `json:"status"`
-	ID     string        `json:"id"`
-	From   string        `json:"from"`
+	Status events.Action `json:"status,omitempty"`
+	ID     string        `json:"id,omitempty"`
+	From   string        `json:"from,omitempty"`
 	events.Message
 }
 
@@ -37,6 +37,16 @@ func newEvent(r replica, action events.Action, at time.Time) event {
 		Actor: events.Actor{ID: r.id, Attributes: attributes}, Time: at.Unix(), TimeNano: at.UnixNano()}}
 }
 
+// networkEvents returns an event for each network of a container.
+func networkEvents(r replica, action events.Action, at time.Time) (all []event) {
+	for _, name := range r.networks {
+		attributes := map[string]string{"container": r.id, "name": name, "type": driverOf(name)}
+		all = append(all, event{Message: events.Message{Type: events.NetworkEventType, Action: action, Scope: "local",
+			Actor: events.Actor{ID: networkID(name), Attributes: attributes}, Time: at.Unix(), TimeNano: at.UnixNano()}})
+	}
+	return all
+}
+
 var eventFilters = map[string]filter[event]{
 	"type":  where(func(e event, kind string) bool { return string(e.Type) == kind }),
 	"scope": where(func(e event, scope string) bool { return e.Scope == scope }),
@@ -44,13 +54,15 @@ var eventFilters = map[string]filter[event]{
 	"image": where(func(e event, image string) bool { return e.From == image || strings.HasPrefix(e.From, image+":") }),
 	"event": where(func(e event, action string) bool { return strings.HasPrefix(string(e.Action)+":", action+":") }),
 	"container": where(func(e event, ref string) bool {
-		return strings.HasPrefix(e.ID, ref) || e.Actor.Attributes["name"] == ref
+		return e.Type == events.ContainerEventType && (strings.HasPrefix(e.ID, ref) || e.Actor.Attributes["name"] == ref)
 	}),
-	"network": where(never), "volume": where(never), "service": where(never), "node": where(never),
+	"network": where(func(e event, ref string) bool {
+		return e.Type == events.NetworkEventType && isNetwork(e.Actor.Attributes["name"], ref)
+	}),
+	"config": noEvents, "daemon": noEvents, "node": noEvents, "plugin": noEvents, "secret": noEvents, "service": noEvents, "volume": noEvents,
 }
 
-// never is the test for things that have no events here.
-func never(event, string) bool { return false }
+var noEvents = where(matchNone[event])
 
 func (a *API) events(w *response, req *http.Request) error {
 	wanted, errFilters := parseFilters(req, eventFilters)
@@ -153,6 +165,7 @@ func (c *catalog) apply(changes []store.Change) (all []event) {
 	}
 	for _, id := range meta.SortedKeys(before) {
 		if was := before[id]; c.tasks[was.name] == nil || c.tasks[was.name].id != id {
+			all = append(all, reconnection(was, replica{task: &task{}}, now)...)
 			add(was, removal(was))
 		}
 	}
@@ -163,6 +176,7 @@ func (c *catalog) apply(changes []store.Change) (all []event) {
 			was.task = &task{state: container.StateCreated}
 			add(is, []events.Action{events.ActionCreate})
 		}
+		all = append(all, reconnection(was, is, now)...)
 		add(is, transition(was, is))
 	}
 	return all
@@ -213,8 +227,21 @@ func removal(was replica) []events.Action {
 	return []events.Action{events.ActionDestroy}
 }
 
-// transition returns what has happened to a container. Traefik looks again only at start, die and health_status, and
-// caddy-docker-proxy at start, stop and die. So a change of where requests may go has an event for each of them.
+// reconnection tells when a list begins or ceases to have the networks of a container, or has other labels with them.
+// caddy-docker-proxy then lists again; it ignores a change of health.
+func reconnection(was, is replica, at time.Time) (all []event) {
+	staysConnected := was.takesRequests() && is.takesRequests() && reflect.DeepEqual(was.workload, is.workload)
+	if was.takesRequests() && !staysConnected {
+		all = networkEvents(was, events.ActionDisconnect, at)
+	}
+	if is.takesRequests() && !staysConnected {
+		all = append(all, networkEvents(is, events.ActionConnect, at)...)
+	}
+	return all
+}
+
+// transition returns what has happened to a container. Traefik looks again only at start, die and health_status. So a
+// change of where requests may go has one of these.
 func transition(was, is replica) (actions []events.Action) {
 	add := func(when bool, these ...events.Action) {
 		if when {

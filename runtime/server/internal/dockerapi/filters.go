@@ -3,9 +3,11 @@ package dockerapi
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"warren.io/warren/apis/meta"
@@ -75,11 +77,26 @@ func oneOf[T any, V ~string](property func(T) V, validate func(V) error) filter[
 	}
 }
 
-// matching is a filter whose values are regular expressions.
+// whether is a filter that takes true or false.
+func whether[T any](property func(T) bool) filter[T] {
+	return func(value string) (func(T) bool, error) {
+		want, err := strconv.ParseBool(value)
+		if err != nil {
+			return nil, errors.New("write true or false")
+		}
+		return func(x T) bool { return property(x) == want }, nil
+	}
+}
+
+// matchNone is the test for what does not exist here.
+func matchNone[T any](T, string) bool { return false }
+
+// matching is a filter whose values are regular expressions. As in Docker, an invalid one matches nothing.
 func matching[T any](names func(T) []string) filter[T] {
 	return func(value string) (func(T) bool, error) {
 		pattern, err := regexp.Compile(value)
-		return func(x T) bool { return slices.ContainsFunc(names(x), pattern.MatchString) }, err
+		isValid := err == nil
+		return func(x T) bool { return isValid && slices.ContainsFunc(names(x), pattern.MatchString) }, nil
 	}
 }
 

@@ -62,6 +62,10 @@ func (x *index) candidates(ctx context.Context, ref string) (map[meta.Key]bool, 
 		keys[s.workload] = true
 		for _, t := range tasks {
 			add(t)
+			if owner := x.all.tasks[t.networkTask]; owner != nil {
+				add(owner)
+				keys[owner.slot.workload] = true
+			}
 		}
 		if serving := x.all.workloadOf(s).serving; serving != "" {
 			if t := x.all.anyReady(version{s.workload, serving}); t != nil { // it holds back the other version

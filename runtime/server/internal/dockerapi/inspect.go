@@ -34,7 +34,7 @@ func (a *API) inspect(w *response, req *http.Request) error {
 	out := container.InspectResponse{
 		ID: r.id, Name: "/" + r.containerName, Created: timeText(r.created), Args: []string{}, Image: r.imageID(),
 		State: r.fullState(), RestartCount: r.restarts, Platform: "linux", Mounts: r.mounts(),
-		Config: r.config(ports), HostConfig: r.hostConfig(ports),
+		Config: r.config(ports, a.cluster.MaySeeVariables(req.Context())), HostConfig: r.hostConfig(ports),
 		NetworkSettings: &container.NetworkSettings{Ports: r.openPorts(), Networks: r.endpoints()},
 	}
 	if words := slices.Concat(spec.Command, spec.Args); len(words) > 0 {
@@ -65,9 +65,8 @@ func (r replica) fullState() *container.State {
 	return s
 }
 
-// config has no values of variables, and not the command of a check. Compose files have passwords there, and the
-// programs that hold a socket face the internet.
-func (r replica) config(ports network.PortMap) *container.Config {
+// config lacks the command of a check, which may have a password.
+func (r replica) config(ports network.PortMap, withValues bool) *container.Config {
 	spec := &r.object.Spec
 	c := &container.Config{
 		Hostname: cmp.Or(spec.Hostname, r.name), Domainname: spec.Domainname, User: spec.User, WorkingDir: spec.WorkingDir,
@@ -75,7 +74,11 @@ func (r replica) config(ports network.PortMap) *container.Config {
 		Image: r.image, Entrypoint: spec.Command, Cmd: spec.Args, Labels: r.allLabels(), ExposedPorts: network.PortSet{},
 	}
 	for _, variable := range spec.Env {
-		c.Env = append(c.Env, variable.Name+"=(hidden)")
+		value := "(hidden)"
+		if isWritten := variable.Secret == ""; isWritten && withValues {
+			value = variable.Value
+		}
+		c.Env = append(c.Env, variable.Name+"="+value)
 	}
 	for port := range ports {
 		c.ExposedPorts[port] = struct{}{}
@@ -100,7 +103,7 @@ func (r replica) hostConfig(ports network.PortMap) *container.HostConfig {
 
 func (r replica) networkMode() string {
 	if len(r.networks) == 0 {
-		return "container:" + r.object.Spec.NetworkTask
+		return "container:" + r.networkOwner
 	}
 	return r.networks[0]
 }

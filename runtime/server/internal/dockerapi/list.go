@@ -71,9 +71,12 @@ func containerFilters(all []replica) map[string]filter[replica] {
 				return ref == m.Destination || ref == cmp.Or(m.Name, m.Source)
 			})
 		}),
-		"expose":  withPort(func(p container.PortSummary) uint16 { return p.PrivatePort }),
-		"publish": withPort(func(p container.PortSummary) uint16 { return p.PublicPort }),
-		"before":  relativeTo(-1), "since": relativeTo(1),
+		"expose":     withPort(func(p container.PortSummary) uint16 { return p.PrivatePort }),
+		"publish":    withPort(func(p container.PortSummary) uint16 { return p.PublicPort }),
+		"is-task":    whether(func(replica) bool { return false }), // of Swarm
+		"annotation": where(matchNone[replica]),
+		"isolation":  where(func(replica, string) bool { return true }), // only Windows has several
+		"before":     relativeTo(-1), "since": relativeTo(1),
 	}
 }
 
@@ -96,6 +99,9 @@ func (r replica) summary() container.Summary {
 		NetworkSettings: &container.NetworkSettingsSummary{Networks: r.endpoints()},
 	}
 	s.HostConfig.NetworkMode = r.networkMode()
+	if r.hasProcess() && !r.takesRequests() { // caddy-docker-proxy uses each address in the list, whatever its health
+		clear(s.NetworkSettings.Networks)
+	}
 	return s
 }
 

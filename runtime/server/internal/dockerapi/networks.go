@@ -1,6 +1,8 @@
 package dockerapi
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -15,7 +17,14 @@ import (
 
 const hostNetwork = "host"
 
-func networkID(name string) string { return newID("network " + name) }
+func networkID(name string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte("network "+name))) }
+
+func driverOf(name string) string {
+	if name == hostNetwork {
+		return hostNetwork
+	}
+	return "bridge"
+}
 
 // isNetwork reports whether a reference is the name of a network, also as Compose writes it, or its ID.
 func isNetwork(name, ref string) bool {
@@ -53,31 +62,40 @@ func (c *catalog) networks() (all []network.Network) {
 		}
 	}
 	for _, name := range meta.SortedKeys(names) {
-		n := network.Network{Name: name, ID: networkID(name), Scope: "local", Driver: "bridge", EnableIPv4: true,
-			IPAM: network.IPAM{Driver: "default", Config: []network.IPAMConfig{}}, Options: map[string]string{}, Labels: map[string]string{}}
-		if name == hostNetwork {
-			n.Driver = hostNetwork
-		}
-		all = append(all, n)
+		all = append(all, network.Network{Name: name, ID: networkID(name), Scope: "local", Driver: driverOf(name), EnableIPv4: true,
+			IPAM: network.IPAM{Driver: "default", Config: []network.IPAMConfig{}}, Options: map[string]string{}, Labels: map[string]string{}})
 	}
 	return all
 }
 
-var networkFilters = map[string]filter[network.Network]{
-	"name":   matching(func(n network.Network) []string { return []string{n.Name} }),
-	"id":     matching(func(n network.Network) []string { return []string{n.ID} }),
-	"driver": where(func(n network.Network, driver string) bool { return n.Driver == driver }),
-	"scope":  where(func(n network.Network, scope string) bool { return n.Scope == scope }),
-	"label":  where(func(n network.Network, label string) bool { return hasLabel(n.Labels, label) }),
-	"type":   where(func(n network.Network, kind string) bool { return (n.Name == hostNetwork) == (kind == "builtin") }),
+// isDangling reports whether Docker would prune a network.
+func (c *catalog) isDangling(n network.Network) bool {
+	for _, t := range c.tasks {
+		if t.hasProcess() && slices.Contains(c.workloadOf(t.slot).networks, n.Name) {
+			return false
+		}
+	}
+	return n.Name != hostNetwork
+}
+
+func networkFilters(c *catalog) map[string]filter[network.Network] {
+	return map[string]filter[network.Network]{
+		"dangling": whether(c.isDangling),
+		"name":     matching(func(n network.Network) []string { return []string{n.Name} }),
+		"id":       matching(func(n network.Network) []string { return []string{n.ID} }),
+		"driver":   where(func(n network.Network, driver string) bool { return n.Driver == driver }),
+		"scope":    where(func(n network.Network, scope string) bool { return n.Scope == scope }),
+		"label":    where(func(n network.Network, label string) bool { return hasLabel(n.Labels, label) }),
+		"type":     where(func(n network.Network, kind string) bool { return (n.Name == hostNetwork) == (kind == "builtin") }),
+	}
 }
 
 func (a *API) listNetworks(w *response, req *http.Request) error {
-	wanted, err := parseFilters(req, networkFilters)
+	seen, err := a.readAll(req.Context())
 	if err != nil {
 		return err
 	}
-	seen, err := a.readAll(req.Context())
+	wanted, err := parseFilters(req, networkFilters(seen))
 	if err != nil {
 		return err
 	}

@@ -2,7 +2,6 @@ package dockerapi
 
 import (
 	"cmp"
-	"crypto/sha256"
 	"fmt"
 	"maps"
 	"strconv"
@@ -23,6 +22,7 @@ type replica struct {
 	*workload
 	containerName string
 	on            node
+	networkOwner  string   // the ID of the container whose network it shares, or else the name of that task
 	isHeldBack    bool     // by a blue-green update
 	object        *v1.Task // nil unless the catalog keeps it
 }
@@ -30,6 +30,7 @@ type replica struct {
 // task is the little of a Task that its name and its events depend on.
 type task struct {
 	name, id, node, image, template string
+	networkTask                     string // whose network it shares
 	uid                             int64
 	slot                            slot
 	state                           container.ContainerState
@@ -43,16 +44,17 @@ type task struct {
 // shortID is how much of an ID people see.
 const shortID = 12
 
-func newID(of string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(of))) }
-
 func newTask(o *v1.Task) *task {
 	m, st := &o.Metadata, &o.Status
 	image, _, _ := strings.Cut(o.Spec.Image, "@") // docker ps would show only the digest, which each build has
 	t := &task{
-		name: m.Name, id: newID(fmt.Sprint(m.Name, " ", m.UID, " ", m.Created.Unix())), uid: m.UID, restarts: st.Restarts,
+		name: m.Name, id: composename.ContainerID(o), uid: m.UID, restarts: st.Restarts,
 		node: o.Spec.Node, image: image, template: o.Spec.TemplateHash,
 		slot:      slot{v1.WorkloadOf(o), o.Spec.Slot, o.Spec.OnlyNode},
 		isLeaving: !m.Deleted.IsZero() || st.Phase.Terminal(), created: m.Created, started: st.StartedAt, finished: st.FinishedAt,
+	}
+	if o.Spec.NetworkOf != "" {
+		t.networkTask = o.Spec.NetworkTask
 	}
 	if st.ExitCode != nil {
 		t.exitCode = *st.ExitCode
@@ -97,6 +99,9 @@ func (t *task) hasProcess() bool {
 func (t *task) isReady() bool {
 	return t.state == container.StateRunning && (t.check == "" || t.check == container.Healthy)
 }
+
+// takesRequests reports whether Warren's own proxy would send it any.
+func (r replica) takesRequests() bool { return r.isReady() && !r.on.isDown && !r.isHeldBack }
 
 // health is "" for a container without one. The status of a task does not change while its node is down.
 func (r replica) health() container.HealthStatus {

@@ -19,38 +19,26 @@ import (
 // These limits keep a task from using up the node's files, or its streams to a manager. Further connections wait.
 const (
 	maxConns       = 8
-	maxDockerConns = 256 // Dozzle has one for each container
+	maxDockerConns = 256 // a viewer of logs has one for each container
 )
 
 // Dir returns what a task mounts, below the directory of its files. A mount of the socket itself would not show the
 // one of the next warren.
 func Dir(files string) string { return filepath.Join(files, "api", "mount") }
 
-// DockerPath returns the Docker socket of a task, below the directory of its files.
-func DockerPath(files string) string { return filepath.Join(files, "api", "docker", "docker.sock") }
-
 // Listen creates or replaces the socket in Dir, and calls serve for each connection until ctx ends.
 func Listen(ctx context.Context, files string, serve func(context.Context, net.Conn)) error {
-	return start(ctx, filepath.Join(Dir(files), filepath.Base(v1.APISocketPath)), maxConns, serve)
-}
-
-// ListenDocker is like Listen, for the socket at DockerPath.
-func ListenDocker(ctx context.Context, files string, serve func(context.Context, net.Conn)) error {
-	return start(ctx, DockerPath(files), maxDockerConns, serve)
-}
-
-func start(ctx context.Context, socket string, limit int, serve func(context.Context, net.Conn)) error {
-	l, err := listen(filepath.Split(socket))
+	l, err := listen(Dir(files), filepath.Base(v1.APISocketPath))
 	if err != nil {
 		return fmt.Errorf("create the API socket: %w", err)
 	}
 	context.AfterFunc(ctx, func() { _ = l.Close() })
-	go accept(ctx, l, limit, serve)
+	go accept(ctx, l, serve)
 	return nil
 }
 
 // listen opens the socket to every user of the task. The parent of its directory keeps the machine's users out.
-func listen(dir, base string) (net.Listener, error) {
+func listen(dir, base string) (*net.UnixListener, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
@@ -75,8 +63,8 @@ func listen(dir, base string) (net.Listener, error) {
 	return l, nil
 }
 
-func accept(ctx context.Context, l net.Listener, limit int, serve func(context.Context, net.Conn)) {
-	slots := make(chan struct{}, limit)
+func accept(ctx context.Context, l net.Listener, serve func(context.Context, net.Conn)) {
+	slots := make(chan struct{}, maxConns)
 	for ctx.Err() == nil && chans.Send(ctx, slots, struct{}{}) {
 		conn, err := l.Accept()
 		if err != nil { // nothing signals free file descriptors

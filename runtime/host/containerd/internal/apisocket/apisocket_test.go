@@ -34,25 +34,3 @@ func TestListenReplacesTheSocket(t *testing.T) {
 		}
 	}
 }
-
-func TestDockerSocketTakesManyConnections(t *testing.T) {
-	files := t.TempDir()
-	hold := func(ctx context.Context, c net.Conn) {
-		io.WriteString(c, "!")
-		<-ctx.Done()
-	}
-	if err := ListenDocker(t.Context(), files, hold); err != nil {
-		t.Fatal(err)
-	}
-	t.Chdir(filepath.Dir(DockerPath(files)))
-	for range 256 {
-		conn, err := net.Dial("unix", "docker.sock")
-		if err == nil {
-			t.Cleanup(func() { conn.Close() })
-			_, err = conn.Read(make([]byte, 1))
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-}

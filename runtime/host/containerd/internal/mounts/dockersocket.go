@@ -21,7 +21,7 @@ func dockerSocketMounts(p layout.Paths, t host.Task) []specs.Mount {
 	if t.Template.DockerSocket == "" {
 		return nil
 	}
-	return []specs.Mount{runtimespec.Bind(apisocket.DockerPath(p.TaskFiles(t.Name)), path.Clean(t.Template.DockerSocket), "rw")}
+	return []specs.Mount{runtimespec.Bind(apisocket.DockerPath(p.TaskFiles(t.Name), t.DockerID), path.Clean(t.Template.DockerSocket), "rw")}
 }
 
 // ReplaceSocket mounts a socket in a running container, in place of the one that an earlier warren has served.
