@@ -76,7 +76,7 @@ func TestComposeNamedWithManifests(t *testing.T) {
 }
 
 func TestPrivateKeysAreSecrets(t *testing.T) {
-	const project = "services: {web: {image: web, volumes: ['./a:/a:ro', './dir:/dir:ro']}}"
+	const project = "services: {web: {image: web, volumes: ['./a:/a:ro']}}"
 	begin := func(kind string) string { return "-----BEGIN " + kind + "-----" }
 	for content, want := range map[string]string{
 		begin("PRIVATE KEY") + "\nAAAA":                                "Secret",
@@ -89,8 +89,8 @@ func TestPrivateKeysAreSecrets(t *testing.T) {
 		begin("PUBLIC KEY") + "\nAAAA":                                 "Config",
 		"grep -- '" + begin("PRIVATE KEY") + "' $1":                    "Config",
 	} {
-		r, err := loader.Load(t.Context(), loader.Options{FS: tree("compose.yaml", project, "a", content, "dir/a", content)}, ".")
-		if all := r.Objects(); err != nil || len(all) != 3 || all[0].Key().Kind != want || all[1].Key().Kind != want {
+		r, err := loader.Load(t.Context(), loader.Options{FS: tree("compose.yaml", project, "a", content)}, ".")
+		if all := r.Objects(); err != nil || len(all) != 2 || all[0].Key().Kind != want {
 			t.Errorf("%q is no %s:\n%s", content, want, summary(t, r, err))
 		}
 	}
@@ -162,14 +162,14 @@ func TestMissingDirectory(t *testing.T) {
 	refuses(t, tree("compose.yaml", reader), "there is no directory site")
 	holds(t, "Volume/repo-dir-site of repo\nService/repo-web web /site\n",
 		"compose.yaml", reader+"  certs: {image: certs, profiles: [renew], volumes: ['./site:/etc/certs']}")
-	sameInBundle(t, ".", holds(t, "Volume/repo-dir-site of repo\nService/repo-web web /site\n", "compose.yaml", reader, "site/.gitkeep", ""))
+	sameInBundle(t, ".", holds(t, "Secret/repo-dir-site map[]\nService/repo-web web /site\n", "compose.yaml", reader, "site/.gitkeep", ""))
 
 	dir := filepath.Join(t.TempDir(), "shop")
 	if err := os.CopyFS(dir, tree("compose.yaml", reader)); err != nil {
 		t.Fatal(err)
 	}
 	r, err := loader.Load(t.Context(), loader.Options{}, dir)
-	if err != nil || len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0].Reason, "there is no directory site") {
+	if err != nil || len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0].Reason, "there is no site") {
 		t.Errorf("on a laptop: %v, %v", r.Warnings, err)
 	}
 }

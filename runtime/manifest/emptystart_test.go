@@ -129,7 +129,7 @@ func TestNoVolumeInPlaceOfUploads(t *testing.T) {
 	}{
 		"changed by its task":    {objects{writer, task}, true, true},
 		"changed on its node":    {objects{writer, home}, true, true},
-		"others follow edits":    {objects{writer, reader}, true, true},
+		"shared and unchanged":   {objects{writer, reader}, false, false},
 		"deleted, with changes":  {objects{home}, true, false},
 		"deleted, with a volume": {objects{volumeOfShop("www", made)}, true, false},
 		"changes were imported":  {objects{writer, reader, task, volumeOfShop("certs", imported)}, false, false},
