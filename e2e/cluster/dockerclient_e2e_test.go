@@ -47,7 +47,7 @@ func (l laptop) await(pattern string, args ...string) (out string) {
 func (l laptop) readAll() string {
 	l.T.Helper()
 	l.await(`^(shop-web-[12] Up .* \(healthy\)\n){2}$`, "ps", "--all", "--filter", "label=role=front", "--format", "{{.Names}} {{.Status}}")
-	l.await(`(?s)"Name": "/shop-web-2".*"PASSWORD=\(hidden\)".*"IPAddress": "10\.`, "inspect", "shop-web-2")
+	l.await(`(?s)"Name": "/shop-web-2".*"PASSWORD=s3cr3t".*"IPAddress": "10\.`, "inspect", "shop-web-2")
 	l.await(`(?m)^\d{4}-.{24}Z hello: listening`, "logs", "--timestamps", "--since", "1h", "shop-web-1")
 	l.await(`^(shop-web-[12] [\d.]+% [1-9][\d.]*[KM]iB / [1-9].* [1-9]\d*\n){2}$`,
 		"stats", "--no-stream", "--format", "{{.Name}} {{.CPUPerc}} {{.MemUsage}} {{.PIDs}}")

@@ -18,7 +18,7 @@ import (
 
 // KeeperName is the name of the daemon that keeps the Docker socket of a task open while warren is gone, so that
 // requests wait for the next one. caddy-docker-proxy drops all its sites when a request fails.
-const KeeperName = "docker-socket"
+const KeeperName = "socket-keeper"
 
 // DockerPath returns what a task mounts, below the directory of its files. Programs learn the ID of their container
 // from a mount whose source has this form.
