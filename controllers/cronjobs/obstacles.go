@@ -9,6 +9,7 @@ import (
 	"warren.io/warren/controllers/internal/mobility"
 	"warren.io/warren/controllers/internal/timetable"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/policy"
 )
 
 // volumeElsewhere describes a volume of the template that belongs on another node than the bound one, or returns "".
@@ -42,7 +43,7 @@ func (p *pass) otherWriter() string {
 }
 
 func keepsRunning(s *v1.Service) bool {
-	return (s.Spec.Replicas == nil || *s.Spec.Replicas > 0) && s.Status.Completed == 0 && !v1.HasToComplete(s)
+	return !policy.IsTurnedOff(s) && s.Status.Completed == 0 && !v1.HasToComplete(s)
 }
 
 // writerChanged triggers a run if a service may have begun or ceased to write a volume.

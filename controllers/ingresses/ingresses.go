@@ -197,6 +197,8 @@ func servicesOf(tx *control.Tx, ing *v1.Ingress, nodes []*v1.Node) (s services) 
 			s.backends, s.starting = cmp.Or(s.backends, closed, wrongProtocol(ing, r, port, nodes)), cmp.Or(s.starting, starting)
 		case svc.Spec.Mode == v1.Replicated && *svc.Spec.Replicas == 0:
 			s.remark = "; service " + r.Service + " is scaled to 0"
+		case v1.IsStopped(svc):
+			s.remark = "; service " + r.Service + " is stopped"
 		default:
 			s.pending = cmp.Or(s.pending, problemf(v1.IngressNoReadyTasks, "service %s has no ready task, so %s answers 503", r.Service, r.Route()))
 		}

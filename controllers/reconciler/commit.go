@@ -55,6 +55,9 @@ func (p *plan) writeSteps(tx *control.Tx, svc *v1.Service) {
 		setReason(tx, t, svc, p.causes[t.Metadata.Name])
 		tx.Create(t)
 	}
+	for _, r := range p.requests {
+		r.write(tx)
+	}
 	for _, e := range p.explanations {
 		if e.task == nil {
 			tx.Explain(svc, "%s", e.text)
@@ -169,15 +172,15 @@ func (o *observed) markIncomplete(tx *control.Tx, t *v1.Task, failure string) {
 	})
 }
 
-// labelTasks updates the label of the set, the host paths to create and the dependencies on existing tasks, in place.
-// It reports whether the commit had room for all of them.
+// labelTasks updates the label of the set, the host paths to create, the dependencies and AnnotationRunsOnce on existing
+// tasks, in place. It reports whether the commit had room for all of them.
 func labelTasks(tx *control.Tx, o *observed, removed []*v1.Task) bool {
 	set, paths := o.svc.Metadata.Labels[v1.SetLabel], o.svc.Metadata.Annotations[v1.AnnotationCreateHostPaths]
-	needs := dependencyList(o.svc)
+	needs, once := dependencyList(o.svc), o.svc.Metadata.Annotations[v1.AnnotationRunsOnce]
 	for _, t := range o.live {
 		want := cmp.Or(set, t.Spec.Labels[v1.SetLabel])
 		has := t.Metadata.Annotations
-		isAnnotated := has[v1.AnnotationCreateHostPaths] == paths && has[v1.AnnotationDependsOn] == needs
+		isAnnotated := has[v1.AnnotationCreateHostPaths] == paths && has[v1.AnnotationDependsOn] == needs && has[v1.AnnotationRunsOnce] == once
 		var clients []string
 		mayComplete := !t.Status.Phase.Terminal() && t.Spec.Restart.Policy != v1.RestartAlways
 		if o.dependencies.oneShot && mayComplete { // it may be older than its clients
@@ -195,6 +198,7 @@ func labelTasks(tx *control.Tx, o *observed, removed []*v1.Task) bool {
 			migration.Mark(t, clients)
 			t.Metadata.Annotate(v1.AnnotationCreateHostPaths, paths)
 			t.Metadata.Annotate(v1.AnnotationDependsOn, needs)
+			t.Metadata.Annotate(v1.AnnotationRunsOnce, once)
 		})
 	}
 	return true

@@ -22,6 +22,7 @@ func (Controller) Contract() control.Contract {
 			{Kind: "Service"},
 			{Kind: "Service", Dependents: relatedServices},
 			control.On(awaitedOneShots),
+			control.On(stoppingAfter),
 			{Kind: "Task", Same: control.Same(onlyReleased), Items: trigger.ServiceOf},
 			{Kind: "Task", Dependents: followersOfTask},
 			control.On(ownerOfLocker),
@@ -44,9 +45,9 @@ func (Controller) Contract() control.Contract {
 			{Kind: "Event", Items: control.NoItems},
 			{Kind: "Trial", Items: control.NoItems},
 		})),
-		Writes: []string{"Task", "Task.metadata.{labels,annotations}", "Volume", "Volume.metadata.annotations", "Node.status.{homes,hostData}",
+		Writes: []string{"Task", "Task.spec.{stop,runRequest}", "Task.metadata.{labels,annotations}", "Volume", "Volume.metadata.annotations", "Node.status.{homes,hostData}",
 			"Service.status.{observedGeneration,desired,tasks,updated,ready,unready,completed,count,image,previousImages,previousContainerImages}",
-			"Service.status.{rollout,inputs,nodes,imageVolumes,dependencies,conditions}", "Service.metadata.annotations",
+			"Service.status.{rollout,inputs,nodes,imageVolumes,dependencies,conditions,exited,runRequest}", "Service.metadata.annotations",
 			"Task.status.stopRequest", "Revision", "Revision.metadata.annotations", "Revision.spec", "Revision.status"},
 	}
 }
@@ -66,6 +67,16 @@ func relatedServices(s *control.Snapshot, key meta.Key) []string {
 	names := servicesUsing(s, key)
 	if o, ok := s.Get(key); ok && o.(*v1.Service).Spec.NamespaceOwner() != "" {
 		names = append(names, o.(*v1.Service).Spec.NamespaceOwner())
+	}
+	return names
+}
+
+// stoppingAfter returns the dependencies of a service that was being stopped, since their stop waits for that.
+func stoppingAfter(old, _ *v1.Service) (names []string) {
+	if v1.IsStopped(old) && v1.HasOpenRunRequest(old) {
+		for _, on := range v1.OnServices(old.Spec.DependsOn) {
+			names = append(names, on.Service)
+		}
 	}
 	return names
 }

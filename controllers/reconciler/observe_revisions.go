@@ -89,7 +89,7 @@ func (h *history) record(tx *control.Tx, svc *v1.Service, tasks []*v1.Task, s *r
 			served = servedBy(t)
 		}
 	}
-	rest := len(tasks) > 0 && policy.IsScaledToZero(svc)
+	rest := len(tasks) > 0 && policy.IsTurnedOff(svc)
 	if len(h.all) == 0 && len(before) == 0 && !rest {
 		return
 	}

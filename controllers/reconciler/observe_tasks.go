@@ -124,7 +124,7 @@ func (o *observed) mustMove(t *v1.Task) bool {
 	if !t.Status.Ready && policy.ReturnsTo(t, o.named[t.Spec.Node]) { // it has come back to serve until it can leave
 		return false
 	}
-	return (o.drain(t.Spec.Node) != "" || o.misplaced(t) != "") && !t.Status.Phase.Terminal()
+	return (o.drain(t.Spec.Node) != "" || o.misplaced(t) != "") && !o.isOver(t)
 }
 
 // whyMoves returns why a task has to leave its node, and the reason for events.
@@ -161,7 +161,7 @@ func (o *observed) letsFinish(t *v1.Task) bool {
 	if policy.IsMigration(t) && o.losesVolume(t) {
 		return false
 	}
-	return policy.IsMigrating(t) && !policy.IsScaledToZero(o.svc) && o.drain(t.Spec.Node) != v1.DrainForce
+	return policy.IsMigrating(t) && !policy.IsTurnedOff(o.svc) && o.drain(t.Spec.Node) != v1.DrainForce
 }
 
 // losesVolume reports whether a task works on data that is left behind.
@@ -178,7 +178,7 @@ func (o *observed) whyVolumeStops(t *v1.Task) string {
 	}
 	mounts := t.Spec.Volumes()
 	for _, v := range o.mounted {
-		if _, uses := mounts[v.Metadata.Name]; !uses || t.Spec.Node == "" || t.Status.Phase.Terminal() {
+		if _, uses := mounts[v.Metadata.Name]; !uses || t.Spec.Node == "" || o.isOver(t) {
 			continue
 		}
 		switch at := v.Status.Node; {

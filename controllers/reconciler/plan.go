@@ -26,6 +26,7 @@ type plan struct {
 	guests         []*v1.Task       // of other services, which go with the tasks whose namespaces they share
 	causes         map[string]cause // by task: why it is created or removed
 	volumes        []*v1.Volume     // for slots without one, created with their first task
+	requests       []passedRequest  // for tasks that stop or start in place
 	writesLeft     int              // how many more objects fit into the commit
 
 	holds        []heldTask
@@ -73,6 +74,9 @@ func (p *plan) writes(svc *v1.Service) []meta.Object {
 	}
 	for _, v := range p.volumes {
 		all = append(all, v)
+	}
+	for _, r := range p.requests {
+		all = append(all, r.task)
 	}
 	return all
 }

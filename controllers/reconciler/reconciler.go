@@ -13,6 +13,7 @@
 //	         scale          which slots should there be?                     replicas
 //	         fill           which are empty, or have a lost or failed task?  filled
 //	update   updateTasks    which outdated tasks are next, or has it failed? progress
+//	         passRequest    which stop or start in place, on request?
 //	status   statusOf       what do users see?                               v1.ServiceStatus
 //
 // observe writes Revisions to the transaction, whatever is decided. The later stages only read the facts, observed and
@@ -92,7 +93,7 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	for _, t := range d.plan.create {
 		o.markRestores(tx, t)
 	}
-	if len(d.plan.create) > 0 {
+	if len(d.plan.create)+len(d.plan.requests) > 0 {
 		bounds.Of(tx, svc).Guard()
 	}
 	if d.commit(tx, o); !d.informNodes(tx, o) {
@@ -113,7 +114,9 @@ func decide(o *observed, limit int) decision {
 	data := locateData(p, assigned)
 	scaled := scale(p, assigned, data)
 	result := advanceInOrder(scaled)
+	carriedOut := scaled.passRequest()
 	status := statusOf(p, scaled, result)
+	status.RunRequest = carriedOut
 
 	return decision{plan: p, status: status, doubtful: result.doubtful}
 }

@@ -38,6 +38,10 @@ func scale(p *plan, sl *slots, data slotData) *replicas {
 		count:   sl.lastCount, resolving: sl.resolvesImage(),
 	}
 	sl.removeUnwanted(p, rs.wanted)
+	if v1.IsStopped(sl.stored) {
+		sl.setAside(p)
+		rs.wanted = nil
+	}
 	return rs
 }
 
@@ -60,9 +64,12 @@ func (rs *replicas) fillSlot(s slot) {
 		rs.moveToVolume(s, t, rs.stopForVolume(t))
 	case rs.dependencies.oneShot && !rs.outdated(t) && undoneIn(rs.tx, rs.svc, t) != "":
 		rs.replace(s, happened("volume %s has got data from before %s", undoneIn(rs.tx, rs.svc, t), t.Metadata.Name))
+	case rs.staysEnded(t):
 	case rs.lost(t) && s.node == "": // the slot of a global service cannot go elsewhere
 		rs.replaceLost(s, t)
-	case t.Status.Phase == v1.TaskFailed || t.Status.Phase == v1.TaskRejected:
+	case rs.whyCannotResume(t) != "":
+		rs.replace(s, asked("%s", rs.whyCannotResume(t)))
+	case rs.isOver(t) && t.Status.Phase != v1.TaskComplete:
 		rs.retry(s, t)
 	case rs.slots.failsWithDisk(s, t):
 		rs.standInOrReplace(s, t)
@@ -305,7 +312,7 @@ func (sl *slots) removeDetached(p *plan) {
 		return ok && t.Metadata.Deleted.IsZero()
 	}
 	for _, t := range sl.live {
-		s, done := slotOf(t), t.Status.Phase == v1.TaskComplete || t.Status.Phase == v1.TaskFailed
+		s, done := slotOf(t), sl.isOver(t) && t.Status.Phase != v1.TaskRejected
 		var why cause
 		pinned := t.Metadata.Annotations[v1.AnnotationSharedNetworkNode]
 		awaitsAnchor := t.Spec.NetworkTask == "" && t.Spec.Node == "" && pinned != ""

@@ -10,7 +10,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/mobility"
 	"warren.io/warren/controllers/internal/standin"
-	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy/imagechoice"
 )
 
@@ -153,7 +152,7 @@ func (sl *slots) mayAwaitNode(s slot, t *v1.Task) bool {
 	if sl.named[t.Spec.Node] == nil || sl.mustMove(t) || sl.whyVolumeStops(t) != "" {
 		return false
 	}
-	hasFailed := t.Status.Phase == v1.TaskFailed || t.Status.Phase == v1.TaskRejected
+	hasFailed := sl.isOver(t) && t.Status.Phase != v1.TaskComplete
 	if hasFailed || sl.leaving[s] != nil {
 		return false
 	}
@@ -227,18 +226,7 @@ func hasAllImages(n *v1.Node, t *v1.Task) bool {
 
 // otherNodeHasImage reports whether another node has the image of a task, and room for it.
 func (o *observed) otherNodeHasImage(t *v1.Task) bool {
-	return slices.ContainsFunc(o.nodes, func(n *v1.Node) bool {
-		if !o.takesFrom(n, t) || !v1.HasImage(n, t) {
-			return false
-		}
-		free, want := n.Status.Capacity, t.Spec.Resources.Reservations
-		for _, x := range control.Where[v1.Task](o.tx, v1.ByNode, n.Metadata.Name) {
-			if !x.Status.Phase.Terminal() {
-				free = free.Minus(x.Spec.Resources.Reservations)
-			}
-		}
-		return want.FitsInto(free)
-	})
+	return slices.ContainsFunc(o.nodes, func(n *v1.Node) bool { return o.takesFrom(n, t) && v1.HasImage(n, t) && o.hasRoom(n, t) })
 }
 
 // retryOnOtherNode replaces a task whose image cannot be pulled by one that prefers another node.

@@ -27,6 +27,9 @@ func statusOf(p *plan, rs *replicas, result progress) v1.ServiceStatus {
 
 	n := rs.slots.countTasks(p)
 	st.Tasks, st.Updated, st.Ready, st.Unready, st.Completed = n.tasks, n.updated, n.ready, n.unready, n.completed
+	if st.Exited = 0; v1.ManagerLacking(rs.managers, v1.FeatureRunRequests) == nil {
+		st.Exited = n.exited
+	}
 	if result.wait.blocks() {
 		st.Completed += n.completedBefore // or tasks that replace lost ones would wait as well
 	}
@@ -54,6 +57,7 @@ func statusOf(p *plan, rs *replicas, result progress) v1.ServiceStatus {
 type counts struct {
 	tasks, updated, ready, serving int
 	unready                        int // the task runs, but is not ready
+	exited                         int // the task has run, and stays failed
 	completed, completedBefore     int // with the current template, and with an earlier one
 }
 
@@ -65,10 +69,13 @@ func (sl *slots) countTasks(p *plan) counts {
 		n.ready += oneIf(sl.isReady(t) || sl.isReady(old))
 		n.serving += oneIf(sl.isAvailable(p, t) || sl.isAvailable(p, old))
 		switch done := t.Status.Phase == v1.TaskComplete; {
+		case v1.IsToResume(sl.stored, t):
 		case done && isCurrent:
 			n.completed++
 		case done:
 			n.completedBefore++
+		case v1.StaysEnded(t):
+			n.exited += oneIf(!t.Status.StartedAt.IsZero())
 		case t.Status.PID != 0 && !t.Status.Ready:
 			n.unready += oneIf(!sl.lost(t) && !sl.overdue(t))
 		}

@@ -34,19 +34,21 @@ func (b *taskBuilder) newTask(s slot, count int64) *v1.Task {
 	maps.Copy(t.Metadata.Labels, b.svc.Spec.Labels)
 	t.Metadata.Annotate(v1.AnnotationRestartedAt, b.svc.Metadata.Annotations[v1.AnnotationRestartedAt])
 	t.Metadata.Annotate(v1.AnnotationCompose, b.svc.Metadata.Annotations[v1.AnnotationCompose])
+	t.Metadata.Annotate(v1.AnnotationRunsOnce, b.svc.Metadata.Annotations[v1.AnnotationRunsOnce])
 	if b.svc.Metadata.Annotations[v1.AnnotationKubernetes] != "" { // without the origin, which would declare a project
 		t.Metadata.Annotate(v1.AnnotationKubernetes, "true")
 	}
 	if b.refs.exact {
 		t.Metadata.Annotate(v1.AnnotationExactSources, "true")
 	}
-	if b.history.rolledBack() && b.svc.Spec.Restart.Policy == v1.RestartNever {
+	isTriedOnce := b.svc.Spec.Restart.Policy == v1.RestartNever || b.svc.Metadata.Annotations[v1.AnnotationRunsOnce] != ""
+	if b.history.rolledBack() && isTriedOnce {
 		t.Metadata.Annotate(annotationRollback, "true")
 	}
 	t.Spec = v1.TaskSpec{
 		Service: b.svc.Metadata.Name, Slot: s.number, OnlyNode: s.node,
 		TemplateHash: b.hash, TaskTemplate: *meta.CloneOf(&b.svc.Spec.TaskTemplate),
-		Platforms: b.image.Platforms, Sources: b.refs.sources,
+		Platforms: b.image.Platforms, Sources: b.refs.sources, RunRequest: v1.RunRequestOf(b.stored),
 	}
 	fence.Own(b.svc).Give(t)
 	if set := b.svc.Metadata.Labels[v1.SetLabel]; set != "" {

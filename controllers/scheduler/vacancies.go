@@ -8,6 +8,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/policy"
 )
 
 // vacancyTime is how long room is kept for a task whose node has gone down. The reconciler needs a moment, and a
@@ -50,8 +51,7 @@ func (r *round) unreplaced(lowest int) (tasks []*v1.Task, after time.Duration) {
 	for _, t := range r.cluster.failed {
 		svc := r.ownerOf(t)
 		isCurrent := svc != nil && t.Spec.TemplateHash == svc.Status.Image.Template
-		isRetried := isCurrent && t.Spec.Restart.Policy != v1.RestartNever
-		if isRetried && r.awaitsReplacement(t) {
+		if isCurrent && policy.IsRetried(t) && r.awaitsReplacement(t) {
 			tasks = append(tasks, t)
 		}
 	}

@@ -51,7 +51,7 @@ func (t technician) Preview(ctx context.Context, o meta.Object) (meta.Object, er
 		value := o.Meta().Annotations[name]
 		return value != "" && value != stored.Meta().Annotations[name]
 	}
-	if stored == nil || !sets(v1.AnnotationRestartedAt) && !sets(v1.AnnotationRestartedTasks) { // as in a diff
+	if stored == nil || !slices.ContainsFunc(restartAnnotations, sets) { // as in a diff
 		return t.person.Preview(ctx, o)
 	}
 	svc, err := t.restarted(ctx, store.Op{Verb: store.Put, Key: o.Key(), Object: o, Guard: store.Any})
@@ -80,6 +80,9 @@ func (t technician) restarted(ctx context.Context, op store.Op) (*v1.Service, er
 		return nil, err
 	}
 	svc := stored.Clone().(*v1.Service)
+	if op.Object.Meta().Annotations[v1.AnnotationRunRequest] != svc.Metadata.Annotations[v1.AnnotationRunRequest] {
+		return svc, t.restartInPlace(svc, v1.RunRequestOf(op.Object.(*v1.Service)))
+	}
 	newTemplate := op.Object.Meta().Annotations[v1.AnnotationRestartedAt] != svc.Metadata.Annotations[v1.AnnotationRestartedAt]
 	if r := svc.Status.Rollout; r != nil && r.Phase == v1.RolledBack {
 		if newTemplate {
@@ -98,6 +101,15 @@ func (t technician) restarted(ctx context.Context, op store.Op) (*v1.Service, er
 	return svc, nil
 }
 
+// restartInPlace gives a service a request if that is a plain restart, and does not undo an operator's stop.
+func (t technician) restartInPlace(svc *v1.Service, request v1.RunRequest) error {
+	if request.Action != v1.RunRestart || request.GracePeriod != nil || v1.IsStopped(svc) {
+		return t.denied("to stop or start service/"+svc.Metadata.Name+", or to shorten its grace period", v1.RoleOperator)
+	}
+	v1.RequestRun(svc, v1.RunRestart, nil)
+	return nil
+}
+
 // checkUndecided denies a restart that would take the place of an operator's decision about a change.
 func (t technician) checkUndecided(ctx context.Context, svc *v1.Service) error {
 	what := "to restart service/" + svc.Metadata.Name
@@ -111,12 +123,13 @@ func (t technician) checkUndecided(ctx context.Context, svc *v1.Service) error {
 	return err
 }
 
+var restartAnnotations = []string{v1.AnnotationRestartedAt, v1.AnnotationRestartedTasks, v1.AnnotationRunRequest}
+
 // onlyRestarts reports whether a write leaves everything as it was seen, except for the annotations of restarts.
 func onlyRestarts(seen, written meta.Object) bool {
 	others := func(o meta.Object) map[string]string {
 		all := maps.Clone(o.Meta().Annotations)
-		delete(all, v1.AnnotationRestartedAt)
-		delete(all, v1.AnnotationRestartedTasks)
+		maps.DeleteFunc(all, func(name, _ string) bool { return slices.Contains(restartAnnotations, name) })
 		return all
 	}
 	sameLabels := maps.Equal(seen.Meta().Labels, written.Meta().Labels)

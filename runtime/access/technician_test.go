@@ -87,6 +87,27 @@ func TestTechnicianOnlyRestarts(t *testing.T) {
 	}
 }
 
+func TestTechnicianRestartsInPlace(t *testing.T) {
+	for _, x := range []struct{ stored, written, want string }{
+		{"", "9 Restart", "1 Restart"},
+		{"1 Start", "2 Stop", "1 Start"},
+		{"1 Start", "2 Restart 0s", "1 Start"},
+		{"1 Stop", "2 Restart", "1 Stop"},
+		{"1 Stop", "", "1 Stop"},
+	} {
+		was := aTill()
+		was.Metadata.Annotate(v1.AnnotationRunRequest, x.stored)
+		tom := technicianOf(t, was)
+		o, _ := tom.Get(t.Context(), was.Key())
+		o.Meta().Annotate(v1.AnnotationRunRequest, x.written)
+		_, err := tom.Commit(t.Context(), store.UpdateOp(o))
+		is, _ := tom.Store.Get(t.Context(), was.Key())
+		if got := is.Meta().Annotations[v1.AnnotationRunRequest]; got != x.want || errors.Is(err, store.ErrForbidden) != (x.want == x.stored) {
+			t.Errorf("%q over %q: stored %q, error %v", x.written, x.stored, got, err)
+		}
+	}
+}
+
 func TestTechnicianSeesNoPasswords(t *testing.T) {
 	const change = "anna: spec.sidecars[0].env[0].value s3cr3t -> s3cr3t2"
 	template := aTill().Spec.TaskTemplate

@@ -64,6 +64,8 @@ type Options struct {
 	Confirm time.Duration
 	// Annotations are set on the Trial, to find it later.
 	Annotations map[string]string
+	// Starts are services that get a request to start their stopped and exited tasks again, in the same commit.
+	Starts []meta.Key
 	// Note, if it names an object, is written in the same commit.
 	Note Note
 	// Check fills in the findings of the plan, also if it is refused.
@@ -362,6 +364,9 @@ func compare(want, have meta.Object, how Options) (Step, error) {
 	if s, ok := o.(*v1.Service); ok {
 		keepHostname(s, have.(*v1.Service))
 		restartForHealthcheck(s, have.(*v1.Service))
+		if slices.Contains(how.Starts, s.Key()) {
+			v1.RequestRun(s, v1.RunStart, nil)
+		}
 	}
 	if c, ok := o.(*v1.Cluster); ok { // what the store will keep is no change
 		if c.Spec.NodeSettings == nil { // not in Prepare, so that an edit can remove the last rule

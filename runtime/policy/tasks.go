@@ -33,9 +33,12 @@ func IsHeldBack(template, serving string, hasReady func(template string) bool) b
 // IsScaledToZero reports whether a service is to have no tasks.
 func IsScaledToZero(svc *v1.Service) bool { return svc.Spec.Replicas != nil && *svc.Spec.Replicas == 0 }
 
-// IsOnProbation reports whether the probation of a service runs. That of a service without replicas waits for them.
+// IsTurnedOff reports whether a service is to run no process, because it is stopped or scaled to zero.
+func IsTurnedOff(svc *v1.Service) bool { return IsScaledToZero(svc) || v1.IsStopped(svc) }
+
+// IsOnProbation reports whether the probation of a service runs. That of a service that is turned off waits for its start.
 func IsOnProbation(svc *v1.Service) bool {
-	return svc.Status.Rollout != nil && svc.Status.Rollout.Probation && !IsScaledToZero(svc)
+	return svc.Status.Rollout != nil && svc.Status.Rollout.Probation && !IsTurnedOff(svc)
 }
 
 // AwaitsTurn reports whether a task may lack only what another one has: room, a port, a device or storage.
@@ -91,12 +94,20 @@ func IsServer(svc *v1.Service) bool {
 
 // IsGivenUp reports whether a task of a service should run, and never will again.
 func IsGivenUp(svc *v1.Service, t *v1.Task) bool {
+	if v1.IsStopped(svc) || v1.IsToResume(svc, t) {
+		return false
+	}
 	if t.Status.Phase == v1.TaskComplete {
 		return IsServer(svc)
 	}
 	// Once the platforms of the image are known, the task is replaced on a node that has one of them.
 	fitsElsewhere := t.Status.Reason == v1.ReasonPlatformMismatch && len(t.Spec.Platforms) == 0
 	return t.Status.Phase.Terminal() && !fitsElsewhere
+}
+
+// IsRetried reports whether a task of a service is replaced after it has failed.
+func IsRetried(t *v1.Task) bool {
+	return t.Spec.Restart.Policy != v1.RestartNever && t.Spec.Stop == "" && !v1.StaysEnded(t)
 }
 
 // ReasonExited is the exit reason of a process that has ended by itself.

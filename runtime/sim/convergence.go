@@ -56,6 +56,7 @@ func (c *convergence) converged() error {
 // census counts the tasks of a service.
 type census struct {
 	all, ready, ended, stuck int
+	stopped                  int // on request, and with the template that the service used last
 	fresh                    int // with the template that users want
 	kept                     int // with the template that the service used last
 	givenUp                  int // with another template than that, so that only an update replaces them
@@ -68,11 +69,12 @@ type census struct {
 
 func (n *census) add(c *convergence, t *v1.Task) {
 	n.all++
+	staysFailed := t.Status.Phase == v1.TaskFailed && (t.Spec.Restart.Policy == v1.RestartNever || v1.StaysEnded(t))
 	switch {
 	case t.Status.Ready:
 		n.ready++
 		n.readySlots[slotKey(t)] = true
-	case t.Status.Phase == v1.TaskComplete, t.Status.Phase == v1.TaskFailed && t.Spec.Restart.Policy == v1.RestartNever:
+	case t.Status.Phase == v1.TaskComplete, staysFailed, t.Status.Phase.Terminal() && t.Spec.Stop != "":
 		n.ended++
 	case c.awaitsPausedUpdate(t):
 		n.ended++
@@ -90,7 +92,10 @@ func (n *census) add(c *convergence, t *v1.Task) {
 	}
 	if t.Spec.TemplateHash == s.Status.Image.Template {
 		n.kept++
-		n.holdsUpdate = n.holdsUpdate || t.Status.Phase == v1.TaskFailed && t.Spec.Restart.Policy == v1.RestartNever
+		n.holdsUpdate = n.holdsUpdate || staysFailed
+		if t.Spec.Stop != "" && t.Status.ImageDigest == s.Status.Image.Digest {
+			n.stopped++
+		}
 		n.split = n.split || n.digest != "" && t.Status.ImageDigest != "" && n.digest != t.Status.ImageDigest
 		n.digest = max(n.digest, t.Status.ImageDigest)
 	}
@@ -122,6 +127,9 @@ func (c *convergence) stuck(t *v1.Task) bool {
 // checkService compares a service with its desired state. Updates wait while a task is stuck or has ended for good, and so do new
 // tasks whose image was not resolved yet. A task with the old template may run beside one that is stuck.
 func (c *convergence) checkService(s *v1.Service, n *census) error {
+	if err := checkRequest(s, n); err != nil || v1.IsStopped(s) {
+		return err
+	}
 	want := 0
 	if s.Spec.Mode == v1.Replicated {
 		want = *s.Spec.Replicas

@@ -66,6 +66,11 @@ var commonCauses = []*cause{
 	{"suspension", []string{"by git"}, (*story).suspendSource},
 
 	{"restart", nil, (*story).restartService},
+	{"restart in place", nil, func(s *story, a *application) { s.requestRun(a, v1.RunRestart) }},
+	{"stop and start", nil, func(s *story, a *application) {
+		s.requestRun(a, v1.RunStop)
+		s.lasts("it is stopped", s.upTo(40*time.Second), func() { s.requestRun(a, v1.RunStart) })
+	}},
 	{"rollout undo", nil, (*story).undoRollout},
 	{"rollout steered", nil, (*story).steerRollout},
 	{"task deleted", nil, (*story).deleteOwnTask},
@@ -406,6 +411,12 @@ func (s *story) annotate(a *application, key, value string) {
 func (s *story) restartService(a *application) {
 	s.pushes[a.wanted.image()] += s.rng.IntN(2)
 	s.annotate(a, v1.AnnotationRestartedAt, s.now.Format(time.RFC3339Nano))
+}
+
+func (s *story) requestRun(a *application, action v1.RunAction) {
+	if svc := s.serviceOf(a); svc != nil {
+		editObject(s, svc.Metadata.Name, func(svc *v1.Service) { v1.RequestRun(svc, action, nil) })
+	}
 }
 
 // undoRollout updates a service, and then gives it its earlier template by hand.

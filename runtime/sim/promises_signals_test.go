@@ -225,7 +225,7 @@ func (s *story) hasCronJob(p *instance) bool {
 
 func (s *story) isScaledAway(p *instance) bool {
 	svc := s.check.services[p.task.Service]
-	return svc != nil && svc.Spec.Replicas != nil && max(p.task.Slot, 1) > *svc.Spec.Replicas
+	return v1.IsStopped(svc) || svc != nil && svc.Spec.Replicas != nil && max(p.task.Slot, 1) > *svc.Spec.Replicas
 }
 
 // isOutOfReach reports whether the cluster has given up the node of a process, or has given its volume to another one.

@@ -58,6 +58,10 @@ func (w scenario) userAction() {
 		w.Label(w.rng.IntN(len(w.nodes)), []string{"roof", "roof", "cellar", ""}[w.rng.IntN(4)])
 		return
 	}
+	if w.usesRunRequests() && w.chance(400) {
+		w.randomRunRequest()
+		return
+	}
 	name := fmt.Sprintf("s%d", w.rng.IntN(3))
 	image := fmt.Sprintf("hello:%d", 1+w.rng.IntN(3))
 	key := meta.Key{Kind: "Service", Name: name}
@@ -85,7 +89,7 @@ func (w scenario) userAction() {
 		w.pushes[image]++
 	case w.chance(400):
 		s := old.Clone().(*v1.Service) // request a restart
-		s.Metadata.Annotations = map[string]string{v1.AnnotationRestartedAt: w.now.Format(time.RFC3339Nano)}
+		s.Metadata.Annotate(v1.AnnotationRestartedAt, w.now.Format(time.RFC3339Nano))
 		w.mustCommit(store.Op{Verb: store.Put, Key: key, Object: s, Guard: store.Any})
 	default:
 		w.deleteTask()
@@ -106,6 +110,9 @@ func (w scenario) randomize(s *v1.Service) {
 	}
 	if w.usesPriorities() {
 		w.prioritize(s)
+	}
+	if w.usesRunRequests() {
+		w.compose(s)
 	}
 	if w.chance(700) {
 		s.Spec.Ports = []v1.ServicePort{{Port: 80}}

@@ -67,10 +67,12 @@ func (c *checker) updated(old, t *v1.Task) {
 	if old.Spec.Node != "" && old.Spec.Node != t.Spec.Node {
 		c.w.fail("%s: was moved from %s to %q", t.Key(), old.Spec.Node, t.Spec.Node)
 	}
-	if rank[t.Status.Phase] < rank[old.Status.Phase] || old.Status.Phase.Terminal() && old.Status.Phase != t.Status.Phase {
+	c.requested(old, t)
+	goesBack := rank[t.Status.Phase] < rank[old.Status.Phase] || old.Status.Phase.Terminal() && old.Status.Phase != t.Status.Phase
+	if isResumed := old.Status.Restarts+1 < old.Spec.RunRequest.Attempt; goesBack && !isResumed {
 		c.w.fail("%s: phase went from %s to %s", t.Key(), old.Status.Phase, t.Status.Phase)
 	}
-	if !old.Status.Phase.Terminal() && t.Status.Phase.Terminal() {
+	if !old.Status.Phase.Terminal() && t.Status.Phase.Terminal() && !v1.AwaitsAttempt(t) {
 		who := fake.Incarnation(t.Metadata.Name, t.Metadata.UID)
 		c.ended[who] = c.w.byName[t.Spec.Node].machine.Starts[who]
 	}
@@ -230,7 +232,7 @@ func (c *checker) reserve(t *v1.Task, op func(used, r v1.ResourceList) v1.Resour
 // rights are the fields that the leader and an agent may change, independent of their contracts. Users may change the others.
 var rights = map[string][]string{
 	"leader": {"Service.status", "Service.metadata.annotations", "Task.spec.node", "Task.status.pending", "Task.status.released", "Task.metadata.deleted",
-		"Task.status.announced", "Task.status.displacedBy", "Task.spec.stop", "Task.spec.dependsOn", "Task.metadata.labels", "Task.metadata.annotations",
+		"Task.status.announced", "Task.status.displacedBy", "Task.spec.stop", "Task.spec.runRequest", "Task.spec.dependsOn", "Task.metadata.labels", "Task.metadata.annotations",
 		"Node.status.state", "Node.status.subnet", "Node.status.conditions", "Node.status.homes", "Node.status.hostData",
 		"Task.status.stopRequest", "Service.metadata.annotations", "Node.status.upgradeOrder", "Node.status.imageOrders",
 		"Node.status.rebootOrder", "Task.spec.internal", "Task.spec.egress", "Task.spec.sources", "Task.spec.earlier.sources"},

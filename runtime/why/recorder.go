@@ -207,6 +207,8 @@ func fieldWords(c manifest.FieldChange) string {
 	case strings.HasSuffix(c.Path, "."+v1.AnnotationRestartedAt),
 		strings.HasSuffix(c.Path, "."+v1.AnnotationRestartedTasks):
 		return "restart requested"
+	case strings.HasSuffix(c.Path, "."+v1.AnnotationRunRequest) && len(strings.Fields(c.To)) > 1:
+		return strings.ToLower(strings.Trim(strings.Fields(c.To)[1], `"`)) + " in place requested"
 	case strings.HasSuffix(c.Path, "."+v1.AnnotationUndone):
 		return "undo requested"
 	case strings.HasSuffix(c.Path, "."+v1.AnnotationBackupAt) && c.To != "":

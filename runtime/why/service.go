@@ -22,6 +22,9 @@ func (s *explainer) service(svc *v1.Service) {
 		s.setCause("has been pending deletion for %s", v1.Age(svc.Metadata.Deleted, s.Now))
 	case st.ObservedGeneration < svc.Metadata.Generation:
 		s.setCauseUpTo(Progressing, "was changed and the reconciler has not processed it yet: is there a leader? (warrenctl get nodes)")
+	case v1.IsStopped(svc):
+		s.setCause("runs no task: %s", s.WhyNoTasks(svc))
+		return
 	case st.Desired == 0:
 		s.setCause("has no tasks: %s", s.WhyNoTasks(svc))
 	case st.Rollout != nil && st.Rollout.Phase == v1.RolledBack:

@@ -66,6 +66,8 @@ func (s *explainer) describeTask(t *v1.Task) string {
 		return "has finished successfully " + s.ago(st.FinishedAt)
 	case st.Phase == v1.TaskComplete:
 		return fmt.Sprintf("has finished successfully, %s, %s", s.ExitWords(t), s.ago(st.FinishedAt))
+	case st.Phase == v1.TaskFailed && st.Reason == v1.StopRequested:
+		return "was stopped on request " + s.ago(st.FinishedAt) + ", and keeps its files"
 	case st.Phase == v1.TaskFailed:
 		return fmt.Sprintf("failed %s and will not be restarted: %s%s", s.ago(st.FinishedAt), st.Message, policyWords(t))
 	case st.Phase == v1.TaskRejected:
@@ -209,6 +211,9 @@ func policyWords(t *v1.Task) string {
 	}
 	if t.Spec.Restart.Policy == v1.RestartNever {
 		return "; spec.restart.policy is Never"
+	}
+	if v1.RunsOnce(t) {
+		return "; its Compose file has no restart"
 	}
 	if n := t.Spec.Restart.MaxAttempts; n > 0 {
 		return fmt.Sprintf("; spec.restart.maxAttempts is %d", n)
@@ -354,7 +359,7 @@ func (s *explainer) describeDependency(t *v1.Task) string {
 	s.depth++
 	defer func() { s.depth-- }()
 	how := ill[0].Metadata.Name + " " + s.describeTask(ill[0])
-	if ill[0].Status.Phase == v1.TaskFailed && ill[0].Spec.Restart.Policy == v1.RestartNever {
+	if ill[0].Status.Phase == v1.TaskFailed && !policy.IsRetried(ill[0]) {
 		return fmt.Sprintf("; that service has failed, and stays failed until a user changes or restarts service %s: %s", on.Service, how)
 	}
 	return "; " + how

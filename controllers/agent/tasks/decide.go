@@ -41,6 +41,8 @@ func decide(t *v1.Task, s *host.State, now time.Time) (d decision) {
 		d.keep(t, s)
 	case t.Spec.Stop != "" && !endedByItself(t, s):
 		d.stop(t, s, now)
+	case owesAttempt(t, s):
+		d.startOnRequest(t, s, now)
 	case s == nil && t.Spec.Job != "" && !t.Status.StartedAt.IsZero(): // only its job decides about another run
 		d.status.Ready, d.status.PID = false, 0
 		d.end(v1.TaskFailed, host.ReasonLost, "lost with its container, and its result is unknown", now)
@@ -67,7 +69,7 @@ func (d *decision) loseMigration(t *v1.Task, now time.Time) {
 	d.start(t, st.Restarts+1, st.Failures)
 }
 
-// keep keeps an ended task, so that people can look at it. It never starts one again.
+// keep keeps an ended task, so that people can look at it. Only resume starts one again.
 func (d *decision) keep(t *v1.Task, s *host.State) {
 	d.status.Ready = false
 	if s != nil {
@@ -236,7 +238,7 @@ func (d *decision) ended(t *v1.Task, s *host.State, now time.Time) {
 	failed := s.Phase == host.Failed || s.ExitCode != 0 || s.OOMKilled || lost || s.Reason == host.ReasonDiskLimit || s.Reason == host.ReasonUnhealthy ||
 		s.Reason == host.ReasonStopped || endedInShortage(s)
 	switch {
-	case r.Policy == v1.RestartNever && failed:
+	case r.Policy == v1.RestartNever && failed, v1.RunsOnce(t) && hasFailedItself(s):
 		d.end(v1.TaskFailed, s.Reason, describe(s), s.ExitedAt)
 		return
 	case !failed && r.Policy != v1.RestartAlways:

@@ -12,6 +12,7 @@ import (
 )
 
 var stopMessages = map[string]string{
+	v1.StopRequested:              "a user has asked for that",
 	v1.StopSuspended:              "its job was suspended",
 	v1.StopSurplus:                "its job needs fewer tasks",
 	v1.StopDrained:                "its node is drained",
@@ -29,7 +30,7 @@ func (d *decision) stop(t *v1.Task, s *host.State, now time.Time) {
 	st := &d.status
 	if st.Ready, st.Reason = false, v1.ReasonStopping; s != nil {
 		d.start(t, s.Attempt, s.Failures)
-		st.StartedAt, st.Restarts = cmp.Or(s.StartedAt, st.StartedAt), max(s.Attempt-1, 0)
+		st.StartedAt, st.Restarts = cmp.Or(s.StartedAt, st.StartedAt), max(s.Attempt-1, st.Restarts)
 	}
 	if !hasEnded(s) {
 		return
@@ -39,12 +40,17 @@ func (d *decision) stop(t *v1.Task, s *host.State, now time.Time) {
 		st.ExitCode, st.ExitReason = &code, s.Reason
 	}
 	d.end(v1.TaskFailed, t.Spec.Stop, "stopped: "+cmp.Or(stopMessages[t.Spec.Stop], t.Spec.Stop), now)
+	d.event.Warning = t.Spec.Stop != v1.StopRequested
 }
 
 // endedByItself reports whether a task has its result before it is stopped, as on a node that was cut off meanwhile. Without that result
 // its job would run it again.
 func endedByItself(t *v1.Task, s *host.State) bool {
-	return s != nil && s.Phase == host.Exited && s.Reason == host.ReasonExited && (s.ExitCode == 0 || t.Spec.Restart.Policy == v1.RestartNever)
+	if s == nil || s.Phase != host.Exited || s.Reason != host.ReasonExited {
+		return false
+	}
+	policy := t.Spec.Restart.Policy
+	return policy == v1.RestartNever || policy == v1.RestartOnFailure && s.ExitCode == 0
 }
 
 // hasEnded reports whether a container has no process, and is not about to get one.

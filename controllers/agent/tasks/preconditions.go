@@ -37,7 +37,7 @@ func (c *Controller) servedElsewhere(v *v1.VIP) bool {
 // sameService is false if tasks may have to wait for a service, or need not wait any more.
 func sameService(a, b *v1.Service) bool {
 	return slices.Equal(a.Spec.DependsOn, b.Spec.DependsOn) && startedElsewhere(a) == startedElsewhere(b) && completed(a) == completed(b) &&
-		sameForTasks(a, b)
+		v1.IsStopped(a) == v1.IsStopped(b) && v1.HasOpenRunRequest(a) == v1.HasOpenRunRequest(b) && sameForTasks(a, b)
 }
 
 // sameForTasks reports whether two versions of a service have the same networks, standing and optional dependencies.
@@ -49,17 +49,20 @@ func sameForTasks(a, b *v1.Service) bool {
 
 func scaledToZero(s *v1.Service) bool { return s.Spec.Replicas != nil && *s.Spec.Replicas == 0 }
 
-func startedElsewhere(s *v1.Service) bool { return s.Status.Unready+s.Status.Completed > 0 }
+func startedElsewhere(s *v1.Service) bool {
+	return s.Status.Unready+s.Status.Completed+s.Status.Exited > 0
+}
 func completed(s *v1.Service) bool {
 	return s.Status.Desired > 0 && s.Status.Completed >= s.Status.Desired
 }
 
-// checkDependencies keeps a task from starting before the services that its own depends on: for the first time, and after its machine
-// was off. It looks at the tasks on this machine, not at their stored state, which is outdated when all machines of a site start at
-// the same time.
+// checkDependencies keeps a task from starting before the services that its own depends on: for the first time, on request, and after
+// its machine was off. It looks at the tasks on this machine, not at their stored state, which is outdated when all machines of a
+// site start at the same time.
 func (c *Controller) checkDependencies(tx *control.Tx, t *v1.Task, s *host.State, all []*v1.Task, seen []host.State, d *decision) {
 	first := attemptOf(s) == 0 // also while it waits for room: its predecessor would be stopped for it
-	if !d.wanted || d.status.Phase.Terminal() || !first && (d.want.Attempt <= s.Attempt || !s.Cold) {
+	isRequested := owesAttempt(t, s)
+	if !d.wanted || d.status.Phase.Terminal() || !first && (d.want.Attempt <= s.Attempt || !s.Cold && !isRequested) {
 		return
 	}
 	svc, ok := serviceOf(tx, t)
@@ -70,14 +73,17 @@ func (c *Controller) checkDependencies(tx *control.Tx, t *v1.Task, s *host.State
 		return
 	}
 	doubt := c.suspects.clear(tx)
-	var old time.Duration                     // how long the stored state of other nodes may be from before the outage
-	afterOutage := !first || t.Spec.Job != "" // a run that catches up is a new task
+	var old time.Duration                                     // how long the stored state of other nodes may be from before the outage
+	afterOutage := !first && !isRequested || t.Spec.Job != "" // a run that catches up is a new task
 	if cluster, ok := control.Get[v1.Cluster](tx, v1.ClusterName); ok && afterOutage {
 		old = max(0, time.Duration(cluster.Spec.DownAfter)-tx.Now().Sub(c.started))
 	}
 	for _, on := range v1.OnServices(svc.Spec.DependsOn) {
 		other, ok := control.Get[v1.Service](tx, on.Service)
 		if on.Optional && (!ok || scaledToZero(other) || slices.Contains(v1.FailedDependencies(svc), on.Service)) {
+			continue
+		}
+		if waivesDependency(t, on, other, isRequested) {
 			continue
 		}
 		if ok && c.dependencyMet(tx, on, other, all, seen, old > 0) {
@@ -97,8 +103,21 @@ func (c *Controller) checkDependencies(tx *control.Tx, t *v1.Task, s *host.State
 	}
 }
 
+// waivesDependency reports whether a user's request lets a task start without a service, which may be nil.
+func waivesDependency(t *v1.Task, on v1.Dependency, other *v1.Service, isRequested bool) bool {
+	if isRequested && t.Spec.RunRequest.Action == v1.RunRestart && !on.Restart && on.Service != t.Spec.NamespaceOwner() {
+		return true // as in Docker
+	}
+	// Or a stop would hold up the updates, drains and reboots of others. But a new task may need the work of a migration.
+	needsResult := on.Condition == v1.DependsCompleted && t.Status.StartedAt.IsZero()
+	return v1.IsStopped(other) && !needsResult
+}
+
 // dependencyMet reports whether a service has reached the condition of a dependency.
 func (c *Controller) dependencyMet(tx *control.Tx, on v1.Dependency, s *v1.Service, all []*v1.Task, seen []host.State, onlyHere bool) bool {
+	if v1.HasOpenRunRequest(s) {
+		return false
+	}
 	if on.Condition == v1.DependsCompleted {
 		return completed(s)
 	}
@@ -110,7 +129,8 @@ func (c *Controller) dependencyMet(tx *control.Tx, on v1.Dependency, s *v1.Servi
 		here = true
 		at, ok := slices.BinarySearchFunc(seen, t.Metadata.Name, func(x host.State, name string) int { return strings.Compare(x.Name, name) })
 		runs := ok && seen[at].Phase == host.Running
-		if runs && seen[at].Reason == "" || on.Condition == v1.DependsStarted && (runs || t.Status.Phase == v1.TaskComplete) {
+		hasRun := t.Status.Phase == v1.TaskComplete || v1.StaysEnded(t) && !t.Status.StartedAt.IsZero()
+		if runs && seen[at].Reason == "" || on.Condition == v1.DependsStarted && (runs || hasRun) {
 			return true
 		}
 	}

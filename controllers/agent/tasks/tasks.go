@@ -80,10 +80,11 @@ func (c *Controller) Contract() control.Contract {
 	}
 }
 
-// sameTask ignores the reports of this controller.
+// sameTask ignores the reports of this controller, except that a task has left its terminal phase.
 func sameTask(a, b *v1.Task) bool {
+	isResumed := a.Status.Phase.Terminal() && !b.Status.Phase.Terminal()
 	return a.Metadata.Generation == b.Metadata.Generation && a.Metadata.Deleted.Equal(b.Metadata.Deleted) &&
-		a.Status.Released == b.Status.Released && a.Status.Announced == b.Status.Announced &&
+		a.Status.Released == b.Status.Released && a.Status.Announced == b.Status.Announced && !isResumed &&
 		a.Status.StopRequest.Deadline.Equal(b.Status.StopRequest.Deadline) &&
 		changedfiles.AreRecorded(a) == changedfiles.AreRecorded(b) && policy.SameRestoreMarks(&a.Metadata, &b.Metadata) &&
 		a.Metadata.Annotations[v1.AnnotationDependsOn] == b.Metadata.Annotations[v1.AnnotationDependsOn]
@@ -154,6 +155,8 @@ func (c *Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (c
 		d.status.Fence = fences.statusOf(t, given[i].Status.Fence)
 		d.status.ExposedPorts = exposedPorts(tx, given[i], s)
 		d.status.RoomNeeded = roomNeeded(t, s, states)
+		d.rest(t, s)
+		d.reportRestart(t, s)
 		if d.wanted {
 			own = append(own, d.want)
 		}
@@ -173,6 +176,7 @@ func (c *Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (c
 		}
 		d.reportRollback(given[i], t)
 		c.reportChangedFiles(t, all, &d)
+		d.resume(given[i], s)
 		local.report(tx, given[i], d)
 		tx.RequeueAfter(d.after)
 	}

@@ -4,6 +4,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/policy/projects"
 )
 
@@ -135,7 +136,7 @@ func (r *Room) addTasks(workload meta.Object) {
 
 // counts leaves out the tasks that are told to stop. A task of a service that has failed keeps the room for its successor.
 func counts(t *v1.Task) bool {
-	isRetried := t.Spec.Job == "" && t.Status.Phase != v1.TaskComplete && t.Spec.Restart.Policy != v1.RestartNever
+	isRetried := t.Spec.Job == "" && t.Status.Phase != v1.TaskComplete && policy.IsRetried(t)
 	isWanted := t.Metadata.Deleted.IsZero() && t.Spec.Stop == ""
-	return isWanted && (!t.Status.Phase.Terminal() || isRetried)
+	return isWanted && (!t.Status.Phase.Terminal() || isRetried || v1.AwaitsAttempt(t))
 }

@@ -45,18 +45,18 @@ func (v *Input) MostRestarted(tasks []*v1.Task) (worst *v1.Task, total int) {
 // recentRestarts returns how often a running task has at least been restarted lately. Its status has the time of the last restart only,
 // and forgets failures as soon as a process has run for some seconds.
 func (v *Input) recentRestarts(t *v1.Task) int {
-	st := &t.Status
+	st, restarts := &t.Status, v1.UnrequestedRestarts(t)
 	recent := func(at time.Time) bool { return v.Now.Sub(at) < restartPeriod }
 	switch {
 	case keepsCrashing(t):
 		return max(st.Failures, ManyRestarts)
-	case st.Restarts == 0 || st.Phase != v1.TaskRunning || !recent(st.StartedAt):
+	case restarts == 0 || st.Phase != v1.TaskRunning || !recent(st.StartedAt):
 		return 0
 	case st.ExitReason == lost, st.ExitReason == v1.ReasonPreempted, st.ExitReason == namespaceLost:
 		// A reboot or a neighbour is not the task's fault.
 		return st.Failures
-	case v.Now.Sub(t.Metadata.Created) < time.Duration(st.Restarts)*restartPeriod/ManyRestarts: // as often for all of its life
-		return st.Restarts
+	case v.Now.Sub(t.Metadata.Created) < time.Duration(restarts)*restartPeriod/ManyRestarts: // as often for all of its life
+		return restarts
 	}
 	for _, e := range v.EventsAbout(t.Key()) {
 		if e.Spec.Reason == v1.ReasonCrashLoop && recent(e.Status.Last) {

@@ -20,6 +20,9 @@ func (v *Input) serviceAspects(svc *v1.Service) []Assessment {
 	if !svc.Metadata.Deleted.IsZero() {
 		return []Assessment{v.assessDeletion(svc)}
 	}
+	if v1.IsStopped(svc) { // whatever has become of its last update, nothing is expected of it now
+		return []Assessment{v.assessRunRequest(svc), v.assessMigration(svc)}
+	}
 	present := v.assessAvailability(svc)
 	var future Assessment
 	if present.Health == Healthy {
@@ -31,6 +34,21 @@ func (v *Input) serviceAspects(svc *v1.Service) []Assessment {
 	}
 	return []Assessment{present, update, AssessPorts(*v, svc), v.assessListening(svc), v.assessMigration(svc), future,
 		AssessFences(*v, svc)}
+}
+
+// assessRunRequest says whether the last request to stop or start the tasks of a service has been carried out.
+func (v *Input) assessRunRequest(svc *v1.Service) Assessment {
+	if !v1.HasOpenRunRequest(svc) {
+		return Assessment{}
+	}
+	if v1.IsStopped(svc) {
+		return assessed(Progressing, ReasonPending, "its tasks are stopping")
+	}
+	tasks := v.Tasks(v1.ByService, svc.Metadata.Name)
+	if old := FirstDeferring(tasks); old != nil {
+		return assessed(Progressing, ReasonWaiting, "%s", DescribeLockWait(v.AwaitedLocker(old)))
+	}
+	return assessed(Progressing, ReasonPending, "%s", cmp.Or(v.worstTask(svc, tasks).Message, "its tasks are about to start again"))
 }
 
 // Serves reports whether a task of a service serves now, with whichever template.
@@ -176,7 +194,7 @@ func (v *Input) missingDependency(svc *v1.Service) (key meta.Key, worst Assessme
 			continue
 		}
 		a := assessed(Progressing, v1.ReasonDependency, "is not ready yet")
-		if policy.IsScaledToZero(other) || v.worstTask(other, v.Tasks(v1.ByService, name)).Health == Failing {
+		if policy.IsTurnedOff(other) || v.worstTask(other, v.Tasks(v1.ByService, name)).Health == Failing {
 			a = assessed(Failing, v1.ReasonDependency, "is down")
 		}
 		if a.Health > worst.Health {
@@ -318,6 +336,8 @@ func AssessRollout(v Input, svc *v1.Service) Assessment {
 		return StaleView
 	case st.ObservedGeneration < svc.Metadata.Generation, !v1.ObservesSources(svc, v.Object):
 		return assessed(Progressing, ReasonPending, "its update is starting")
+	case v1.IsStopped(svc), v1.HasOpenRunRequest(svc):
+		return v.assessRunRequest(svc)
 	case updated.Reason == v1.ReasonSourceMissing && st.Desired > 0:
 		return ofCondition(Progressing, updated)
 	case r.Phase == v1.RolledBack:
@@ -414,6 +434,9 @@ func OnStandby(svc *v1.Service) bool {
 
 // WhyNoTasks says why a service is meant to have no tasks.
 func (v *Input) WhyNoTasks(svc *v1.Service) string {
+	if v1.IsStopped(svc) {
+		return "it is stopped; to start it: warrenctl compose start"
+	}
 	if svc.Spec.Mode == v1.Global {
 		if policy.IsScaledToZero(svc) {
 			return "it is stopped; to start it: warrenctl scale service/" + svc.Metadata.Name + "=1"

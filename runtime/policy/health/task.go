@@ -35,6 +35,12 @@ func (v *Input) taskAspects(t *v1.Task) []Assessment {
 func (v *Input) assessTask(svc *v1.Service, t *v1.Task) Assessment {
 	node := meta.Key{Kind: v1.NodeKind.Name, Name: t.Spec.Node}
 	switch st := &t.Status; {
+	case v1.IsStopped(svc) && st.Phase.Terminal():
+		return Assessment{}
+	case v1.IsStopped(svc):
+		return assessed(Progressing, v1.ReasonStopping, "is stopping")
+	case v1.IsToResume(svc, t) && !v.IsLost(t):
+		return assessed(Progressing, v1.ReasonStarting, "is about to start again")
 	case st.Phase == v1.TaskComplete && policy.IsServer(svc):
 		return assessed(Failing, ReasonExited, "has exited with code 0, and its restart policy does not start it again")
 	case st.Phase == v1.TaskComplete:

@@ -35,6 +35,7 @@ type Judge struct {
 	// oldTemplates are the templates before a restart. It has begun when a service has another one.
 	oldTemplates map[meta.Key]string
 	restarted    []meta.Key             // the services that are restarted after a rollback
+	inPlace      []meta.Key             // the services that are started or restarted in place
 	uptimes      map[string]uptime      // of ready tasks, by name
 	ended        map[meta.Key]time.Time // when a commit first showed that a task has ended
 	heldSince    map[meta.Key]time.Time // since when a service lacks nothing but a port
@@ -123,7 +124,7 @@ func (j *Judge) Service(key meta.Key) *v1.Service {
 	if !ok {
 		return nil
 	}
-	return j.asRestarted(o.(*v1.Service))
+	return j.asRestarted(j.asStartedInPlace(o.(*v1.Service)))
 }
 
 // TasksOf returns the tasks of a service, sorted by name.

@@ -51,6 +51,19 @@ func (j *Judge) ExpectRestart(from, to *v1.Service) {
 	}
 }
 
+// ExpectRunRequest tells the judge that its caller has asked a service to stop or start in place.
+func (j *Judge) ExpectRunRequest(key meta.Key) { j.inPlace = append(j.inPlace, key) }
+
+// asStartedInPlace returns the service to judge. A rollback is no failure for a caller who only starts what has run.
+func (j *Judge) asStartedInPlace(s *v1.Service) *v1.Service {
+	if r := s.Status.Rollout; r == nil || r.Phase != v1.RolledBack || !slices.Contains(j.inPlace, s.Key()) {
+		return s
+	}
+	s = meta.CloneOf(s)
+	s.Status.Rollout, s.Status.Updated = nil, s.Status.Desired
+	return s
+}
+
 // asRestarted returns the service to judge. If the caller has restarted the revision that runs after a rollback, that
 // rollback is no failure, and only the new tasks count.
 func (j *Judge) asRestarted(s *v1.Service) *v1.Service {

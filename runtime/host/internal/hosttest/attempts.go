@@ -86,6 +86,23 @@ func ended(s *suite) {
 	s.expect(got, got.StartedAt.IsZero() && !got.Address.IsValid(), "that it never started")
 }
 
+func resumed(s *suite) {
+	web := withGrace(s.task("web", Lingers), time.Hour)
+	s.set(web)
+	address := s.awaitRunning(web).Address
+	web.Ended, web.MayResume, web.StopGrace = true, true, new(time.Duration(0))
+	s.set(web)
+	got := s.awaitExit(web, host.ReasonStopped, codeKilled)
+	s.expect(got, got.Address == address, "that it keeps its address")
+
+	web.Ended, web.MayResume, web.StopGrace, web.Attempt = false, false, nil, 2
+	s.set(web)
+	s.awaitRunning(web)
+	web.StopGrace, web.Attempt = new(time.Duration(0)), 3
+	s.set(web)
+	s.Finish(s.awaitRunning(web))
+}
+
 func admission(s *suite) {
 	web, job := s.task("web", Serves), s.task("job", Succeeds)
 	web.NeedsAdmission = true

@@ -81,6 +81,7 @@ func Run(t *testing.T, open func(*testing.T) Machine) {
 		{"AttemptZero", attemptZero},
 		{"OtherUID", otherUID},
 		{"Ended", ended},
+		{"Resumed", resumed},
 		{"Admission", admission},
 		{"MissingImage", missingImage},
 		{"GraceAndKill", graceAndKill},

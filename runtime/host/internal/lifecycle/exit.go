@@ -45,7 +45,7 @@ func (e Exit) apply(c *Container, _ time.Time) {
 	c.finish(o)
 }
 
-func (c *Container) wantsResult() bool { return c.goal == keep || c.goal == retire }
+func (c *Container) wantsResult() bool { return c.goal == keep || c.goal == rest || c.goal == retire }
 
 // outcomeOf judges the end of a process that the lifecycle has not stopped.
 func (c *Container) outcomeOf(e Exit) Outcome {

@@ -73,6 +73,7 @@ type goal int
 const (
 	keep    goal = iota
 	restart      // another attempt takes its place
+	rest         // it ends, and keeps what another attempt would need
 	retire       // only its result and its log stay
 	remove       // nothing stays, even if it is wanted again meanwhile
 )
@@ -114,7 +115,12 @@ func (c *Container) chooseGoal(w Wanted, now time.Time) {
 		c.setGoal(remove, removalPlan)
 		c.beginStop(Dismissed)
 	case t.Ended:
-		c.setGoal(retire, retirementPlan)
+		if t.MayResume {
+			c.setGoal(rest, cleanupPlan)
+		} else {
+			c.setGoal(retire, retirementPlan)
+		}
+		c.overrideGrace(t)
 		c.beginStop(Outcome{Reason: host.ReasonStopped, Message: "stopped on request"})
 		if c.stage < running {
 			c.stage = ended
@@ -122,11 +128,19 @@ func (c *Container) chooseGoal(w Wanted, now time.Time) {
 		}
 	case t.Attempt > c.Attempt, c.stage == starting && Supersedes(t, c.Task, c.Digest):
 		c.setGoal(restart, restartPlan)
+		c.overrideGrace(t)
 		c.beginStop(Outcome{Reason: host.ReasonLost, Message: "stopped for its next attempt"})
 	case c.goal == restart && c.stage == ended: // the agent holds the next attempt back after all
 		c.setGoal(keep, cleanupPlan)
 	case c.OwnerAttempt > 0 && t.Namespaces.Attempt > c.OwnerAttempt:
 		c.beginStop(Outcome{Reason: host.ReasonNamespaceLost, Message: "stopped for a restart of " + t.Namespaces.Owner})
+	}
+}
+
+// overrideGrace gives a process that is about to be stopped the grace period that a task asks for.
+func (c *Container) overrideGrace(t *host.Task) {
+	if t.StopGrace != nil && c.stage == running {
+		c.Grace = *t.StopGrace
 	}
 }
 

@@ -30,7 +30,7 @@ func Supersedes(t, old *host.Task, digest string) bool {
 	}
 	same := *old
 	same.Admitted, same.Standing, same.TakeUpdateLock = t.Admitted, t.Standing, t.TakeUpdateLock
-	same.MustFinish = t.MustFinish
+	same.MustFinish, same.StopGrace = t.MustFinish, t.StopGrace
 	if old.ImageDigest == "" && t.ImageDigest == digest {
 		same.ImageDigest = digest
 	}
