@@ -220,19 +220,34 @@ func settle(ctx context.Context, mem *memstore.Store, c store.Change) {
 		}
 	case drained(c.Object):
 		removeTasks(ctx, mem, func(t *v1.Task) bool { return t.Spec.Node == c.Key.Name })
-	case ok && (s.Status.ObservedGeneration != s.Metadata.Generation || s.Status.Image.Template != hash):
+	case ok && v1.IsStopped(s):
+		if v1.HasOpenRunRequest(s) {
+			_, _ = mem.Commit(ctx, stopped(meta.CloneOf(s))...) // a conflict brings another change
+		}
+	case ok && (s.Status.ObservedGeneration != s.Metadata.Generation || s.Status.Image.Template != hash || v1.HasOpenRunRequest(s)):
 		s = s.Clone().(*v1.Service)
 		n := 1
 		if s.Spec.Replicas != nil {
 			n = *s.Spec.Replicas
 		}
 		s.Status = v1.ServiceStatus{ObservedGeneration: s.Metadata.Generation, Desired: n, Tasks: n, Updated: n, Ready: n, Image: v1.ServiceImage{Template: hash},
-			Conditions: meta.Conditions{{Type: v1.ConditionAvailable, Status: meta.True}}}
+			Conditions: meta.Conditions{{Type: v1.ConditionAvailable, Status: meta.True}}, RunRequest: v1.RunRequestOf(s).Number}
 		if _, pinned := s.Spec.Sources(); len(pinned) > 0 {
 			s.Status.Inputs = &v1.ServiceInputs{Template: hash}
 		}
 		_, _ = mem.Commit(ctx, append(readyTasks(s), store.UpdateOp(s))...) // a conflict brings another change
 	}
+}
+
+// stopped returns the operations that carry out the request to stop a service.
+func stopped(s *v1.Service) []store.Op {
+	ops := readyTasks(s)
+	for _, op := range ops {
+		op.Object.(*v1.Task).Status = v1.TaskStatus{Phase: v1.TaskFailed, Reason: v1.StopRequested}
+	}
+	s.Status = v1.ServiceStatus{ObservedGeneration: s.Metadata.Generation, Image: s.Status.Image, Inputs: s.Status.Inputs,
+		RunRequest: v1.RunRequestOf(s).Number}
+	return append(ops, store.UpdateOp(s))
 }
 
 // readyTasks returns the operations that give each slot of a service a ready task.

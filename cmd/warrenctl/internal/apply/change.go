@@ -91,7 +91,7 @@ func makeChange(p *ctl.Program, c *cli.Context, m mode) (x *change, err error) {
 		return nil, refusal(p, x.plan, err)
 	}
 	if up != nil {
-		up.IsCommitted = m == realRun
+		up.IsCommitted, up.Plan = m == realRun, x.plan
 	}
 	return x, nil
 }
@@ -140,7 +140,8 @@ func (x *change) provideImages(c *cli.Context) error {
 	return built.Send(c.Context, x.s)
 }
 
-// limitTo leaves out what compose up has not asked for, and keeps it from being pruned. up may be nil.
+// limitTo leaves out what compose up has not asked for, and keeps it from being pruned. Of the rest, it starts
+// what has ended. up may be nil.
 func (x *change) limitTo(ctx context.Context, up *resource.Up) (err error) {
 	if up == nil {
 		return nil
@@ -152,6 +153,9 @@ func (x *change) limitTo(ctx context.Context, up *resource.Up) (err error) {
 	x.options.Keeps = func(key meta.Key) bool { return slices.Contains(written, key) || x.read.Project.KeepsPruned(key) }
 	x.objects, err = up.Select(resource.Project(x.read.Project.Name), x.objects)
 	if err != nil {
+		return err
+	}
+	if x.options.Starts, err = up.ChooseStarts(x.p, ctx, x.s, x.objects); err != nil {
 		return err
 	}
 	return up.DropDependencies(x.p, ctx, x.s, x.objects)

@@ -3,6 +3,7 @@ package compose
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -10,37 +11,89 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/cmd/warrenctl/internal/rollout"
 )
 
 // lifecycleCommands returns those that start and stop what is deployed.
 func lifecycleCommands(action toAction) []*cli.Command {
+	const profiles = "Without services, this leaves out those of inactive profiles."
+	asks := func(what v1.RunAction) cli.ActionFunc {
+		return action(func(x *call) error { return x.requestRun(what) })
+	}
+	graceFlag := func() cli.Flag {
+		return &cli.IntFlag{Name: "timeout", Aliases: []string{"t"}, DefaultText: "stop_grace_period",
+			Usage: "`SECONDS` from the stop signal until a task is killed"}
+	}
 	return []*cli.Command{
-		{Name: "restart", Usage: "replace the tasks of the project, and wait until they run", ArgsUsage: "[SERVICE...]",
-			Description: "Without services, this leaves out those of inactive profiles.",
-			Action:      action((*call).restart)},
+		{Name: "stop", Usage: "stop the tasks of the project, and keep their files", ArgsUsage: "[SERVICE...]", Action: asks(v1.RunStop),
+			Description: "They stay stopped until start, restart or up.\n" + profiles,
+			Flags:       []cli.Flag{graceFlag()}},
+		{Name: "start", Usage: "start the tasks that are stopped or have exited", ArgsUsage: "[SERVICE...]", Action: asks(v1.RunStart),
+			Description: "It also starts what the services depend on.\n" + profiles},
+		{Name: "restart", Usage: "restart the tasks of the project, with their files and images", ArgsUsage: "[SERVICE...]",
+			Action:      asks(v1.RunRestart),
+			Description: "It also restarts the services that depend on them with restart: true.\n" + profiles,
+			Flags:       []cli.Flag{graceFlag(), &cli.BoolFlag{Name: "no-deps", Usage: "restart only the named services"}}},
 	}
 }
 
-// restart restarts the named services, or else those of the active profiles.
-func (x *call) restart() error {
-	verb := []string{"restart", "--wait"}
+// progressTimeout is how long a request may make no progress, besides its grace period.
+const progressTimeout = 5 * time.Minute
+
+// requestRun stops, starts or restarts services in place, and waits for that.
+func (x *call) requestRun(action v1.RunAction) error {
+	request, grace := &rollout.RunRequest{Action: action}, time.Duration(x.c.Int("timeout"))*time.Second
+	if grace < 0 {
+		return ctl.Usagef("--timeout %d is negative", x.c.Int("timeout"))
+	}
+	if x.c.IsSet("timeout") {
+		request.Grace = new(meta.Duration(grace))
+	}
 	st, err := x.openStack(x.readsFiles() && !x.c.Args().Present())
 	if err != nil {
 		return err
 	}
-	if x.c.Args().Present() {
-		return st.run(verb, x.services()...)
+	services, err := st.concerned(action)
+	if err != nil {
+		return err
 	}
-	var names []string
-	for _, s := range resource.All[*v1.Service](st.index.Deployed(string(st.project))) {
-		if st.isActive(s) {
-			names = append(names, ctl.RefName(s.Kind, s.Metadata.Name))
+	if len(services) == 0 && action != v1.RunStop {
+		return st.project.Lacks("deployed services of the active profiles")
+	}
+	request.Services = ctl.Collect(services, (*v1.Service).Key)
+	if err := request.Commit(x.p, x.c.Context, st.s); err != nil || x.p.DryRun {
+		return err
+	}
+	return request.Wait(x.p, x.c.Context, st.s, ctl.Timeout{Limit: progressTimeout + grace})
+}
+
+// concerned returns the named services with those that an action takes along, or else those of the active profiles.
+func (st *stack) concerned(action v1.RunAction) ([]*v1.Service, error) {
+	all := resource.All[*v1.Service](st.index.Deployed(string(st.project)))
+	if !st.c.Args().Present() {
+		return slices.DeleteFunc(all, func(s *v1.Service) bool { return !st.isActive(s) }), nil
+	}
+	chosen, err := st.deployed(st.c.Args().Slice())
+	for i := 0; i < len(chosen); i++ {
+		for _, other := range all {
+			isNeeded := action == v1.RunStart && dependsOn(chosen[i], other)
+			follows := action == v1.RunRestart && !st.c.Bool("no-deps") && restartsWith(other, chosen[i]) && st.isActive(other)
+			if (isNeeded || follows) && !slices.Contains(chosen, other) {
+				chosen = append(chosen, other)
+			}
 		}
 	}
-	if len(names) == 0 {
-		return st.project.Lacks("services of the active profiles")
-	}
-	return x.run(verb, names...)
+	return chosen, err
+}
+
+func dependsOn(s, other *v1.Service) bool {
+	return slices.ContainsFunc(s.Spec.DependsOn, func(on v1.Dependency) bool { return on.Key() == other.Key() })
+}
+
+// restartsWith reports whether Docker would restart a service after another one.
+func restartsWith(s, other *v1.Service) bool {
+	asks := func(on v1.Dependency) bool { return on.Key() == other.Key() && on.Restart }
+	return s.Spec.NamespaceOwner() == other.Metadata.Name || slices.ContainsFunc(s.Spec.DependsOn, asks)
 }
 
 // isActive reports whether a command without names is for a service.

@@ -9,16 +9,20 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/build"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/cmd/warrenctl/internal/rollout"
+	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/policy/composename"
 )
 
 func upCommand(action toAction) *cli.Command {
 	return &cli.Command{Name: "up", Usage: "apply the project, and wait until it runs", ArgsUsage: "[SERVICE...]", Action: action((*call).up),
-		Description: "This is apply --wait. With services, it applies only these and what they depend on.\n" +
-			"Without -d or --wait it then follows the logs, and Ctrl-C stops the services.",
+		Description: "With -d, this is apply --wait, but it also starts the tasks that are stopped or have exited.\n" +
+			"With services, it is only for these and what they depend on.\n" +
+			"Without -d or --wait it shows their logs until all have exited, and Ctrl-C stops them.",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "detach", Aliases: []string{"d"}, Usage: "do not follow the logs"},
 			&cli.BoolFlag{Name: "wait", Usage: "the same as --detach"},
@@ -32,7 +36,9 @@ func upCommand(action toAction) *cli.Command {
 }
 
 func (x *call) up() error {
-	apply := append([]string{"apply", "--wait"}, x.passOn("profile", "env-file", "build", "builder", resource.OnConflict)...)
+	isDetached := x.c.Bool("detach") || x.c.Bool("wait") || x.p.IsPreview()
+	apply := append([]string{"apply", "--wait=" + strconv.FormatBool(isDetached)},
+		x.passOn("profile", "env-file", "build", "builder", resource.OnConflict)...)
 	if x.c.Bool("build") && x.c.Bool("no-build") {
 		return ctl.Usagef("use either --build or --no-build")
 	}
@@ -64,31 +70,41 @@ func (x *call) up() error {
 	up := &resource.Up{Names: x.c.Args().Slice(), NoDeps: x.c.Bool("no-deps"), NoBuild: x.c.Bool("no-build")}
 	apply = append(apply, ctl.Collect(up.Names, func(name string) string { return "--profile=" + composename.ProfilesOf(name) })...)
 	x.c.Context = up.In(x.c.Context)
-	err = x.run(apply)
-	isDetached := x.c.Bool("detach") || x.c.Bool("wait") || x.p.IsPreview()
-	if isDetached || !up.IsCommitted {
+	if err = x.run(apply); isDetached || !up.IsCommitted {
 		return err
+	}
+	s, clientErr := x.p.Client(x.c)
+	if clientErr != nil {
+		return cmp.Or(err, clientErr)
 	}
 	if err == nil {
 		x.p.Note("Ctrl-C stops the services; up -d would leave them running")
-		err = x.run([]string{"logs", "--follow", "--tail=100", "--project=" + string(up.Project)}, x.services()...)
+		err = x.attach(s, up)
 	}
 	if x.c.Context.Err() != nil {
-		return cmp.Or(x.stop(up.Services), err)
+		return cmp.Or(x.stopInterrupted(s, up.Services), err)
 	}
 	return err
 }
 
-// cleanupTimeout is how long an interrupted command tries to reach the cluster. No further Ctrl-C ends that.
-const cleanupTimeout = 10 * time.Second
+// These are how long an interrupted command tries to reach the cluster, and how long it then waits for tasks to stop. No
+// further Ctrl-C ends that.
+const (
+	cleanupTimeout = 10 * time.Second
+	stopTimeout    = 30 * time.Second
+)
 
-// stop scales services to zero after an interrupt. It prints its own error, since those of an interrupted verb are not shown.
-func (x *call) stop(services []meta.Key) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(x.c.Context), cleanupTimeout)
+// stopInterrupted stops services after an interrupt. It prints its own error, since those of an interrupted verb are not shown.
+func (x *call) stopInterrupted(s *client.Store, services []meta.Key) error {
+	ctx := context.WithoutCancel(x.c.Context)
+	timed, cancel := context.WithTimeout(ctx, cleanupTimeout)
 	defer cancel()
-	x.c.Context = ctx
-	refs := ctl.Collect(services, func(key meta.Key) string { return ctl.RefName(key.Kind, key.Name) })
-	if err := x.run([]string{"scale", "--replicas=0"}, refs...); err != nil {
+	request := &rollout.RunRequest{Action: v1.RunStop, Services: services}
+	err := request.Commit(x.p, timed, s)
+	if err == nil {
+		err = request.Wait(x.p, ctx, s, ctl.Timeout{Limit: stopTimeout, Total: true})
+	}
+	if err != nil {
 		x.p.Note("warrenctl: cannot stop the services: %v\ntry: warrenctl compose down", err)
 		return &ctl.ExitError{Code: ctl.CodeFailed}
 	}

@@ -25,8 +25,11 @@ type Up struct {
 	// Project and Services are those that the names mean. Select sets them.
 	Project  Project
 	Services []meta.Key
-	// IsCommitted is set once the cluster has the change.
+	// Before is the state that the change has found. ChooseStarts sets it.
+	Before *Life
+	// IsCommitted is set once the cluster has the change, which is Plan.
 	IsCommitted bool
+	Plan        manifest.Plan
 }
 
 type upKey struct{}
@@ -71,6 +74,21 @@ func (u *Up) Select(project Project, objects []meta.Object) ([]meta.Object, erro
 
 func (u *Up) leavesOut(key meta.Key) bool {
 	return u.NoDeps && key.Kind == v1.ServiceKind.Name && !slices.Contains(u.Services, key)
+}
+
+// ChooseStarts returns the selected services whose stopped and exited tasks start again.
+func (u *Up) ChooseStarts(p *ctl.Program, ctx context.Context, s *client.Store, selected []meta.Object) (_ []meta.Key, err error) {
+	if u.Before, err = ReadLife(ctx, s); err != nil {
+		return nil, err
+	}
+	starts := u.Before.Startable(ctl.Collect(OfKind(v1.ServiceKind, selected), meta.Object.Key))
+	return slices.DeleteFunc(starts, func(key meta.Key) bool {
+		node := u.Before.NodeLackingRequests([]meta.Key{key})
+		if node != "" {
+			p.Note("%s has ended, and runs again only if it has changed: node %s has to be upgraded first", key.Name, node)
+		}
+		return node != ""
+	}), nil
 }
 
 // DropDependencies keeps the selected services from waiting for one that is left out and not up. The others stay in

@@ -90,7 +90,7 @@ func (f *followers) take(o meta.Object) {
 			f.p.Note("job/%s continues with task %s", t.Spec.Job, name)
 		}
 		f.running.Go(func() {
-			if err := f.followTask(f.ctx, live, name); err != nil {
+			if err := f.followTask(f.ctx, live, name, f.options); err != nil {
 				f.fail(err)
 			}
 		})
@@ -124,8 +124,7 @@ func (l *logs) checkDone() error { return resource.DoneIf(!l.selectsTasks()) }
 
 // followTask follows one task, also after lost connections, without repeating or skipping lines. As lines can have the same time,
 // it reads those of the last time again and skips the ones already printed. When live ends, it reads the rest.
-func (l *logs) followTask(ctx, live context.Context, task string) error {
-	o := l.options
+func (l *logs) followTask(ctx, live context.Context, task string, o host.LogOptions) error {
 	printed := 0 // printed lines with the time of the last one
 	why := ""    // reason for missing lines
 	for {
