@@ -6,6 +6,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/policy"
 )
 
 // passedRequest is the request of a service as one of its tasks gets it.
@@ -38,23 +39,23 @@ func (sl *slots) setAside(p *plan) {
 
 // whyCannotResume returns why a task that is to start again has to be replaced instead, or "". What would also move
 // a running task is left to fillSlot.
-func (want *target) whyCannotResume(t *v1.Task) string {
+func (want *target) whyCannotResume(p *plan, t *v1.Task) string {
 	switch {
 	case !v1.IsToResume(want.stored, t), want.outdated(t), want.lost(t):
 		return ""
 	case t.Status.Phase == v1.TaskRejected:
 		return fmt.Sprintf("node %s has rejected %s", t.Spec.Node, t.Metadata.Name)
-	case !want.hasRoom(want.named[t.Spec.Node], t):
+	case !v1.AwaitsAttempt(t) && !want.hasRoom(want.named[t.Spec.Node], t, p.requests...):
 		return fmt.Sprintf("node %s has no room for %s any more", t.Spec.Node, t.Metadata.Name)
 	}
 	return ""
 }
 
-// hasRoom reports whether the reservations of a task fit beside those of the tasks that run on a node.
-func (o *observed) hasRoom(n *v1.Node, t *v1.Task) bool {
+// hasRoom reports whether the reservations of a task fit on a node, also once some others have got their requests.
+func (o *observed) hasRoom(n *v1.Node, t *v1.Task, passed ...passedRequest) bool {
 	free := n.Status.Capacity
 	for _, x := range control.Where[v1.Task](o.tx, v1.ByNode, n.Metadata.Name) {
-		if !x.Status.Phase.Terminal() {
+		if policy.TakesRoom(x) || slices.ContainsFunc(passed, func(r passedRequest) bool { return r.task == x }) {
 			free = free.Minus(x.Spec.Resources.Reservations)
 		}
 	}
@@ -123,7 +124,7 @@ func (rs *replicas) passTo(t *v1.Task, request v1.RunRequest) (isOpen bool) {
 
 // mayResume reports whether a task that has ended can start again where it is.
 func (rs *replicas) mayResume(t *v1.Task) bool {
-	isReplaced := rs.outdated(t) || rs.mustMove(t) || rs.whyVolumeStops(t) != "" || rs.whyCannotResume(t) != ""
+	isReplaced := rs.outdated(t) || rs.mustMove(t) || rs.whyVolumeStops(t) != "" || rs.whyCannotResume(rs.plan, t) != ""
 	return rs.slots.holder[slotOf(t)] == t && !isReplaced && rs.fitsCeiling(slotOf(t))
 }
 

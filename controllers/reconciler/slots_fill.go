@@ -67,8 +67,8 @@ func (rs *replicas) fillSlot(s slot) {
 	case rs.staysEnded(t):
 	case rs.lost(t) && s.node == "": // the slot of a global service cannot go elsewhere
 		rs.replaceLost(s, t)
-	case rs.whyCannotResume(t) != "":
-		rs.replace(s, asked("%s", rs.whyCannotResume(t)))
+	case rs.whyCannotResume(rs.plan, t) != "":
+		rs.replace(s, asked("%s", rs.whyCannotResume(rs.plan, t)))
 	case rs.isOver(t) && t.Status.Phase != v1.TaskComplete:
 		rs.retry(s, t)
 	case rs.slots.failsWithDisk(s, t):

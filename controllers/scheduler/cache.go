@@ -8,6 +8,7 @@ import (
 	"warren.io/warren/controllers/internal/standin"
 	"warren.io/warren/controllers/scheduler/internal/volumes"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/policy"
 )
 
 // clusterInfo is the cache of what is on each node. It follows the changes from one snapshot to the next.
@@ -168,8 +169,7 @@ func (c *clusterInfo) addTask(t *v1.Task) {
 	if len(t.Spec.LAN) > 0 {
 		c.onLAN[t.Metadata.Name] = t
 	}
-	takesRoom := t.Spec.Node != "" && !t.Status.Phase.Terminal()
-	if takesRoom {
+	if policy.TakesRoom(t) {
 		c.assign(t, c.ensureNode(t.Spec.Node))
 	}
 }

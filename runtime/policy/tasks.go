@@ -105,6 +105,11 @@ func IsGivenUp(svc *v1.Service, t *v1.Task) bool {
 	return t.Status.Phase.Terminal() && !fitsElsewhere
 }
 
+// TakesRoom reports whether a task needs its reservations on a node: it has not ended, or is about to start again.
+func TakesRoom(t *v1.Task) bool {
+	return t.Spec.Node != "" && (!t.Status.Phase.Terminal() || v1.AwaitsAttempt(t))
+}
+
 // IsRetried reports whether a task of a service is replaced after it has failed.
 func IsRetried(t *v1.Task) bool {
 	return t.Spec.Restart.Policy != v1.RestartNever && t.Spec.Stop == "" && !v1.StaysEnded(t)

@@ -28,12 +28,20 @@ func printServices(p *ctl.Program, plan manifest.Plan) {
 		if step.Action == manifest.Unchanged && slices.ContainsFunc(parts, isChanged) {
 			lines[i].Action = manifest.Configured
 		}
+		if onlyStarts(step) && !slices.ContainsFunc(parts, isChanged) {
+			lines[i].Action = "starting"
+		}
 		for _, key := range parts {
 			isPart[key] = true
 		}
 	}
 	lines = slices.DeleteFunc(lines, func(s manifest.Step) bool { return s.Action == manifest.Unchanged || isPart[s.Key] })
 	printSteps(p, manifest.Plan{Steps: lines}, "")
+}
+
+// onlyStarts reports whether a step changes nothing of a service but its request to start in place.
+func onlyStarts(step manifest.Step) bool {
+	return len(step.Fields) == 1 && strings.HasSuffix(step.Fields[0].Path, "."+v1.AnnotationRunRequest)
 }
 
 // partsOf returns the objects of a plan, other than services, that an object uses before or after its own step.
