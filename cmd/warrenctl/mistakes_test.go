@@ -29,6 +29,8 @@ var right = map[string]struct {
 	"compose down":           {"", false},
 	"compose ps":             {"", false},
 	"compose logs":           {"", false},
+	"compose stop":           {"", false},
+	"compose start":          {"", false},
 	"compose restart":        {"", false},
 	"compose config":         {"", false},
 	"compose top":            {"", false},

@@ -70,7 +70,6 @@ func (c *serviceConverter) noteDifferences() {
 		{"devices", movesDevice, "a device is also at its path on the node; if the program scans /dev, name the device"},
 		{"ipc", x.IPCOf != "", "the /dev/shm of another service can hold programs; share it only with one that you trust"},
 		{"pre_stop", x.PreStop != nil, "pre_stop runs at an update, too; make it safe to repeat"},
-		{"restart", s.Restart == "" && d.RestartPolicy == nil, `by default, a task that fails starts again; restart: "no" prevents that`},
 	})
 	for _, v := range s.Volumes {
 		i := slices.IndexFunc(x.Mounts, func(m v1.Mount) bool { return m.Path == v.Target })

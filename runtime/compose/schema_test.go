@@ -33,7 +33,7 @@ var documented = map[string]string{
 		"['label:disable'] | ['label:user:a'] | [systempaths=unconfined] | [writable-cgroups=true]",
 	"services.x.tmpfs": "[/t] = ['/t:rw,exec,nosuid,nodev'] | ['/t:ro'] | ['/t:size=1m'] | ['/t:mode=700'] | ['/t:uid=7'] | ['/t:gid=7'] | " +
 		"['/t:uid=wrong'] | ['/t:noexec'] | ['/t:suid'] | ['/t:nr_inodes=7']",
-	"services.x.restart": "default = on-failure | 'no' | always = unless-stopped | on-failure:3 | wrong",
+	"services.x.restart": "default | on-failure | 'no' | always = unless-stopped | on-failure:3 | wrong",
 	"permissions":        "default = rw = rwm | r | w",
 	"gpus":               "all",
 	"gpus.[].driver":     "default = nvidia | amd",

@@ -90,6 +90,9 @@ func (all *converter) service(s *types.ServiceConfig) *v1.Service {
 	}
 	o.Metadata.Annotate(v1.AnnotationAnonymousVolumes, strings.Join(c.anonymousVolumes, " "))
 	o.Metadata.Annotate(v1.AnnotationCompose, mode(s.Deploy))
+	if runsOnce(s) {
+		o.Metadata.Annotate(v1.AnnotationRunsOnce, "true")
+	}
 	c.describeContainers(o)
 	if policy := c.pullPolicy(); policy != "" {
 		o.Metadata.Annotate(v1.AnnotationPullPolicy, string(policy))
@@ -211,8 +214,8 @@ func capitals(all []string) (out []string) {
 // policies are the values of restart.
 var policies = []string{"", types.RestartPolicyNo, types.RestartPolicyAlways, types.RestartPolicyOnFailure, types.RestartPolicyUnlessStopped}
 
-// restart converts the restart policy. The default of Compose is to start a container once, and that of Swarm to always restart it.
-// The former becomes OnFailure, since a task that was lost with its machine has failed.
+// restart converts the restart policy. The default of Swarm is to always restart a container. For that of Compose, see
+// runsOnce.
 func restart(s *types.ServiceConfig) v1.Restart {
 	policy, attempts, _ := strings.Cut(s.Restart, ":")
 	r := v1.Restart{}
@@ -223,12 +226,19 @@ func restart(s *types.ServiceConfig) v1.Restart {
 		return swarmRestart(d.RestartPolicy)
 	case policy == types.RestartPolicyNo:
 		r.Policy = v1.RestartNever
-	case policy == types.RestartPolicyOnFailure, policy == "" && (d == nil || d.Mode == "" && d.Replicas == nil && d.UpdateConfig == nil):
+	case policy == types.RestartPolicyOnFailure, runsOnce(s):
 		r.Policy = v1.RestartOnFailure
 	case policy == "" && strings.HasSuffix(d.Mode, "-job"):
 		r.Policy = v1.RestartOnFailure
 	}
 	return r
+}
+
+// runsOnce reports whether a service has the default of Compose, which is not to restart a container. Its task still
+// comes back after a reboot, which Never would prevent.
+func runsOnce(s *types.ServiceConfig) bool {
+	d := s.Deploy
+	return s.Restart == "" && (d == nil || d.RestartPolicy == nil && d.Mode == "" && d.Replicas == nil && d.UpdateConfig == nil)
 }
 
 func swarmRestart(p *types.RestartPolicy) v1.Restart {

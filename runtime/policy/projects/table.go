@@ -190,7 +190,8 @@ var annotations = sync.OnceValue(func() rules {
 		kubernetes.warren.io/hook kubernetes.warren.io/hook-configs run.warren.io/session
 		kubernetes.warren.io/network-policies kubernetes.warren.io/ordered-ready
 		warren.io/sync-at warren.io/retry-at warren.io/compare-at warren.io/suspended warren.io/applied-revision
-		warren.io/before-revision warren.io/bounds compose.warren.io/container-name compose.warren.io/expose`) {
+		warren.io/before-revision warren.io/bounds compose.warren.io/container-name compose.warren.io/expose
+		warren.io/run-request compose.warren.io/runs-once`) {
 		all[name] = nil
 	}
 	return all

@@ -38,14 +38,14 @@ func (l *Life) Startable(services []meta.Key) []meta.Key {
 	})
 }
 
-// NodeLackingRequests returns a manager, or a node with a task of some services, that would ignore their requests, or "".
-func (l *Life) NodeLackingRequests(services []meta.Key) string {
+// WhyNoRequests names a manager, or a node with a task of some services, that would ignore their requests, or returns "".
+func (l *Life) WhyNoRequests(services []meta.Key) string {
 	for _, key := range services {
 		for _, n := range All[*v1.Node](l.objects) {
 			isThere := func(t *v1.Task) bool { return t.Spec.Node == n.Metadata.Name }
 			isInvolved := n.Status.Role == v1.RoleManager || slices.ContainsFunc(l.Tasks(key), isThere)
 			if isInvolved && v1.Lacks(n, v1.FeatureRunRequests) {
-				return n.Metadata.Name
+				return "node " + n.Metadata.Name + " " + v1.ExplainUnsupported(n, "how to stop and start tasks in place")
 			}
 		}
 	}

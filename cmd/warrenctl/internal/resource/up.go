@@ -83,11 +83,11 @@ func (u *Up) ChooseStarts(p *ctl.Program, ctx context.Context, s *client.Store, 
 	}
 	starts := u.Before.Startable(ctl.Collect(OfKind(v1.ServiceKind, selected), meta.Object.Key))
 	return slices.DeleteFunc(starts, func(key meta.Key) bool {
-		node := u.Before.NodeLackingRequests([]meta.Key{key})
-		if node != "" {
-			p.Note("%s has ended, and runs again only if it has changed: node %s has to be upgraded first", key.Name, node)
+		why := u.Before.WhyNoRequests([]meta.Key{key})
+		if why != "" {
+			p.Note("%s has ended, and runs again only if it has changed: %s", key.Name, why)
 		}
-		return node != ""
+		return why != ""
 	}), nil
 }
 

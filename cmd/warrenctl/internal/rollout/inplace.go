@@ -32,9 +32,9 @@ func (r *RunRequest) Commit(p *ctl.Program, ctx context.Context, s *client.Store
 	if r.Action == v1.RunStart {
 		keys = life.Startable(keys)
 	}
-	if node := life.NodeLackingRequests(keys); node != "" {
-		return ctl.WithHint(fmt.Errorf("node %s runs a release that cannot stop or start tasks in place; nothing changed", node),
-			"upgrade it; until then warrenctl restart replaces tasks, and warrenctl scale ends them")
+	if why := life.WhyNoRequests(keys); why != "" {
+		return ctl.WithHint(fmt.Errorf("nothing changed: %s", why),
+			"until it is upgraded, warrenctl restart replaces tasks, and warrenctl scale ends them")
 	}
 	return resource.Modify(p, ctx, s, keys, func(o meta.Object) (string, error) {
 		svc := o.(*v1.Service)
