@@ -250,7 +250,8 @@ func transition(was, is replica) (actions []events.Action) {
 	}
 	isRunning := is.state == container.StateRunning
 	hasNewProcess := is.hasProcess() && (!was.hasProcess() || is.restarts != was.restarts)
-	hasStarted := hasNewProcess || was.state == container.StateCreated && !is.started.IsZero() // it may have ended, too
+	hasRunUnseen := !was.hasProcess() && !is.started.IsZero() && !is.started.Equal(was.started) // it may have ended, too
+	hasStarted := hasNewProcess || hasRunUnseen
 	isReconfigured := isRunning && !reflect.DeepEqual(was.workload, is.workload)
 	health := events.ActionHealthStatusHealthy
 	if is.health() != "" {

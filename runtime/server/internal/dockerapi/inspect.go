@@ -33,7 +33,7 @@ func (a *API) inspect(w *response, req *http.Request) error {
 	spec, ports := &r.object.Spec, r.ports()
 	out := container.InspectResponse{
 		ID: r.id, Name: "/" + r.containerName, Created: timeText(r.created), Args: []string{}, Image: r.imageID(),
-		State: r.fullState(), RestartCount: r.restarts, Platform: "linux", Mounts: r.mounts(),
+		State: r.fullState(), RestartCount: v1.UnrequestedRestarts(r.object), Platform: "linux", Mounts: r.mounts(),
 		Config: r.config(ports, a.cluster.MaySeeVariables(req.Context())), HostConfig: r.hostConfig(ports),
 		NetworkSettings: &container.NetworkSettings{Ports: r.openPorts(), Networks: r.endpoints()},
 	}
@@ -94,6 +94,9 @@ func (r replica) hostConfig(ports network.PortMap) *container.HostConfig {
 		RestartPolicy: container.RestartPolicy{Name: restartPolicies[spec.Restart.Policy], MaximumRetryCount: spec.Restart.MaxAttempts},
 		Privileged:    spec.Privileged, ReadonlyRootfs: spec.ReadOnlyRootFilesystem,
 		CapAdd: spec.Capabilities.Add, CapDrop: spec.Capabilities.Drop,
+	}
+	if v1.RunsOnce(r.object) {
+		c.RestartPolicy.Name = container.RestartPolicyDisabled
 	}
 	has := &spec.Resources
 	c.Memory, c.MemoryReservation = int64(has.Limits.Memory), int64(has.Reservations.Memory)
