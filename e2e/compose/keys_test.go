@@ -18,7 +18,7 @@ import (
 // unprobed has the keys that testdata/keys.txtar lacks, by the reason. Each stands for all below it, too.
 // Those of services are written without "services.*.".
 var unprobed = map[string]string{
-	"Warren refuses them": `jobs models provider use_api_socket volumes_from pre_start post_start volumes.image
+	"Warren refuses them": `jobs models provider use_api_socket volumes_from pre_start post_start volumes.image volumes.volume.subpath
 		pre_stop.environment pre_stop.privileged pre_stop.user pre_stop.working_dir
 		secrets.*.driver secrets.*.driver_opts secrets.*.template_driver configs.*.template_driver`,
 	"they act before there is a container": "build develop",
@@ -28,9 +28,8 @@ var unprobed = map[string]string{
 	"Warren warns that it ignores them, and Docker needs a certain disk or kernel": "blkio_config cpu_rt_period cpu_rt_runtime",
 	"Docker needs a certain disk": "storage_opt",
 	"Warren warns that it ignores it, and the container would leave the testbed": "cgroup_parent",
-	"the test's Docker is too old": `umask healthcheck.start_interval volumes.volume.subpath
-		networks.*.interface_name networks.*.mac_address networks.*.use_service_name_alias`,
-	"the test's Docker fails where root lacks a capability, as in CI": "privileged",
+	"Warren warns that it ignores them, and the test's Docker is too old":        "umask networks.*.interface_name networks.*.use_service_name_alias",
+	"the test's Docker fails where root lacks a capability, as in CI":            "privileged",
 	"the parser turns them into name": `networks.*.external.name
 		volumes.*.external.name`,
 }
