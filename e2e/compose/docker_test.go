@@ -65,8 +65,7 @@ var afterFirstUp = []observation{
 	{what: "nocopy", service: "worker", script: "ls /etc/nginx | wc -l", want: "0"},
 	{what: "an anonymous volume", service: "worker", script: "touch /scratch/first; ls /scratch", want: "first"},
 	{what: "that of another replica", service: "worker", replica: 2, script: "touch /scratch/second; ls /scratch", want: "second"},
-	{what: "an empty directory", service: "worker", script: "test -d /etc/apt/apt.conf.d && echo filled || echo empty", want: "empty",
-		onWarren: "filled"},
+	{what: "an empty directory", service: "worker", script: "test -d /etc/apt/apt.conf.d && echo filled || echo empty", want: "empty"},
 	{what: "what a task writes to a directory", script: "test -d $PROJECT/redis/appendonlydir && echo here || echo elsewhere", want: "here",
 		onWarren: "elsewhere"},
 }
@@ -78,8 +77,7 @@ var afterUpdate = []observation{
 	{what: "an anonymous volume stays", service: "worker", script: "echo $V; ls /scratch", want: "two first"},
 	{what: "that of another replica, too", service: "worker", replica: 2, script: "echo $V; ls /scratch", want: "two second"},
 	{what: "a change in a read-only directory", service: "app", script: "cat /app/added", want: "later"},
-	{what: "a change in one that tasks write", service: "proxy", script: "cat /html/added 2>/dev/null || echo none", want: "later",
-		onWarren: "none"},
+	{what: "a change in one that tasks write", service: "proxy", script: "cat /html/added 2>/dev/null || echo none", want: "later"},
 	{what: "a new row", service: "app", script: `psql -qAtc "update orders set n = 43 returning n"`, want: "43"},
 }
 

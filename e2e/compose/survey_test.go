@@ -246,7 +246,7 @@ func (s *survey) lookFromOutside(phase string) {
 	}
 	for _, dir := range []string{"data", "etc"} {
 		_, err := os.Stat(filepath.Join(s.dir, dir, ".trace-uploads"))
-		s.report.add(phase, "uploads", facts{"written back " + dir: strconv.FormatBool(err == nil)})
+		s.report.add(phase, "plain", facts{"written back " + dir: strconv.FormatBool(err == nil)}) // no key changes that
 	}
 	s.report.add(phase, "host", facts{"ip_forward": s.must("cat", "/proc/sys/net/ipv4/ip_forward")})
 	s.namespaces = map[string]string{}
