@@ -58,7 +58,6 @@ func (c *serviceConverter) noteDifferences() {
 		{"network_mode", x.HostNetwork, "Warren does not turn routing on; for a VPN server, set net.ipv4.ip_forward=1 on the node"},
 		{"networks", len(x.LAN) > 0, "eth0 leads to the cluster; tell the program that the LAN is eth1"},
 		{"networks", len(x.Networks)-len(x.LAN) > 1, "one interface serves all networks but macvlan; use eth0 for each"},
-		{"networks", x.Internal, "an internal task has no default route; if the program looks for one, name eth0"},
 		{"init", x.Init, noteHelper},
 		{"healthcheck", x.Readiness != nil, noteHelper},
 		{"mem_limit", s.MemLimit > 0, noteSwap},
