@@ -193,6 +193,9 @@ func (x *change) commit(ctx context.Context) (err error) {
 	if x.p.Upload != nil {
 		return x.commitReviewed(ctx)
 	}
+	if err := x.stopLeftOut(ctx); err != nil {
+		return err
+	}
 	x.options.Notify = func(message string) { x.p.Note("%s", message) }
 	x.plan, err = manifest.Apply(ctx, resource.WritableKinds(x.s), x.objects, x.options)
 	if isInvalid(err) { // the store cannot tell that an Ingress was renamed
