@@ -18,7 +18,7 @@ const AnnotationRunRequest = "warren.io/run-request"
 // node has ended it, as at a reboot, but not if it has failed by itself. It is no part of the template.
 const AnnotationRunsOnce = "compose.warren.io/runs-once"
 
-// StopRequested is spec.stop of the tasks of a service that is stopped.
+// StopRequested is the reason in the status of a task that a RunRequest has stopped.
 const StopRequested = "Stopped"
 
 // RunAction is what a RunRequest does to the tasks of a service.

@@ -45,7 +45,7 @@ func (Controller) Contract() control.Contract {
 			{Kind: "Event", Items: control.NoItems},
 			{Kind: "Trial", Items: control.NoItems},
 		})),
-		Writes: []string{"Task", "Task.spec.{stop,runRequest}", "Task.metadata.{labels,annotations}", "Volume", "Volume.metadata.annotations", "Node.status.{homes,hostData}",
+		Writes: []string{"Task", "Task.spec.runRequest", "Task.metadata.{labels,annotations}", "Volume", "Volume.metadata.annotations", "Node.status.{homes,hostData}",
 			"Service.status.{observedGeneration,desired,tasks,updated,ready,unready,completed,count,image,previousImages,previousContainerImages}",
 			"Service.status.{rollout,inputs,nodes,imageVolumes,dependencies,conditions,exited,runRequest}", "Service.metadata.annotations",
 			"Task.status.stopRequest", "Revision", "Revision.metadata.annotations", "Revision.spec", "Revision.status"},

@@ -74,7 +74,7 @@ func (rs *replicas) passRequest() int64 {
 		if rs.plan.removes(t) {
 			continue
 		}
-		isOpen := v1.AwaitsAttempt(t) || t.Spec.Stop != "" && !t.Status.Phase.Terminal()
+		isOpen := v1.AwaitsAttempt(t) || policy.StopOf(t) != "" && !t.Status.Phase.Terminal()
 		if t.Spec.RunRequest.Number != request.Number {
 			isOpen = rs.passTo(t, request)
 		}
@@ -100,8 +100,8 @@ func (rs *replicas) passTo(t *v1.Task, request v1.RunRequest) (isOpen bool) {
 		p.explain(t, "it stops when the services that depend on it have stopped")
 		return true
 	case request.Action == v1.RunStop:
-		isOpen = !hasEnded
-	case t.Spec.Stop != "" && !hasEnded: // until its stop has ended, its status may lack an attempt
+		request.Attempt, isOpen = min(request.Attempt, next-1), !hasEnded // a start that has not begun is off
+	case policy.StopOf(t) != "" && !hasEnded: // until its stop has ended, its status may lack an attempt
 		return true
 	case v1.IsToResume(rs.stored, t):
 		if !rs.mayResume(t) {
@@ -138,10 +138,5 @@ func (o *observed) awaitsClients() bool {
 }
 
 func (r passedRequest) write(tx *control.Tx) {
-	control.Modify(tx, r.task, func(t *v1.Task) {
-		t.Spec.RunRequest, t.Spec.Stop = r.request, ""
-		if r.request.Action == v1.RunStop {
-			t.Spec.Stop = v1.StopRequested
-		}
-	})
+	control.Modify(tx, r.task, func(t *v1.Task) { t.Spec.RunRequest = r.request })
 }

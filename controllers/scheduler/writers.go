@@ -6,6 +6,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/policy"
 )
 
 // waitForWriter keeps a task without a node while a departing task of another service or job can write its storage, as
@@ -83,7 +84,7 @@ func (n *nodeInfo) handingOver(tx *control.Tx, t *v1.Task) (all []*v1.Task) {
 // departs reports whether a task has to stop, even if no controller has told it so yet.
 func departs(tx *control.Tx, t *v1.Task) bool {
 	switch {
-	case !t.Metadata.Deleted.IsZero(), t.Spec.Stop != "", t.Status.DisplacedBy != "":
+	case !t.Metadata.Deleted.IsZero(), policy.StopOf(t) != "", t.Status.DisplacedBy != "":
 		return true
 	case t.Spec.Job != "":
 		return isOrphan(tx, t)

@@ -152,7 +152,7 @@ func MustFinish(t *v1.Task) bool {
 func isAtWork(t *v1.Task, cause StopCause) bool {
 	st := &t.Status
 	endsByItself := t.Spec.Job != "" || IsMigration(t)
-	hasToStop := !t.Metadata.Deleted.IsZero() || t.Spec.Stop != ""
+	hasToStop := !t.Metadata.Deleted.IsZero() || StopOf(t) != ""
 	if !endsByItself || hasToStop || st.Phase.Terminal() {
 		return false
 	}

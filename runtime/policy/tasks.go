@@ -70,7 +70,7 @@ func IsMigration(t *v1.Task) bool { return t.Metadata.Annotations[v1.AnnotationA
 // IsMigrating reports whether a task is a migration at work that nobody has told to stop. It is left to finish.
 func IsMigrating(t *v1.Task) bool {
 	st := &t.Status
-	hasToStop := !t.Metadata.Deleted.IsZero() || t.Spec.Stop != ""
+	hasToStop := !t.Metadata.Deleted.IsZero() || StopOf(t) != ""
 	if !IsMigration(t) || hasToStop || st.Phase.Terminal() {
 		return false
 	}
@@ -105,6 +105,14 @@ func IsGivenUp(svc *v1.Service, t *v1.Task) bool {
 	return t.Status.Phase.Terminal() && !fitsElsewhere
 }
 
+// StopOf returns why a task has to end, although it is not deleted, or "".
+func StopOf(t *v1.Task) string {
+	if t.Spec.RunRequest.Action == v1.RunStop {
+		return v1.StopRequested
+	}
+	return t.Spec.Stop
+}
+
 // TakesRoom reports whether a task needs its reservations on a node: it has not ended, or is about to start again.
 func TakesRoom(t *v1.Task) bool {
 	return t.Spec.Node != "" && (!t.Status.Phase.Terminal() || v1.AwaitsAttempt(t))
@@ -112,7 +120,7 @@ func TakesRoom(t *v1.Task) bool {
 
 // IsRetried reports whether a task of a service is replaced after it has failed.
 func IsRetried(t *v1.Task) bool {
-	return t.Spec.Restart.Policy != v1.RestartNever && t.Spec.Stop == "" && !v1.StaysEnded(t)
+	return t.Spec.Restart.Policy != v1.RestartNever && StopOf(t) == "" && !v1.StaysEnded(t)
 }
 
 // ReasonExited is the exit reason of a process that has ended by itself.
@@ -167,7 +175,7 @@ func IsEvicted(n *v1.Node, t *v1.Task) bool {
 
 // IsPreempted reports whether a task is down because another has taken what it had.
 func IsPreempted(t *v1.Task) bool {
-	return t.Status.Reason == v1.ReasonPreempted && !t.Status.Ready && t.Spec.Stop == "" // else its job has replaced it
+	return t.Status.Reason == v1.ReasonPreempted && !t.Status.Ready && StopOf(t) == "" // else its job has replaced it
 }
 
 // LacksRoom reports whether a task waits for an image that does not fit on the disk of its node.

@@ -8,6 +8,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/policy"
 )
 
 // Settle advances the time until the cluster has reached its desired state, at most by d. It returns what is still wrong.
@@ -74,7 +75,7 @@ func (n *census) add(c *convergence, t *v1.Task) {
 	case t.Status.Ready:
 		n.ready++
 		n.readySlots[slotKey(t)] = true
-	case t.Status.Phase == v1.TaskComplete, staysFailed, t.Status.Phase.Terminal() && t.Spec.Stop != "":
+	case t.Status.Phase == v1.TaskComplete, staysFailed, t.Status.Phase.Terminal() && policy.StopOf(t) != "":
 		n.ended++
 	case c.awaitsPausedUpdate(t):
 		n.ended++
@@ -93,7 +94,7 @@ func (n *census) add(c *convergence, t *v1.Task) {
 	if t.Spec.TemplateHash == s.Status.Image.Template {
 		n.kept++
 		n.holdsUpdate = n.holdsUpdate || staysFailed
-		if t.Spec.Stop != "" && t.Status.ImageDigest == s.Status.Image.Digest {
+		if policy.StopOf(t) != "" && t.Status.ImageDigest == s.Status.Image.Digest {
 			n.stopped++
 		}
 		n.split = n.split || n.digest != "" && t.Status.ImageDigest != "" && n.digest != t.Status.ImageDigest

@@ -11,6 +11,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/fake"
+	"warren.io/warren/runtime/policy"
 )
 
 // lockTimeout is that of the feature "update lock".
@@ -163,7 +164,7 @@ func (s *story) noteExcuses(p *instance) {
 		}
 		p.isAsked, s.lastLockWait = true, s.now
 	}
-	hasToStop := t == nil || !live(t) || t.Spec.Stop != ""
+	hasToStop := t == nil || !live(t) || policy.StopOf(t) != ""
 	if hasToStop && !p.isDecided && t != nil && t.Status.StartedAt.IsZero() {
 		p.isLate = p.began.IsZero() || s.now.Sub(p.began) <= decisionLag
 	}

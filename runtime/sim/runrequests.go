@@ -54,7 +54,7 @@ func (w *Cluster) RequestRun(action v1.RunAction, grace *meta.Duration, services
 
 // requested allows a task one more start if its service has asked for that.
 func (c *checker) requested(old, t *v1.Task) {
-	if t.Spec.RunRequest.Attempt == old.Spec.RunRequest.Attempt && (old.Spec.Stop == "" || t.Spec.Stop != "") {
+	if t.Spec.RunRequest.Attempt <= old.Spec.RunRequest.Attempt {
 		return
 	}
 	if t.Spec.RunRequest.Number == old.Spec.RunRequest.Number || t.Spec.RunRequest.Action == v1.RunStop {

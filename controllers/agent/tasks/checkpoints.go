@@ -8,6 +8,7 @@ import (
 	"warren.io/warren/controllers/agent/internal/datagate"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/policy"
 )
 
 // beginCheckpoints tells the checkpoints what the tasks do. given has their stored templates, and all those that should run.
@@ -38,7 +39,7 @@ func hasBegun(t *v1.Task, s *host.State, seen []host.State) bool {
 // awaitCheckpoint keeps a task from starting until its data is saved or restored. It comes after all other reasons to
 // wait, so that nothing is written between the snapshot and the start.
 func (d *decision) awaitCheckpoint(gate datagate.Gate, t *v1.Task, s *host.State, seen []host.State) {
-	isOver := !d.wanted || d.status.Phase.Terminal() || t.Spec.Stop != ""
+	isOver := !d.wanted || d.status.Phase.Terminal() || policy.StopOf(t) != ""
 	if gate == nil || isOver {
 		return
 	}

@@ -39,7 +39,7 @@ func decide(t *v1.Task, s *host.State, now time.Time) (d decision) {
 		d.status.Ready, d.status.Reason = false, v1.ReasonStopping
 	case d.status.Phase.Terminal():
 		d.keep(t, s)
-	case t.Spec.Stop != "" && !endedByItself(t, s):
+	case policy.StopOf(t) != "" && !endedByItself(t, s):
 		d.stop(t, s, now)
 	case owesAttempt(t, s):
 		d.startOnRequest(t, s, now)

@@ -9,6 +9,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/policy"
 )
 
 var stopMessages = map[string]string{
@@ -39,8 +40,9 @@ func (d *decision) stop(t *v1.Task, s *host.State, now time.Time) {
 		code := s.ExitCode
 		st.ExitCode, st.ExitReason = &code, s.Reason
 	}
-	d.end(v1.TaskFailed, t.Spec.Stop, "stopped: "+cmp.Or(stopMessages[t.Spec.Stop], t.Spec.Stop), now)
-	d.event.Warning = t.Spec.Stop != v1.StopRequested
+	why := policy.StopOf(t)
+	d.end(v1.TaskFailed, why, "stopped: "+cmp.Or(stopMessages[why], why), now)
+	d.event.Warning = why != v1.StopRequested
 }
 
 // endedByItself reports whether a task has its result before it is stopped, as on a node that was cut off meanwhile. Without that result
@@ -49,8 +51,8 @@ func endedByItself(t *v1.Task, s *host.State) bool {
 	if s == nil || s.Phase != host.Exited || s.Reason != host.ReasonExited {
 		return false
 	}
-	policy := t.Spec.Restart.Policy
-	return policy == v1.RestartNever || policy == v1.RestartOnFailure && s.ExitCode == 0
+	restart := t.Spec.Restart.Policy
+	return restart == v1.RestartNever || restart == v1.RestartOnFailure && s.ExitCode == 0
 }
 
 // hasEnded reports whether a container has no process, and is not about to get one.

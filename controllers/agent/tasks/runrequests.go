@@ -5,6 +5,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/policy"
 )
 
 // owesAttempt reports whether the host has yet to begin the attempt that a request asks for. Without a container, only
@@ -13,7 +14,7 @@ func owesAttempt(t *v1.Task, s *host.State) bool {
 	if attemptOf(s) == 0 {
 		return v1.AwaitsAttempt(t)
 	}
-	return t.Spec.Stop == "" && s.Attempt < t.Spec.RunRequest.Attempt
+	return policy.StopOf(t) == "" && s.Attempt < t.Spec.RunRequest.Attempt
 }
 
 // startOnRequest begins the attempt that a request asks for, whatever has become of the last one.
@@ -41,7 +42,7 @@ func requestedGrace(t *v1.Task) *time.Duration {
 // rest ends the container of a service's task that is stopped or has ended, and keeps it for a later start. A shutdown
 // removes containers, and their files stay only for a task that is still wanted.
 func (d *decision) rest(t *v1.Task, s *host.State) {
-	isStopped := t.Spec.Stop != "" && t.Spec.Job == ""
+	isStopped := policy.StopOf(t) != "" && t.Spec.Job == ""
 	if !t.Metadata.Deleted.IsZero() || !isStopped && !v1.StaysEnded(t) {
 		return
 	}

@@ -6,6 +6,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/policy"
 )
 
 // waitForWriters keeps a task from starting while a departing one can still write its storage, whatever the two are
@@ -22,7 +23,7 @@ func (d *decision) waitForWriters(t *v1.Task, s *host.State, all []*v1.Task, run
 		return
 	}
 	for _, old := range all {
-		departs := !old.Metadata.Deleted.IsZero() || old.Spec.Stop != "" || old.Status.Phase.Terminal()
+		departs := !old.Metadata.Deleted.IsZero() || policy.StopOf(old) != "" || old.Status.Phase.Terminal()
 		sameOwner := old.Spec.Service == t.Spec.Service && old.Metadata.Owner.UID == t.Metadata.Owner.UID
 		if !departs || sameOwner || !running.of[old.Metadata.Name] {
 			continue

@@ -137,6 +137,6 @@ func (r *Room) addTasks(workload meta.Object) {
 // counts leaves out the tasks that are told to stop. A task of a service that has failed keeps the room for its successor.
 func counts(t *v1.Task) bool {
 	isRetried := t.Spec.Job == "" && t.Status.Phase != v1.TaskComplete && policy.IsRetried(t)
-	isWanted := t.Metadata.Deleted.IsZero() && t.Spec.Stop == ""
+	isWanted := t.Metadata.Deleted.IsZero() && policy.StopOf(t) == ""
 	return isWanted && (!t.Status.Phase.Terminal() || isRetried || v1.AwaitsAttempt(t))
 }

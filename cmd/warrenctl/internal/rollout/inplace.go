@@ -10,6 +10,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/policy"
 )
 
 // RunRequest asks services to stop, start or restart their tasks in place.
@@ -66,6 +67,6 @@ func (r *RunRequest) Wait(p *ctl.Program, ctx context.Context, s *client.Store, 
 }
 
 func lacksEffect(t *v1.Task) bool {
-	mayRun := t.Spec.Stop != "" && !t.Status.Phase.Terminal()
+	mayRun := policy.StopOf(t) != "" && !t.Status.Phase.Terminal()
 	return t.Metadata.Deleted.IsZero() && (mayRun || v1.AwaitsAttempt(t))
 }
