@@ -17,6 +17,7 @@ var aliases = map[string]string{
 	"node list": "get nodes", "node inspect": "get nodes -o=json",
 	"swarm update": "cluster update", "swarm unlock": "cluster unlock", "swarm unlock-key": "cluster unlock-key",
 	"compose ls": "get projects", "stack ls": "get projects", "stack list": "get projects",
+	"compose run --no-TTY": "--no-tty", "compose exec --no-TTY": "--no-tty",
 	"--version": "version --client", "-v": "version --client",
 
 	"* -A": "", "* --all-namespaces": "", "* -n default": "", "* --namespace default": "", "* --namespace=default": "",
@@ -83,10 +84,7 @@ var subverbHints = map[string]string{
 	"stack ps":       "warrenctl ps --project NAME",
 	"stack config":   "warrenctl convert -f FILE",
 
-	"compose pull":   "warrenctl compose up -d --pull always",
-	"compose build":  "warrenctl compose up -d --build",
 	"compose rm":     "warrenctl compose down SERVICE",
-	"compose run":    "warrenctl compose exec SERVICE COMMAND, or warrenctl run IMAGE",
 	"compose stats":  "warrenctl top --watch --project NAME",
 	"compose events": "warrenctl events --watch --project NAME",
 }
@@ -126,7 +124,9 @@ var verbFlagHints = map[string]string{
 	"compose up force-recreate": "use warrenctl restart --project NAME, which replaces the tasks",
 	"compose up scale":          "use warrenctl scale service/NAME=N, or deploy.replicas",
 	"compose up t":              gracePeriod, "compose up timeout": gracePeriod, "compose down t": gracePeriod, "compose down timeout": gracePeriod,
-	"compose down rmi":      "use warrenctl image rm",
+	"compose down rmi": "use warrenctl image rm",
+	"compose run p":    noPorts, "compose run publish": noPorts, "compose run P": noPorts, "compose run service-ports": noPorts,
+	"compose run v": useOverride, "compose run volume": useOverride,
 	"compose ps filter":     "use --status",
 	"compose logs no-color": "set NO_COLOR=1",
 	"compose exec index":    "name a task of warrenctl compose ps in place of the service",
@@ -149,5 +149,6 @@ const (
 	useFields    = "use --field-selector, such as spec.node=n1"
 	noPorts      = "jobs have no ports: use warrenctl service create, or warrenctl port-forward"
 	gracePeriod  = "set stop_grace_period in the service"
+	useOverride  = "write the mount in an override file, and add that with -f"
 	ownVersion   = "use warrenctl version"
 )

@@ -68,7 +68,7 @@ func parseArgs(app *cli.App, args []string) (*commandLine, error) {
 			if l.hasCommand() {
 				args, l.pendingFlags = append(l.pendingFlags, args...), nil
 			}
-			if l.target().Name == "exec" && len(l.positional) == 2 { // TASK COMMAND: the rest belongs to the command
+			if l.endsWithCommand() {
 				l.positional, args = append(l.positional, args...), nil
 			}
 			if l.endsWithImage(args) {
@@ -90,6 +90,11 @@ func parseArgs(app *cli.App, args []string) (*commandLine, error) {
 		l.positional = qualifyServices(l.positional, l.isGiven("project"))
 	}
 	return l, nil
+}
+
+// endsWithCommand reports whether the rest of the words belongs to a command in a task.
+func (l *commandLine) endsWithCommand() bool {
+	return l.target().Name == "exec" && len(l.positional) == 2 || l.path() == "compose run" && len(l.positional) == 1
 }
 
 func isFlag(arg string) bool { return len(arg) > 1 && arg[0] == '-' }

@@ -19,6 +19,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/cluster"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/ctltest"
+	"warren.io/warren/runtime/policy/composename"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
 )
@@ -218,6 +219,12 @@ func settle(ctx context.Context, mem *memstore.Store, c store.Change) {
 			op.Status.Phase = v1.OperationSucceeded
 			_, _ = mem.Commit(ctx, store.UpdateOp(op)) // a conflict brings another change
 		}
+	case c.Key.Kind == v1.JobKind.Name && c.Object != nil && composename.IsOneOff(c.Object):
+		t := v1.NewJobTask(c.Object.(*v1.Job), 1)
+		t.Metadata.Finalizers, t.Status.Phase, t.Status.PID = nil, v1.TaskRunning, 4711
+		_, _ = mem.Commit(ctx, store.CreateOp(t)) // it may exist
+	case c.Key.Kind == v1.JobKind.Name && c.Object == nil:
+		removeTasks(ctx, mem, func(t *v1.Task) bool { return t.Spec.Job == c.Key.Name && composename.IsOneOff(t) })
 	case drained(c.Object):
 		removeTasks(ctx, mem, func(t *v1.Task) bool { return t.Spec.Node == c.Key.Name })
 	case ok && v1.IsStopped(s):

@@ -344,7 +344,7 @@ func (*someImages) ResolveImage(_ context.Context, ref string) (string, error) {
 }
 
 func (s *someImages) TagImage(_ context.Context, ref, name string) (string, error) {
-	if s.gone || ref != "warren.io/hello:1" {
+	if s.gone || ref != "warren.io/hello:1" && ref != "sha256:"+strings.Repeat("b", 64) {
 		return "", fmt.Errorf("tag image %s: %w", ref, host.ErrNotFound)
 	}
 	return "docker.io/" + name, nil

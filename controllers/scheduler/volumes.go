@@ -7,6 +7,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/policy"
+	"warren.io/warren/runtime/policy/composename"
 )
 
 func hasVolumes(t *v1.Task, n *nodeInfo) bool {
@@ -36,14 +37,16 @@ func volumeProblem(t *v1.Task, n *nodeInfo) string {
 // writer returns a task on the node that prevents t from writing a volume, or "". Tasks of the same slot do not:
 // the node starts t when they have stopped. Of several writers it returns the oldest, for which the others wait.
 func (n *nodeInfo) writer(t *v1.Task, volume string) string {
-	if v := n.volumes[volume]; v == nil || v.Spec.Access != v1.SingleWriter || !t.Spec.Volumes()[volume] {
+	v := n.volumes[volume]
+	if v == nil || v.Spec.Access != v1.SingleWriter || !t.Spec.Volumes()[volume] {
 		return ""
 	}
 	var oldest *v1.Task
 	for _, service := range meta.SortedKeys(n.services) {
 		for _, x := range n.services[service] {
 			takesTurns := v1.SameSlot(x, t) || n.awaitedJobs.takeTurns(x, t)
-			if takesTurns || x.Metadata.Name == t.Metadata.Name || !x.Spec.Volumes()[volume] {
+			mayShare := composename.WritesBeside(x, t) && !v.Spec.Remote()
+			if takesTurns || mayShare || x.Metadata.Name == t.Metadata.Name || !x.Spec.Volumes()[volume] {
 				continue
 			}
 			if oldest == nil || x.Metadata.UID < oldest.Metadata.UID {

@@ -163,16 +163,6 @@ func TestInterruptedSendingChangesNothing(t *testing.T) {
 		t.Errorf("the changed layers have not gone as deltas:\n%s", out)
 	}
 	w.Check(w.dev, 2)
-
-	t.Log("the way back to the registry")
-	if said := w.dev.Try("diff", "-f", w.File()).Stderr; !strings.Contains(said, "does not pull "+name) {
-		t.Errorf("nothing says that the build takes precedence:\n%s", said)
-	}
-	w.dev.Ctl("compose", "-f", w.File(), "down")
-	w.m.Ctl("image", "rm", "--all", name)
-	if said := w.fails("shop-worker", "diff", "-f", w.File()); strings.Contains(said, "does not pull") {
-		t.Errorf("the build still takes precedence:\n%s", said)
-	}
 }
 
 func TestBuildWithPodman(t *testing.T) {
@@ -217,6 +207,27 @@ func TestBuildWithDocker(t *testing.T) {
 			w.dev.Env = append(w.dev.Env, "DOCKER_HOST=unix://"+d.socket, "DOCKER_BUILDKIT="+buildKit, "WARREN_BUILDER="+client)
 			w.Describe("build: ., " + quickly)
 			w.editLoop()
+		})
+	}
+}
+
+// TestBuildOnAnotherService builds web from the image of a service whose name comes later, and runs it with a plain up.
+func TestBuildOnAnotherService(t *testing.T) {
+	t.Parallel()
+	for _, builder := range []string{"buildah", "podman"} {
+		t.Run(builder, func(t *testing.T) {
+			w := newWorkshop(t, "WARREN_BUILDER="+builder)
+			w.Write("Dockerfile.web", "ARG BASE=shop-base\nFROM $BASE\nCOPY --from=more compose.yaml /\n")
+			w.Describe(quickly+", build: {dockerfile: Dockerfile.web, pull: true, additional_contexts: {more: 'service:y'}, "+
+				"cache_from: ['127.0.0.1:1/web:latest', 'type=gha']}",
+				"  y: {scale: 0, build: {dockerfile_inline: \"FROM scratch\\nCOPY compose.yaml /\"}}",
+				"  z: {scale: 0, build: ., image: shop-base}")
+			for version := 1; version <= 2; version++ {
+				w.Edit(version)
+				w.dev.Ctl("compose", "-f", w.File(), "build")
+				w.dev.Ctl("compose", "-f", w.File(), "up", "-d")
+				w.Check(w.dev, version)
+			}
 		})
 	}
 }

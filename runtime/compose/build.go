@@ -22,6 +22,8 @@ type Build struct {
 	IsUnnamed bool
 	// IsAlways is set for the pull policy build.
 	IsAlways bool
+	// Pull pulls the base images again.
+	Pull bool
 	// Context is a directory or a URL. Inline is the text of the Dockerfile, unless Flags name one.
 	Context, Inline string
 	Flags           []string
@@ -31,6 +33,8 @@ type Build struct {
 	Tags, Platforms []string
 	// Bases are the services whose images are additional contexts, by the name of the context.
 	Bases map[string]string
+	// DependsOn are the services that this one depends on, directly or through others.
+	DependsOn []string
 	// Path is that of the warning among Project.Warnings which says that the image is not built.
 	Path string
 	// Warnings and Problems matter only to somebody who builds.
@@ -47,7 +51,7 @@ func (c *serviceConverter) image() string {
 	in := c.in.Build
 	b := Build{Service: c.name(c.in.Name), Image: image, IsUnnamed: c.in.Image == "", IsAlways: c.in.PullPolicy == types.PullPolicyBuild,
 		Context: in.Context, Inline: in.DockerfileInline, Flags: buildFlags(in), Tags: in.Tags, Platforms: in.Platforms,
-		Bases: map[string]string{}, Path: c.sources.problem(here, "").Path}
+		Pull: in.Pull, Bases: map[string]string{}, DependsOn: c.allDependencies(), Path: c.sources.problem(here, "").Path}
 	for _, name := range meta.SortedKeys(in.AdditionalContexts) {
 		if base, ok := strings.CutPrefix(in.AdditionalContexts[name], types.ServicePrefix); ok {
 			b.Bases[name] = c.name(base)
@@ -73,6 +77,15 @@ func (c *serviceConverter) image() string {
 	}
 	c.builds = append(c.builds, b)
 	return image
+}
+
+func (c *serviceConverter) allDependencies() (names []string) {
+	for next := meta.SortedKeys(c.in.DependsOn); len(next) > 0; next = next[1:] {
+		if name := c.name(next[0]); !slices.Contains(names, name) {
+			names, next = append(names, name), append(next, meta.SortedKeys(c.project.Services[next[0]].DependsOn)...)
+		}
+	}
+	return names
 }
 
 func (c *serviceConverter) buildSecrets(b *Build, here []string) {
@@ -138,9 +151,6 @@ func buildFlags(in *types.BuildConfig) (flags []string) {
 	}
 	if in.NoCache {
 		flags = append(flags, "--no-cache")
-	}
-	if in.Pull {
-		flags = append(flags, "--pull")
 	}
 	return flags
 }

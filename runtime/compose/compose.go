@@ -10,7 +10,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"strings"
 
@@ -121,14 +120,9 @@ func Detect(text []byte) bool {
 
 // Load reads Compose files, each of which overrides the previous ones. Mistakes are returned as *manifest.Problems.
 func Load(ctx context.Context, files []manifest.Text, o Options) (*Project, error) {
-	files = slices.Clone(files)
-	for i := range files {
-		text, err := textfile.Decode(files[i].Data)
-		if bad, ok := errors.AsType[*textfile.Error](err); ok {
-			p := manifest.Problem{File: files[i].Name, Line: bad.Line, Problem: meta.Problem{Reason: bad.Reason}}
-			return nil, &manifest.Problems{List: []manifest.Problem{p}}
-		}
-		files[i].Data = text
+	files, err := decodeAll(files)
+	if err != nil {
+		return nil, err
 	}
 	if o.images == nil {
 		o.images = map[string]*upload.Image{}

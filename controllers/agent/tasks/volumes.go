@@ -11,6 +11,7 @@ import (
 	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/policy/composename"
 	"warren.io/warren/runtime/policy/provenance"
 )
 
@@ -102,7 +103,8 @@ const pollInterval = 5 * time.Second
 // writer returns the task that has to stop before t may write a volume: an older one, or one with a running process.
 func writer(t *v1.Task, volume string, all []*v1.Task, running processes) string {
 	for _, x := range all {
-		if x != t && x.Spec.Volumes()[volume] && (!x.Status.Phase.Terminal() && before(x, t) || running.of[x.Metadata.Name]) {
+		competes := x != t && x.Spec.Volumes()[volume] && !composename.WritesBeside(x, t)
+		if competes && (!x.Status.Phase.Terminal() && before(x, t) || running.of[x.Metadata.Name]) {
 			return x.Metadata.Name
 		}
 	}

@@ -1,9 +1,18 @@
 package composename
 
-import "warren.io/warren/apis/meta"
+import (
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+)
 
 // OneOffLabel is "True" on the job of compose run, on its task, and on what was made only for it.
 const OneOffLabel = "com.docker.compose.oneoff"
 
 // IsOneOff reports whether an object has OneOffLabel.
 func IsOneOff(o meta.Object) bool { return o.Meta().Labels[OneOffLabel] == "True" }
+
+// WritesBeside reports whether two tasks may write a local SingleWriter volume at once, since one is of compose run. A
+// migration or a console works beside its service, as in Docker. ManyWriters would allow two servers from then on.
+func WritesBeside(a, b *v1.Task) bool {
+	return a.Spec.Job != "" && IsOneOff(a) || b.Spec.Job != "" && IsOneOff(b)
+}

@@ -18,13 +18,13 @@ type Removal struct {
 	IsOrphan func(meta.Key) bool
 }
 
-// Objects returns what is deleted, apart from volumes. Secrets and Configs stay with the services that use them.
+// Objects returns what is deleted, apart from the volumes of services. Secrets and Configs stay with the services that use them.
 func (r Removal) Objects() (keys []meta.Key) {
 	var used []meta.Key
 	for _, o := range r.Deployed(r.Stack) {
 		isApplied := setOf(o) != "" && r.deployedAs(o) == r.Stack // what somebody has created by hand is no orphan
 		isOrphan := r.IsOrphan != nil && r.IsOrphan(o.Key())
-		if isApplied && (r.IsWritten(o.Key()) || isOrphan) {
+		if composename.IsOneOff(o) || isApplied && (r.IsWritten(o.Key()) || isOrphan) {
 			keys = append(keys, o.Key())
 		} else {
 			used = append(used, References(o)...)
@@ -33,6 +33,16 @@ func (r Removal) Objects() (keys []meta.Key) {
 	return slices.DeleteFunc(keys, func(k meta.Key) bool {
 		return (k.Kind == v1.SecretKind.Name || k.Kind == v1.ConfigKind.Name) && slices.Contains(used, k)
 	})
+}
+
+// OneOffsOf returns what compose run has left of some services, by their names in the files.
+func (r Removal) OneOffsOf(services []string) (keys []meta.Key) {
+	for _, o := range r.Deployed(r.Stack) {
+		if composename.IsOneOff(o) && slices.Contains(services, o.Meta().Annotations[composename.ServiceLabel]) {
+			keys = append(keys, o.Key())
+		}
+	}
+	return keys
 }
 
 // IsWritten reports whether the files have an object, or there are none to ask. Without their variables, they do not

@@ -40,12 +40,16 @@ func (x *Index) IsNameOfStack(name, stack string) bool {
 
 // Deployed returns the workloads of a stack and what was applied with them, in order. Volumes and sources are not among
 // them, nor are Secrets and Configs that somebody has created by hand, since no file would bring them back.
+// All that compose run has made for one job is.
 func (x *Index) Deployed(stack string) (deployed []meta.Object) {
 	var logins []meta.Key // which cannot be deleted while their volumes stay
 	for _, v := range all[*v1.Volume](x) {
 		logins = append(logins, v.Spec.References()...)
 	}
 	stays := func(o meta.Object) bool {
+		if composename.IsOneOff(o) {
+			return !o.Meta().Deleted.IsZero()
+		}
 		switch o.(type) {
 		case *v1.Volume, *v1.GitSource:
 			return true

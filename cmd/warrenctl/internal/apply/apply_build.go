@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -196,6 +197,8 @@ func (x *change) pinBuilds(ctx context.Context, built *build.Images, pullsAll bo
 	if err != nil {
 		return err
 	}
+	fresh := map[string]string{} // what this command has built or pulled
+	maps.Copy(fresh, built.Digests)
 	for _, svc := range resource.All[*v1.Service](x.objects) {
 		tag := v1.Tag{Image: svc.Spec.Image}
 		if v1.ImageDigest(tag.Image) != "" || !slices.ContainsFunc(builds, func(b compose.Build) bool { return build.Uses(svc, b) }) {
@@ -210,13 +213,15 @@ func (x *change) pinBuilds(ctx context.Context, built *build.Images, pullsAll bo
 		isBare := was.Spec.Image == tag.Image
 		digest := tags.History(was).Imported(tag)
 		needsPin := strings.HasPrefix(was.Spec.Image, tag.Image+"@") || isBare && tags.Moved(was, tag) != ""
-		if now := built.Digests[v1.ImageName(tag.Image)]; now != "" {
-			digest, needsPin = now, !isBare || was.Status.Image.Digest != now || manifest.RollbackOf(was) != nil
-		}
-		if digest != "" {
-			if err := x.checkHiddenRegistry(svc, builds, pullsAll); err != nil {
+		name := v1.ImageName(tag.Image)
+		hasRegistry := slices.ContainsFunc(builds, func(b compose.Build) bool { return build.Uses(svc, b) && !b.IsUnnamed })
+		if fresh[name] == "" && digest != "" && hasRegistry {
+			if fresh[name], err = x.pullOverBuild(ctx, svc, digest, pullsAll); err != nil {
 				return err
 			}
+		}
+		if now := fresh[name]; now != "" {
+			digest, needsPin = now, !isBare || was.Status.Image.Digest != now || manifest.RollbackOf(was) != nil
 		}
 		if needsPin && digest != "" {
 			svc.Spec.Image += "@" + digest
@@ -226,15 +231,21 @@ func (x *change) pinBuilds(ctx context.Context, built *build.Images, pullsAll bo
 	return nil
 }
 
-// checkHiddenRegistry is for a service that runs a build or an import, although the user asks for what a registry has.
-func (x *change) checkHiddenRegistry(svc *v1.Service, builds []compose.Build, pullsAll bool) error {
-	switch hasRegistry := slices.ContainsFunc(builds, func(b compose.Build) bool { return build.Uses(svc, b) && !b.IsUnnamed }); {
-	case hasRegistry && pullsAll:
-		return ctl.WithHint(fmt.Errorf("service/%s cannot pull %s: a build or import of that name takes precedence over the registry",
-			svc.Metadata.Name, svc.Spec.Image), "another tag, or the same command without --pull; see warrenctl help build")
-	case hasRegistry && v1.PullPolicyOf(&svc.Metadata, "") == v1.PullAlways:
-		x.p.Note("warning: service/%s does not pull %s: a build or import of that name takes precedence over the registry; "+
-			"to pull again, use another tag, or see warrenctl help build", svc.Metadata.Name, svc.Spec.Image)
+// pullOverBuild is for a service whose tag names a build with a digest. If the user asks for what the registry has, it
+// returns that, and otherwise "".
+func (x *change) pullOverBuild(ctx context.Context, svc *v1.Service, digest string, pullsAll bool) (string, error) {
+	policy := v1.PullPolicyOf(&svc.Metadata, "")
+	isWanted := pullsAll && policy != v1.PullNever || policy == v1.PullAlways && x.mayWrite()
+	if !isWanted {
+		return "", nil
 	}
-	return nil
+	registry, err := image.NewRegistryClient(x.p, ctx, x.s, "")
+	if err != nil {
+		return "", err
+	}
+	registry.DryRun = x.mode != realRun
+	if digest, err = registry.PullOverBuild(ctx, svc.Spec.Image, digest); err != nil {
+		return "", goOnWithoutPull(x.p, ctx, svc, err, pullsAll)
+	}
+	return digest, nil
 }

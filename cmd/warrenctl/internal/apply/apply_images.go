@@ -37,6 +37,7 @@ type appliedImages struct {
 	p        *ctl.Program
 	s        *client.Store
 	dryRun   bool                  // tags are resolved, and nothing is pulled
+	isUp     bool                  // services follow what was pulled or imported earlier, as in Docker
 	pinned   []meta.Key            // the services whose digest is that of a build, and not in the files
 	tags     *rollouts.Tags        // once there is a service
 	state    []meta.Object         // see readState
@@ -51,7 +52,7 @@ func readTags(ctx context.Context, s *client.Store) *rollouts.Tags {
 
 // pullImages asks the registries for the tags that --pull or a policy says, before anything is changed.
 func (x *change) pullImages(c *cli.Context) (*appliedImages, error) {
-	a := &appliedImages{p: x.p, s: x.s, dryRun: x.mode != realRun, pinned: x.pinned}
+	a := &appliedImages{p: x.p, s: x.s, dryRun: x.mode != realRun, isUp: resource.UpOf(c.Context) != nil, pinned: x.pinned}
 	for _, o := range x.objects {
 		svc, ok := o.(*v1.Service)
 		if !ok {
@@ -81,14 +82,18 @@ func (a *appliedImages) pullTag(ctx context.Context, svc *v1.Service, tag v1.Tag
 		}
 		return a.registry.Pull(ctx, tag.Image, have)
 	})
-	switch {
-	case err == nil, unconnected != nil:
+	if err == nil || unconnected != nil {
 		return err
-	case a.tags.IsForced || ctx.Err() != nil:
+	}
+	return goOnWithoutPull(a.p, ctx, svc, err, a.tags.IsForced)
+}
+
+// goOnWithoutPull returns the error of a pull that --pull has asked for. Without that, the same file has to work offline.
+func goOnWithoutPull(p *ctl.Program, ctx context.Context, svc *v1.Service, err error, isForced bool) error {
+	if isForced || ctx.Err() != nil {
 		return ctl.WithHint(err, "the same without --pull, to use what the cluster has")
 	}
-	// The same file has to work offline.
-	a.p.Note("warning: %s uses what the cluster has: %v", ctl.RefName(svc.Key().Kind, svc.Key().Name), err)
+	p.Note("warning: %s uses what the cluster has: %v", ctl.RefName(svc.Key().Kind, svc.Key().Name), err)
 	return nil
 }
 
@@ -109,7 +114,7 @@ func (a *appliedImages) outdated(plan manifest.Plan) (keys []meta.Key) {
 	}
 	for _, step := range plan.Steps {
 		behind, needsRestart := a.tags.Behind(step)
-		if needsRestart {
+		if needsRestart || a.isUp && len(behind) > 0 {
 			keys = append(keys, step.Key)
 		} else if name := ctl.RefName(step.Key.Kind, step.Key.Name); len(behind) > 0 {
 			verb := ctl.When(manifest.RollbackOf(step.From.(*v1.Service)) != nil, "rollout ") + "restart"

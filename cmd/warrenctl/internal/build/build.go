@@ -53,7 +53,7 @@ type Images struct {
 	files   []*os.File
 	list    []builtImage
 	archive *os.File // has all of the list
-	loads   bool     // the builder needs --load
+	dialect dialect
 	// ownState is in tags that no other command uses, and ids has the image that each of them got.
 	ownState string
 	ids      map[string]string
@@ -79,7 +79,7 @@ func Run(p *ctl.Program, ctx context.Context, r Request) (_ *Images, err error) 
 	if x.dir, err = os.MkdirTemp(image.ScratchDir(p), "warren-build-"); err != nil {
 		return nil, err
 	}
-	x.loads = x.builder.needsLoad(ctx)
+	x.dialect = x.builder.dialect(ctx)
 	building.Lock()
 	defer building.Unlock()
 	defer x.removeOwnTags(ctx)
@@ -112,7 +112,7 @@ func (x *Images) Close() {
 
 // plan finds the platforms of each image, and the mistakes that need no builder.
 func (x *Images) plan() error {
-	for _, b := range x.Wanted {
+	for _, b := range inOrder(x.Wanted) {
 		if i := slices.IndexFunc(x.list, func(other builtImage) bool { return v1.ImageName(other.Image) == v1.ImageName(b.Image) }); i >= 0 {
 			if first := x.list[i].Build; !slices.Equal(x.recipe(first, ""), x.recipe(b, "")) || first.Inline != b.Inline {
 				return fmt.Errorf("%s and %s build the image %s in different ways; give each its own image", first.Service, b.Service, b.Image)
@@ -132,9 +132,16 @@ func (x *Images) plan() error {
 	return nil
 }
 
+// inOrder puts each build after those of the services that it depends on, since it may use their images in ways that only
+// the builder knows.
+func inOrder(builds []compose.Build) []compose.Build {
+	// What a service depends on includes all that those depend on, so it is more.
+	return slices.SortedStableFunc(slices.Values(builds), func(a, b compose.Build) int { return len(a.DependsOn) - len(b.DependsOn) })
+}
+
 // recipe returns the arguments of the builder that decide what an image contains.
 func (x *Images) recipe(b compose.Build, platform string) []string {
-	args := append([]string{"--platform=" + platform}, b.Flags...)
+	args := append([]string{"--platform=" + platform}, x.dialect.translate(b.Flags)...)
 	for _, name := range meta.SortedKeys(b.Bases) {
 		args = append(args, "--build-context="+name+"=docker-image://"+x.tag(x.ownState, b.Bases[name], platform))
 	}
@@ -155,9 +162,9 @@ func (x *Images) idOf(service, platform string) string {
 	return x.ids[x.tag(x.ownState, service, platform)]
 }
 
-// build runs the builder for one platform, first for the bases. names are further tags. Any tag but its own may name
-// an earlier build, or that of another command on this machine.
-func (x *Images) build(ctx context.Context, b compose.Build, platform string, names []string) (err error) {
+// build runs the builder for one platform, first for the bases. Any tag but its own may name an earlier build, or that of
+// another command on this machine.
+func (x *Images) build(ctx context.Context, b compose.Build, platform string) (err error) {
 	own := x.tag(x.ownState, b.Service, platform)
 	if _, isBegun := x.ids[own]; isBegun {
 		return nil
@@ -166,22 +173,31 @@ func (x *Images) build(ctx context.Context, b compose.Build, platform string, na
 		return &manifest.Problems{List: b.Problems}
 	}
 	x.ids[own] = ""
-	for _, name := range meta.SortedKeys(b.Bases) {
-		if i := slices.IndexFunc(x.All, func(base compose.Build) bool { return base.Service == b.Bases[name] }); i >= 0 {
-			if err := x.build(ctx, x.All[i], platform, nil); err != nil {
+	bases, others, usesService := x.basesOf(b)
+	for _, name := range meta.SortedKeys(bases) {
+		if i := slices.IndexFunc(x.All, func(base compose.Build) bool { return base.Service == bases[name] }); i >= 0 {
+			if err := x.build(ctx, x.All[i], platform); err != nil {
 				return err
 			}
 		}
 	}
+	if x.dialect.hasContexts {
+		b.Bases = bases
+	}
 	args := []string{"build"}
-	for _, name := range append(names, x.tag("built", b.Service, platform), own) {
+	for _, name := range append(x.namesOf(b, platform), x.tag("built", b.Service, platform), own) {
 		args = append(args, "--tag="+name)
 	}
-	if x.loads {
+	if x.dialect.loads {
 		args = append(args, "--load")
 	}
-	if x.Pull && len(b.Bases) == 0 { // no registry has a base that was just built
+	switch pulls := x.Pull || b.Pull; {
+	case pulls && !usesService:
 		args = append(args, "--pull")
+	case pulls: // the builder would ask a registry for the image of that service
+		if err := x.pull(ctx, others, platform); err != nil {
+			return err
+		}
 	}
 	x.p.Note("building %s for %s with %s", b.Image, platform, x.builder.name())
 	cmd := x.builder.command(ctx, append(args, x.recipe(b, platform)...)...)
@@ -191,6 +207,50 @@ func (x *Images) build(ctx context.Context, b compose.Build, platform string, na
 	}
 	x.ids[own], err = x.builder.idOf(ctx, own)
 	return err
+}
+
+// basesOf returns the services whose images a build needs, by its names for them, and the other images that it names.
+// A Dockerfile can name the image of a service like any other, which counts if this command builds that, too.
+func (x *Images) basesOf(b compose.Build) (bases map[string]string, others []source, usesService bool) {
+	bases = map[string]string{}
+	maps.Copy(bases, b.Bases)
+	for _, s := range sourcesOf(b) {
+		switch i := slices.IndexFunc(x.list, func(other builtImage) bool { return makes(other.Build, s.image) }); {
+		case i >= 0 && !makes(b, s.image):
+			bases[s.name] = x.list[i].Service
+		case slices.ContainsFunc(x.All, func(other compose.Build) bool { return makes(other, s.image) && other.Service != b.Service }):
+			usesService = true // the builder has its last build
+		default:
+			others = append(others, s)
+		}
+	}
+	return bases, others, usesService || len(bases) > 0
+}
+
+func makes(b compose.Build, image string) bool {
+	return slices.ContainsFunc(append([]string{b.Image}, b.Tags...), func(name string) bool { return v1.ImageName(name) == v1.ImageName(image) })
+}
+
+// namesOf returns the user's tags for a build, which go to its first platform.
+func (x *Images) namesOf(b compose.Build, platform string) []string {
+	isFirst := func(i builtImage) bool { return i.Service == b.Service && i.platforms[0] == platform }
+	if x.DryRun || !slices.ContainsFunc(x.list, isFirst) {
+		return nil
+	}
+	return append([]string{b.Image}, b.Tags...)
+}
+
+func (x *Images) pull(ctx context.Context, images []source, platform string) error {
+	for _, s := range images {
+		args := []string{"pull", "--platform=" + platform, s.image}
+		if s.choosesPlatform { // which is that of the builder, as a rule
+			args = []string{"pull", s.image}
+		}
+		if err := x.builder.run(ctx, nil, args...); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // packAll builds the images, and writes their archive.
@@ -209,13 +269,9 @@ func (x *Images) packAll(ctx context.Context) (err error) {
 
 // pack builds an image for all its platforms, and adds it to the archive.
 func (x *Images) pack(ctx context.Context, archive *layout, i builtImage) (err error) {
-	for n, platform := range i.platforms {
-		var names []string
-		if n == 0 && !x.DryRun {
-			names = append([]string{i.Image}, i.Tags...)
-		}
+	for _, platform := range i.platforms {
 		var variant *os.File
-		if err = x.build(ctx, i.Build, platform, names); err == nil {
+		if err = x.build(ctx, i.Build, platform); err == nil {
 			variant, err = x.save(ctx, x.idOf(i.Service, platform))
 		}
 		if err == nil {

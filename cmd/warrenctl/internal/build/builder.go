@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/distribution/reference"
 	"github.com/urfave/cli/v2"
 
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
@@ -68,14 +69,52 @@ func (b builder) talksToWarren(ctx context.Context) bool {
 	return strings.TrimSpace(string(platform)) == "Warren"
 }
 
-// needsLoad reports whether the builder is buildx, whose drivers may keep a result only in their cache. Docker's
-// classic builder and buildah refuse the flag --load.
-func (b builder) needsLoad(ctx context.Context) bool {
+// dialect is what the builders do not agree on.
+type dialect struct {
+	// loads is set for buildx, whose drivers may keep a result only in their cache. The others refuse the flag --load.
+	loads bool
+	// hasContexts is set unless the builder is Docker's classic one.
+	hasContexts bool
+	// isBuildah is set for podman, too.
+	isBuildah bool
+}
+
+// dialect asks docker, which may be any of them.
+func (b builder) dialect(ctx context.Context) dialect {
 	if b.name() != "docker" {
-		return false
+		return dialect{hasContexts: true, isBuildah: true}
 	}
 	help, _ := b.command(ctx, "build", "--help").Output() // if it fails, so will the build
-	return slices.Contains(strings.Fields(string(help)), "--load")
+	has := func(flag string) bool { return slices.Contains(strings.Fields(string(help)), flag) }
+	return dialect{loads: has("--load"), hasContexts: has("--build-context"), isBuildah: has("--layers")}
+}
+
+// translate returns flags as the builder takes them. Buildah keeps its cache in a repository, under tags of its own, and
+// knows no other kind. The Compose specification says to ignore a cache that a builder does not support.
+func (d dialect) translate(flags []string) (out []string) {
+	for _, flag := range flags {
+		cache, isCache := strings.CutPrefix(flag, "--cache-from=")
+		if !isCache || !d.isBuildah {
+			out = append(out, flag)
+		} else if repository := repositoryOf(cache); repository != "" {
+			out = append(out, "--cache-from="+repository)
+		}
+	}
+	return out
+}
+
+// repositoryOf returns that of a cache like NAME:TAG or type=registry,ref=NAME:TAG, or "" for one that is in no registry.
+func repositoryOf(cache string) string {
+	for option := range strings.SplitSeq(cache, ",") {
+		if ref, ok := strings.CutPrefix(option, "ref="); ok {
+			cache = ref
+		}
+	}
+	named, err := reference.ParseNormalizedNamed(cache)
+	if err != nil {
+		return ""
+	}
+	return reference.FamiliarName(named)
 }
 
 // idOf returns the ID of the image that has a tag now.

@@ -27,8 +27,8 @@ func Command(p *ctl.Program, runLine RunLine) *cli.Command {
 			&cli.StringSliceFlag{Name: "file", Aliases: []string{"f"}, Usage: "Compose `FILE`, or - for stdin; can be repeated"},
 			&cli.StringFlag{Name: "project-name", Aliases: []string{"p"}, Usage: "`NAME` of the project (default: from the files)"},
 		}, ctl.ComposeFlags()),
-		Subcommands: slices.Concat([]*cli.Command{upCommand(action), downCommand(action), psCommand(action)},
-			lifecycleCommands(action), insideCommands(action), []*cli.Command{configCommand(action)}),
+		Subcommands: slices.Concat([]*cli.Command{upCommand(action), downCommand(action), runCommand(action), psCommand(action)},
+			lifecycleCommands(action), insideCommands(action), imageCommands(action), []*cli.Command{configCommand(action)}),
 	}
 }
 

@@ -8,7 +8,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/sops"
 )
 
@@ -32,11 +31,10 @@ func (x *call) config() error {
 		return ctl.Usagef("--format %s: use yaml or json", format)
 	}
 	closed := sops.WithoutKeys()
-	read, err := x.loadWith(closed, x.c.Args().Slice())
+	read, services, err := x.selected(closed, true)
 	if err != nil {
 		return err
 	}
-	ctl.PrintRemarks(x.p, read.Listing)
 	model, err := read.Project.Model(x.c.Args().Slice())
 	if err != nil {
 		return err
@@ -50,11 +48,7 @@ func (x *call) config() error {
 	case x.c.Bool("profiles"):
 		names = model.AllServices().GetProfiles()
 	case x.c.Bool("images"):
-		for _, svc := range resource.All[*v1.Service](read.Objects()) {
-			if written, _ := read.Project.Written(svc.Metadata.Name); model.Services[written.Name].Name != "" {
-				names = append(names, closed.Describe(svc.Spec.Image))
-			}
-		}
+		names = ctl.Collect(services, func(svc *v1.Service) string { return closed.Describe(svc.Spec.Image) })
 	default:
 		if err := read.Project.ResolveFiles(model); err != nil || x.c.Bool("quiet") {
 			return err

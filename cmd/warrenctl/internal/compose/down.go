@@ -47,7 +47,7 @@ func (x *call) down() error {
 		if err != nil {
 			return err
 		}
-		return r.delete(ctl.Collect(services, (*v1.Service).Key), nil)
+		return r.delete(append(ctl.Collect(services, (*v1.Service).Key), r.decided.OneOffsOf(x.c.Args().Slice())...), nil)
 	}
 	var volumes []*v1.Volume
 	if x.c.Bool("volumes") {

@@ -31,12 +31,8 @@ func pullImages(p *ctl.Program, c *cli.Context, s *client.Store) error {
 	if err != nil {
 		return err
 	}
-	records := Records(c.Context, s)
 	for _, image := range c.Args().Slice() {
-		if records[v1.ImageName(image)].Imported {
-			return ctl.WithHint(fmt.Errorf("pull %s: %w", image, host.ErrImported), "warrenctl image rm --all %s", image)
-		}
-		if _, err := r.Pull(c.Context, image, ""); err != nil {
+		if err := r.Refresh(c.Context, image, false); err != nil {
 			return err
 		}
 	}
@@ -57,6 +53,8 @@ func Records(ctx context.Context, s *client.Store) map[string]v1.ImageCopySpec {
 type RegistryClient struct {
 	// DryRun makes Pull only resolve the tag.
 	DryRun bool
+	// Quiet prints neither progress nor what was pulled.
+	Quiet bool
 
 	p        *ctl.Program
 	s        *client.Store
@@ -84,6 +82,36 @@ func (r *RegistryClient) Pull(ctx context.Context, image, have string) (string, 
 	return r.gateways.Pull(ctx, image, func(node string) (string, error) { return r.pullOn(ctx, node, image, have) })
 }
 
+// Refresh gives a tag the content that it has in its registry. It refuses to replace an import, unless that can be built again.
+func (r *RegistryClient) Refresh(ctx context.Context, image string, canBuild bool) (err error) {
+	switch record := Records(ctx, r.s)[v1.ImageName(image)]; {
+	case !record.Imported:
+		_, err = r.Pull(ctx, image, "")
+	case canBuild:
+		_, err = r.PullOverBuild(ctx, image, record.Digest)
+	default:
+		err = ctl.WithHint(fmt.Errorf("pull %s: %w", image, host.ErrImported), "warrenctl image rm --all %s", image)
+	}
+	return err
+}
+
+// PullOverBuild is Pull for a tag that names a build. Nodes let no pull take the name of an import, so the image is
+// fetched by its digest, and then named as a new build would be.
+func (r *RegistryClient) PullOverBuild(ctx context.Context, image, have string) (string, error) {
+	return r.gateways.Pull(ctx, image, func(node string) (string, error) {
+		ctx := client.WithNode(ctx, node)
+		digest, err := r.s.Host.ResolveImage(ctx, image)
+		if err != nil || digest == have {
+			return digest, err
+		}
+		if err := r.fetch(ctx, node, image, host.PullRequest{Image: image + "@" + digest, Digest: digest, Registry: true}); err != nil || r.DryRun {
+			return digest, err
+		}
+		_, err = r.s.Host.TagImage(ctx, digest, image)
+		return digest, err
+	})
+}
+
 // Resolve returns what a tag means in its registry, according to the first node that gets an answer, or "".
 func (r *RegistryClient) Resolve(ctx context.Context, image string) string {
 	for _, node := range r.gateways.For(image) {
@@ -100,23 +128,28 @@ func (r *RegistryClient) pullOn(ctx context.Context, node, image, have string) (
 	if err != nil || digest == have {
 		return digest, err
 	}
+	return digest, r.fetch(ctx, node, image, host.PullRequest{Image: image, Digest: digest, Registry: true})
+}
+
+func (r *RegistryClient) fetch(ctx context.Context, node, image string, request host.PullRequest) error {
 	if r.DryRun {
-		r.p.Note("image %s would be pulled on node %s: %s", image, node, digest)
-		return digest, nil
+		r.p.Note("image %s would be pulled on node %s: %s", image, node, request.Digest)
+		return nil
 	}
 	lines := printer.LiveLines{Program: r.p}
 	var last host.Pull
-	_, err = r.s.Host.PullImage(ctx, host.PullRequest{Image: image, Digest: digest, Registry: true}, func(u host.Pull) error {
-		lines.Set(node, node+": "+image+" "+PullStatus(u))
-		last = u
+	_, err := r.s.Host.PullImage(ctx, request, func(u host.Pull) error {
+		if last = u; !r.Quiet {
+			lines.Set(node, node+": "+image+" "+PullStatus(u))
+		}
 		return nil
 	})
-	lines.Clear()
-	if err == nil {
-		r.p.Printf("image %s pulled on node %s: %s\n", image, node, digest)
+	if lines.Clear(); err != nil || r.Quiet {
+		return err
 	}
-	if err == nil && last.Downloaded+last.Saved > 0 {
+	r.p.Printf("image %s pulled on node %s: %s\n", image, node, request.Digest)
+	if last.Downloaded+last.Saved > 0 {
 		r.p.Note("%s", last.Cost())
 	}
-	return digest, err
+	return nil
 }

@@ -74,7 +74,7 @@ func debugAction(p *ctl.Program, target targetFunc) cli.ActionFunc {
 		job.Spec = spec
 		fitDebugJob(c.Context, s, job)
 		x := &session{p: p, job: job, remove: true, timeout: c.Duration("timeout")}
-		return x.start(c.Context, w, "the same command again")
+		return x.startWith(c.Context, w, "the same command again")
 	}
 }
 

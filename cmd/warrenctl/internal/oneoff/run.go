@@ -78,8 +78,8 @@ func run(p *ctl.Program, c *cli.Context) error {
 	case c.IsSet("output"):
 		return ctl.Usagef("the output is that of the program; --output needs --dry-run or --detach")
 	}
-	x := &session{p: p, job: job, values: w.Values, remove: c.Bool("rm"), quiet: c.Bool("quiet"), timeout: c.Duration("timeout")}
-	return x.start(c.Context, w, hint)
+	x := &session{p: p, job: job, remove: c.Bool("rm"), quiet: c.Bool("quiet"), timeout: c.Duration("timeout")}
+	return x.startWith(c.Context, w, hint)
 }
 
 // newJob returns the job that the command line describes, to run without a client.

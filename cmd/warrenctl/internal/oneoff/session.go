@@ -28,12 +28,13 @@ const codeNotStarted = 125
 // cleanupTimeout limits the deletion of the job.
 const cleanupTimeout = 15 * time.Second
 
-// session is an attached run of a job.
+// session is a run of a job.
 type session struct {
 	p                         *ctl.Program
 	job                       *v1.Job
-	values                    *v1.Secret // of --env-file, or nil
+	parts                     []meta.Key // that are deleted with the job
 	stdin, tty, remove, quiet bool
+	detach                    bool // the program starts without a client
 	timeout                   time.Duration
 }
 
@@ -43,15 +44,24 @@ func (x *session) isMine(o meta.Object) bool {
 	return o != nil && o.Key() == x.job.Key() && o.Meta().Annotations[annotationSession] == x.job.Metadata.Annotations[annotationSession]
 }
 
-// start creates the job so that it waits for this client, and runs it. The hint is for a name that is taken.
-func (x *session) start(ctx context.Context, w *write.Writer, hint string) error {
+// startWith is start with a job that w creates. The hint is for a name that is taken.
+func (x *session) startWith(ctx context.Context, w *write.Writer, hint string) error {
+	if w.Silent = true; w.Values != nil {
+		x.parts = []meta.Key{w.Values.Key()}
+	}
+	return x.start(ctx, func() error { return w.Create(x.job, hint) })
+}
+
+// start creates the job so that it waits for this client, and runs it.
+func (x *session) start(ctx context.Context, create func() error) error {
 	job := x.job
-	x.stdin, x.tty = job.Spec.Stdin, job.Spec.TTY
-	job.Spec.Command, job.Spec.Stdin, job.Spec.TTY = append([]string{attach.Program}, job.Spec.Command...), false, false
-	job.Spec.ActiveDeadlineSeconds = int64((x.timeout + attachTime).Seconds())
+	if !x.detach {
+		x.stdin, x.tty = job.Spec.Stdin, job.Spec.TTY
+		job.Spec.Command, job.Spec.Stdin, job.Spec.TTY = append([]string{attach.Program}, job.Spec.Command...), false, false
+		job.Spec.ActiveDeadlineSeconds = int64((x.timeout + attachTime).Seconds())
+	}
 	job.Metadata.Annotate(annotationSession, rand.Text())
-	w.Silent = true
-	if err := w.Create(job, hint); err != nil {
+	if err := create(); err != nil {
 		if ctx.Err() != nil && x.p.Conn != nil { // the commit may have arrived
 			_ = x.delete(ctx)
 		}
@@ -63,6 +73,10 @@ func (x *session) start(ctx context.Context, w *write.Writer, hint string) error
 // run attaches to the task of the job. A job whose program has not started is deleted even without --rm: nothing of it can be used.
 func (x *session) run(ctx context.Context) error {
 	task, err := x.awaitTask(ctx)
+	if err == nil && x.detach {
+		x.p.Printf("%s\n", ctl.RefName(v1.TaskKind.Name, task))
+		return nil
+	}
 	if err == nil {
 		err = x.liftDeadline(ctx)
 	}
@@ -131,6 +145,9 @@ func (x *session) verdict(job *v1.Job, t *v1.Task) error {
 	if t != nil && t.Status.Phase == v1.TaskRunning && t.Status.PID != 0 {
 		return resource.ErrDone
 	}
+	if t != nil && x.detach && !t.Status.StartedAt.IsZero() { // it may have ended already
+		return resource.ErrDone
+	}
 	if t == nil || !t.Status.Phase.Terminal() && !health.LacksHostPath(t) {
 		if failed := job.Status.Conditions.Find(v1.ConditionFailed); failed.Status == meta.True {
 			return errors.New(ctl.Sanitize(failed.Message))
@@ -169,8 +186,10 @@ func (x *session) delete(ctx context.Context) error {
 			return err
 		}
 		ops := []store.Op{store.DeleteOp(o)}
-		if x.values != nil {
-			ops = append(ops, resource.DeleteOp(x.values.Key()))
+		for _, part := range x.parts {
+			if _, err := x.p.Conn.Get(ctx, part); err == nil {
+				ops = append(ops, resource.DeleteOp(part))
+			}
 		}
 		switch _, err := x.p.Conn.Commit(ctx, ops...); {
 		case err == nil:

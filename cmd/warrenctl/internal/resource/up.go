@@ -22,6 +22,8 @@ type Up struct {
 	NoDeps bool
 	// NoBuild keeps images that the cluster lacks from being built.
 	NoBuild bool
+	// OneOff is set for compose run, whose service is the only one of Names.
+	OneOff *OneOff
 	// Project and Services are those that the names mean. Select sets them.
 	Project  Project
 	Services []meta.Key
@@ -56,6 +58,11 @@ func (u *Up) Select(project Project, objects []meta.Object) ([]meta.Object, erro
 			return nil, fmt.Errorf("the files have no service %s", name)
 		}
 		u.Services = append(u.Services, key)
+	}
+	if u.OneOff != nil {
+		if err := u.OneOff.prepare(Find[*v1.Service](objects, u.Services[0].Name), u.NoDeps); err != nil {
+			return nil, err
+		}
 	}
 	needed := map[meta.Key]bool{}
 	for next := slices.Clone(u.Services); len(next) > 0; next = next[1:] {

@@ -15,6 +15,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/mobility"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/policy/composename"
 	"warren.io/warren/runtime/policy/ties"
 )
 
@@ -160,7 +161,7 @@ func (v *Volume) canBindTo(node string) bool {
 func (all Index) Excludes(t, other *v1.Task) bool {
 	alone := t.Spec.ExclusiveVolumes()
 	for name, writes := range t.Spec.Volumes() {
-		if v := all[name]; writes && v != nil && v.Spec.Access == v1.SingleWriter {
+		if v := all[name]; writes && v != nil && v.Spec.Access == v1.SingleWriter && !composename.WritesBeside(t, other) {
 			alone = append(alone, name)
 		}
 	}
