@@ -35,6 +35,26 @@ services:
 volumes: {data: {}}
 `
 
+// TestComposeRunWithDirectory edits a directory that is too large for a Secret, and that two services mount.
+func TestComposeRunWithDirectory(t *testing.T) {
+	t.Parallel()
+	w, dir := startNode(t), t.TempDir()
+	harness.Must(t, os.Mkdir(filepath.Join(dir, "app"), 0o755))
+	harness.Must(t, os.Link(insideProgram(t), filepath.Join(dir, "app/inside")))
+	file := filepath.Join(dir, "compose.yaml")
+	const service = "{image: 'warren.io/hello:1', volumes: ['./app:/app'], deploy: {update_config: {monitor: 1ms}}}"
+	write(t, file, "name: desk\nservices: {web: "+service+", worker: "+service+"}")
+	w.Ctl("compose", "-f", file, "up", "-d")
+
+	write(t, filepath.Join(dir, "app/edit"), "new")
+	w.Ctl("compose", "-f", file, "run", "--rm", "--entrypoint", "/app/inside", "web", "remove", "/app/edit")
+	w.Ctl("compose", "-f", file, "run", "--rm", "--entrypoint", "/app/inside", "web", "mkdir", "/app/made")
+	w.Ctl("compose", "-f", file, "exec", "worker", "/app/inside", "remove", "/app/made")
+	if out := w.Ctl("compose", "-f", file, "up", "-d"); strings.Contains(out, "configured") {
+		t.Errorf("the services have not followed the directory:\n%s", out)
+	}
+}
+
 func TestComposeRun(t *testing.T) {
 	t.Parallel()
 	inside, dir := insideProgram(t), t.TempDir()

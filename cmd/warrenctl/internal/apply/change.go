@@ -79,8 +79,11 @@ func makeChange(p *ctl.Program, c *cli.Context, m mode) (x *change, err error) {
 	if err := x.provideContent(c); err != nil {
 		return nil, err
 	}
-	if up != nil && up.OneOff != nil {
-		if x.objects = up.OneOff.Withhold(x.read.Project, x.objects); len(x.objects) == 0 {
+	if up != nil {
+		if err := x.completeSelection(c.Context, up); err != nil {
+			return nil, err
+		}
+		if up.OneOff != nil && len(x.objects) == 0 {
 			return x, nil
 		}
 	}

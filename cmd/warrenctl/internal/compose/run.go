@@ -32,7 +32,7 @@ func runCommand(action toAction) *cli.Command {
 			&cli.StringFlag{Name: "name", Usage: "`NAME` of the job, after that of the project"},
 			&cli.BoolFlag{Name: "no-deps", Usage: "leave alone the services that it depends on"},
 			&cli.BoolFlag{Name: "build", Usage: "build the images first, and send them to the cluster"},
-			build.BuilderFlag(),
+			build.BuilderFlag(), resource.OnConflictFlag(),
 		})}
 }
 
@@ -74,7 +74,7 @@ func (x *call) applyFor(withheld *resource.OneOff) (resource.Project, error) {
 	}
 	name := x.c.Args().First()
 	apply := slices.Concat([]string{"apply", "--wait", "--profile=" + composename.ProfilesOf(name)},
-		x.passOn("profile", "env-file", "build", "builder"), ctl.Collect(files, func(file string) string { return "--file=" + file }))
+		x.passOn("profile", "env-file", "build", "builder", resource.OnConflict), ctl.Collect(files, func(file string) string { return "--file=" + file }))
 	if x.c.IsSet("project-name") {
 		if _, err := x.project(); err != nil { // an empty name would mean that of the files
 			return "", err
