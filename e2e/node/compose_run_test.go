@@ -73,7 +73,7 @@ func TestComposeRun(t *testing.T) {
 	}
 	db := w.AwaitTask("till-db", "runs", ready)
 	w.Try(compose("run", "--rm", "--no-deps", "tool", "exit", "5")...).Want(5, "")
-	w.Try(compose("run", "--rm", "--entrypoint", "/hello", "tool", "-connect", "db:8080")...).Want(0, "")
+	w.Try(compose("run", "--rm", "--entrypoint", "/hello", "tool", "-connect", "db:8080", "-exit", "0")...).Want(0, "")
 	w.Try(compose("run", "--rm", "--entrypoint", "/missing", "tool")...).Want(127, "")
 
 	t.Log("a one-off has the files as they are now, and writes beside the service, which stays as it is")
