@@ -94,7 +94,10 @@ func parseArgs(app *cli.App, args []string) (*commandLine, error) {
 
 // endsWithCommand reports whether the rest of the words belongs to a command in a task.
 func (l *commandLine) endsWithCommand() bool {
-	return l.target().Name == "exec" && len(l.positional) == 2 || l.path() == "compose run" && len(l.positional) == 1
+	if l.path() == "compose run" {
+		return len(l.positional) == 1
+	}
+	return l.target().Name == "exec" && len(l.positional) == 2
 }
 
 func isFlag(arg string) bool { return len(arg) > 1 && arg[0] == '-' }

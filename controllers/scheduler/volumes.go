@@ -46,7 +46,8 @@ func (n *nodeInfo) writer(t *v1.Task, volume string) string {
 		for _, x := range n.services[service] {
 			takesTurns := v1.SameSlot(x, t) || n.awaitedJobs.takeTurns(x, t)
 			mayShare := composename.WritesBeside(x, t) && !v.Spec.Remote()
-			if takesTurns || mayShare || x.Metadata.Name == t.Metadata.Name || !x.Spec.Volumes()[volume] {
+			isOtherWriter := x.Metadata.Name != t.Metadata.Name && x.Spec.Volumes()[volume]
+			if takesTurns || mayShare || !isOtherWriter {
 				continue
 			}
 			if oldest == nil || x.Metadata.UID < oldest.Metadata.UID {

@@ -104,7 +104,8 @@ const pollInterval = 5 * time.Second
 func writer(t *v1.Task, volume string, all []*v1.Task, running processes) string {
 	for _, x := range all {
 		competes := x != t && x.Spec.Volumes()[volume] && !composename.WritesBeside(x, t)
-		if competes && (!x.Status.Phase.Terminal() && before(x, t) || running.of[x.Metadata.Name]) {
+		goesFirst := !x.Status.Phase.Terminal() && before(x, t) || running.of[x.Metadata.Name]
+		if competes && goesFirst {
 			return x.Metadata.Name
 		}
 	}

@@ -14,5 +14,6 @@ func IsOneOff(o meta.Object) bool { return o.Meta().Labels[OneOffLabel] == "True
 // WritesBeside reports whether two tasks may write a local SingleWriter volume at once, since one is of compose run. A
 // migration or a console works beside its service, as in Docker. ManyWriters would allow two servers from then on.
 func WritesBeside(a, b *v1.Task) bool {
-	return a.Spec.Job != "" && IsOneOff(a) || b.Spec.Job != "" && IsOneOff(b)
+	isOfRun := func(t *v1.Task) bool { return t.Spec.Job != "" && IsOneOff(t) }
+	return isOfRun(a) || isOfRun(b)
 }

@@ -24,7 +24,8 @@ func (r Removal) Objects() (keys []meta.Key) {
 	for _, o := range r.Deployed(r.Stack) {
 		isApplied := setOf(o) != "" && r.deployedAs(o) == r.Stack // what somebody has created by hand is no orphan
 		isOrphan := r.IsOrphan != nil && r.IsOrphan(o.Key())
-		if composename.IsOneOff(o) || isApplied && (r.IsWritten(o.Key()) || isOrphan) {
+		isMeant := r.IsWritten(o.Key()) || isOrphan
+		if composename.IsOneOff(o) || isApplied && isMeant {
 			keys = append(keys, o.Key())
 		} else {
 			used = append(used, References(o)...)

@@ -235,8 +235,8 @@ func (x *change) pinBuilds(ctx context.Context, built *build.Images, pullsAll bo
 // returns that, and otherwise "".
 func (x *change) pullOverBuild(ctx context.Context, svc *v1.Service, digest string, pullsAll bool) (string, error) {
 	policy := v1.PullPolicyOf(&svc.Metadata, "")
-	isWanted := pullsAll && policy != v1.PullNever || policy == v1.PullAlways && x.mayWrite()
-	if !isWanted {
+	alwaysPulls := policy == v1.PullAlways && x.mayWrite()
+	if policy == v1.PullNever || !pullsAll && !alwaysPulls {
 		return "", nil
 	}
 	registry, err := image.NewRegistryClient(x.p, ctx, x.s, "")

@@ -1,12 +1,11 @@
 package build
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-
-	"github.com/compose-spec/compose-go/v2/template"
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/compose"
@@ -125,12 +124,13 @@ func (r *dockerfileReader) declare(assignment string) {
 
 func (r *dockerfileReader) expand(text string) (_ string, isKnown bool) {
 	isKnown = true
-	text, err := template.Substitute(strings.Trim(text, `"'`), func(name string) (string, bool) {
+	text = os.Expand(strings.Trim(text, `"'`), func(variable string) string {
+		name, fallback, hasFallback := strings.Cut(variable, ":-")
 		value, ok := r.globals[name]
-		isKnown = isKnown && (ok || strings.Contains(text, "${"+name+":-"))
-		return value, true // or the library would warn
+		isKnown = isKnown && (ok || hasFallback) && !strings.Contains(fallback, "$")
+		return cmp.Or(value, fallback)
 	})
-	return text, isKnown && err == nil
+	return text, isKnown
 }
 
 func (r *dockerfileReader) add(text string, choosesPlatform bool) {

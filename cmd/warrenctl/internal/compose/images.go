@@ -115,13 +115,14 @@ func (x *call) pull() error {
 		return err
 	}
 	registry.DryRun, registry.Quiet = x.p.IsPreview(), x.c.Bool("quiet")
+	leavesOut := func(b compose.Build) bool { return b.IsUnnamed || b.IsAlways || x.c.Bool("ignore-buildable") }
 	var failed []error
 	done := map[string]bool{}
 	for _, svc := range services {
 		name := svc.Spec.Image
 		i := slices.IndexFunc(read.Builds(), func(b compose.Build) bool { return build.Uses(svc, b) })
 		canBuild := i >= 0
-		isOnlyBuilt := canBuild && (read.Builds()[i].IsUnnamed || read.Builds()[i].IsAlways || x.c.Bool("ignore-buildable"))
+		isOnlyBuilt := canBuild && leavesOut(read.Builds()[i])
 		if isOnlyBuilt || v1.PullPolicyOf(&svc.Metadata, "") == v1.PullNever || done[v1.ImageName(name)] {
 			continue
 		}

@@ -43,7 +43,8 @@ func processFlags() []cli.Flag {
 
 func (x *call) wantsTTY() bool {
 	isAtTerminal := ctl.IsTerminal(x.p.In) && ctl.IsTerminal(ctl.UnwrapOutput(x.p.Out))
-	return !x.c.Bool("no-tty") && (x.c.Bool("tty") || isAtTerminal && !x.c.IsSet("tty"))
+	isWanted := x.c.Bool("tty") || isAtTerminal && !x.c.IsSet("tty")
+	return isWanted && !x.c.Bool("no-tty")
 }
 
 func (x *call) logs() error {

@@ -53,8 +53,8 @@ func (x *call) overrides() (o overrides, err error) {
 	return o, nil
 }
 
-// check refuses a service that no job can stand in for. Without the network of a VPN, for one, it would go around that.
-func (o overrides) check(svc *v1.Service) error {
+// checkOneOff refuses a service that no job can stand in for. Without the network of a VPN, for one, it would go around that.
+func checkOneOff(svc *v1.Service) error {
 	var key string
 	switch t := &svc.Spec; {
 	case t.NamespaceOwner() != "":
@@ -72,7 +72,7 @@ func (o overrides) check(svc *v1.Service) error {
 		"warrenctl compose exec SERVICE COMMAND")
 }
 
-// apply changes a template. lacksEntrypoint says that the files have emptied it, so that Command has their command.
+// apply changes a template.
 func (o overrides) apply(t *v1.TaskTemplate, lacksEntrypoint bool) {
 	literal := func(text string) string {
 		if t.ExpandEnv {
@@ -101,14 +101,14 @@ func (o overrides) apply(t *v1.TaskTemplate, lacksEntrypoint bool) {
 func newOneOff(project resource.Project, w *resource.OneOff, o overrides) (oneoff.Request, error) {
 	svc := w.Service
 	job := jobOf(svc)
-	o.apply(&job.Spec.TaskTemplate, w.Written.Entrypoint != nil && len(w.Written.Entrypoint) == 0)
+	o.apply(&job.Spec.TaskTemplate, w.LacksEntrypoint)
 	parts := ownCopies(job, w.Sources, strings.Fields(svc.Metadata.Annotations[v1.AnnotationAnonymousVolumes]))
 	if values := loader.HideVariables(job, ctl.Collect(o.env, func(v v1.EnvVar) string { return v.Name })); values != nil {
 		parts = append(parts, values)
 	}
 	for _, made := range append(parts, job) {
 		made.Meta().Labels = map[string]string{composename.OneOffLabel: "True"}
-		made.Meta().Annotate(composename.ServiceLabel, w.Written.Name)
+		made.Meta().Annotate(composename.ServiceLabel, w.Name)
 		composename.OriginOf(svc).Record(made)
 	}
 	if o.name != "" {

@@ -103,7 +103,8 @@ func (x *call) ps() error {
 		if len(wanted) > 0 && !slices.Contains(wanted, c.State) {
 			return true
 		}
-		return !x.c.Bool("all") && (c.isOneOff || c.State == exited && len(wanted) == 0)
+		needsAll := c.isOneOff || c.State == exited && len(wanted) == 0
+		return needsAll && !x.c.Bool("all")
 	}))
 }
 

@@ -47,7 +47,7 @@ func (x *call) runOnce() error {
 	if err != nil {
 		return err
 	}
-	withheld := &resource.OneOff{Check: o.check}
+	withheld := &resource.OneOff{Check: checkOneOff}
 	project, err := x.applyFor(withheld)
 	if err != nil || x.p.IsPreview() {
 		return err
@@ -94,11 +94,14 @@ func (x *call) applyFor(withheld *resource.OneOff) (resource.Project, error) {
 // A node's own tag may be older, and the registry's newer.
 func (x *call) keepRunningImage(s *client.Store, svc *v1.Service) {
 	record := image.Records(x.c.Context, s)[v1.ImageName(svc.Spec.Image)]
-	if record.Imported || record.Pulled || v1.ImageDigest(svc.Spec.Image) != "" || !v1.PullPolicyOf(&svc.Metadata, "").PrefersCache() {
+	isDecided := record.Imported || record.Pulled || v1.ImageDigest(svc.Spec.Image) != ""
+	if isDecided || !v1.PullPolicyOf(&svc.Metadata, "").PrefersCache() {
 		return
 	}
 	o, _ := s.Get(x.c.Context, svc.Key()) // it need not be up
-	if was, ok := o.(*v1.Service); ok && was.Spec.Image == svc.Spec.Image && was.Status.Image.Digest != "" && manifest.RollbackOf(was) == nil {
+	was, ok := o.(*v1.Service)
+	runsTag := ok && was.Spec.Image == svc.Spec.Image && manifest.RollbackOf(was) == nil
+	if runsTag && was.Status.Image.Digest != "" {
 		svc.Spec.Image += "@" + was.Status.Image.Digest
 	}
 }

@@ -3,8 +3,6 @@ package resource
 import (
 	"slices"
 
-	"github.com/compose-spec/compose-go/v2/types"
-
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/compose"
@@ -16,9 +14,11 @@ import (
 type OneOff struct {
 	// Check refuses the service before anything is changed.
 	Check func(*v1.Service) error
-	// Service is what apply would have committed, and Written what the files say.
+	// Service is what apply would have committed, and Name what the files call it.
 	Service *v1.Service
-	Written types.ServiceConfig
+	Name    string
+	// LacksEntrypoint is set if the files empty the entry point, so that the Command of Service has their command.
+	LacksEntrypoint bool
 	// Sources are the Secrets and Configs of the files, whether they were committed or not.
 	Sources []meta.Object
 }
@@ -37,7 +37,8 @@ func (o *OneOff) prepare(svc *v1.Service, noDeps bool) error {
 // seeds of volumes stay, since there is one for all who mount the volume.
 func (o *OneOff) Withhold(project *compose.Project, selected []meta.Object) []meta.Object {
 	o.Service = Find[*v1.Service](selected, o.Service.Metadata.Name)
-	o.Written, _ = project.Written(o.Service.Metadata.Name)
+	written, _ := project.Written(o.Service.Metadata.Name)
+	o.Name, o.LacksEntrypoint = written.Name, written.Entrypoint != nil && len(written.Entrypoint) == 0
 	o.Sources = slices.Concat(OfKind(v1.SecretKind, selected), OfKind(v1.ConfigKind, selected))
 	rest := slices.DeleteFunc(slices.Clone(selected), func(x meta.Object) bool { return x.Key() == o.Service.Key() })
 	var shared []meta.Key

@@ -161,7 +161,9 @@ func (v *Volume) canBindTo(node string) bool {
 func (all Index) Excludes(t, other *v1.Task) bool {
 	alone := t.Spec.ExclusiveVolumes()
 	for name, writes := range t.Spec.Volumes() {
-		if v := all[name]; writes && v != nil && v.Spec.Access == v1.SingleWriter && !composename.WritesBeside(t, other) {
+		v := all[name]
+		hasOneWriter := v != nil && v.Spec.Access == v1.SingleWriter
+		if writes && hasOneWriter && !composename.WritesBeside(t, other) {
 			alone = append(alone, name)
 		}
 	}
