@@ -82,7 +82,9 @@ func TestComposeRun(t *testing.T) {
 	contains(t, "about", about.Out, "PASSWORD=second", "A=$(HOME)", `"uid":77`, `"dir":"/data"`)
 	w.Try(compose("run", "--rm", "--entrypoint", "/inside mkdir", "db", "/data/made")...).Want(0, "")
 	w.Ctl(compose("exec", "db", "/inside", "remove", "/data/made")...)
-	checkNoJobs(w, "run --rm")
+	if left := w.Ctl("get", "jobs,secrets", "-o", "name"); strings.Contains(left, "-run-") {
+		t.Errorf("run --rm has left:\n%s", left)
+	}
 
 	t.Log("a terminal")
 	master, slave := pty(t, 91, 33)

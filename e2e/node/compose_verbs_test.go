@@ -82,7 +82,7 @@ func TestComposeVerbs(t *testing.T) {
 	w.Ctl("restart", "--project", "yard")
 	compose("restart", "db")
 	shows(w.Ctl("events", "--project", "my_hall"), `my-hall-db`)
-	shows(compose("ps", "-q", "db"), `^task/my-hall-db-1-2$`)
+	shows(compose("ps", "-q", "db"), `^task/my-hall-db-1-1$`)
 
 	neighbour := w.AwaitTask("yard-db", "was replaced", func(t v1.Task) bool { return ready(t) && t.Metadata.Name == "yard-db-1-2" })
 	if err := os.Remove(override); err != nil {

@@ -41,6 +41,8 @@ type change struct {
 	options manifest.Options
 	images  *appliedImages
 	pinned  []meta.Key // the services to which pinBuilds has given a digest
+	// followers are the services that are among the objects only for followUploads.
+	followers []meta.Key
 	// volumes has the volumes and nodes before the change, if it may prune.
 	volumes []meta.Object
 	tasks   []*v1.Task // likewise

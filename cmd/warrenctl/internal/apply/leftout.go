@@ -22,7 +22,7 @@ func (x *change) stopLeftOut(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	written := ctl.Collect(x.objects, meta.Object.Key)
+	written := slices.DeleteFunc(ctl.Collect(x.objects, meta.Object.Key), func(key meta.Key) bool { return slices.Contains(x.followers, key) })
 	ended := slices.DeleteFunc(resource.All[*v1.Service](stored), func(s *v1.Service) bool {
 		hasEnded := s.Status.Desired > 0 && s.Status.Completed+s.Status.Exited >= s.Status.Desired
 		isTool := s.Metadata.Annotations[v1.AnnotationCompose] != "" && hasEnded && !policy.IsOneShot(s)

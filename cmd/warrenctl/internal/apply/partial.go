@@ -65,7 +65,7 @@ func (x *change) followUploads(ctx context.Context, uploads map[string]*v1.Mount
 			}
 		}
 		if meta.SpecChanged(was, svc) {
-			x.objects = append(x.objects, svc)
+			x.objects, x.followers = append(x.objects, svc), append(x.followers, svc.Key())
 		}
 	}
 	return nil
