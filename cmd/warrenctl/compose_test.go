@@ -10,6 +10,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/compose"
+	"warren.io/warren/runtime/compose/upload"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/store"
 )
@@ -36,6 +37,16 @@ func (d someData) RemoveKept(ctx context.Context, id string) error {
 	n.Status.Kept = slices.Delete(n.Status.Kept, i, i+1)
 	_, err = d.mem.Commit(ctx, store.UpdateOp(n))
 	return err
+}
+
+// CompareUpload finds that tasks have changed each file whose name says so.
+func (someData) CompareUpload(_ context.Context, _ string, q upload.Question) (a upload.Answer, _ error) {
+	if len(q.Files) == 0 {
+		return upload.Answer{Buckets: []uint32{0}}, nil
+	}
+	a.Conflicts = slices.DeleteFunc(meta.SortedKeys(q.Files), func(name string) bool { return !strings.HasPrefix(name, "contested") })
+	a.Count = len(a.Conflicts)
+	return a, nil
 }
 
 // The help has a table of what becomes of each key of a Compose file.

@@ -11,7 +11,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/taskflags"
 )
 
-const changeFlags = "file recursive kustomize pull force confirm build builder set prune profile env-file"
+const changeFlags = "file recursive kustomize pull on-conflict force confirm build builder set prune profile env-file"
 
 // previewed has, for each verb with a dry run, the flags whose effect that shows.
 var previewed = map[string]string{
@@ -21,7 +21,7 @@ var previewed = map[string]string{
 	"cluster set":       "yes selector",
 	"cluster unset":     "yes selector",
 	"compose down":      "volumes remove-orphans", // in testdata/compose-verbs.txtar
-	"compose up":        "no-deps pull build no-build builder remove-orphans",
+	"compose up":        "no-deps pull build no-build builder on-conflict remove-orphans",
 	"create config":     "from-file from-env-file from-literal overwrite",
 	"create cronjob":    "image schedule time-zone restart",
 	"create deployment": "image replicas port",

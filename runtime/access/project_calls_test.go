@@ -179,6 +179,8 @@ func TestRequestsStayWithinProjects(t *testing.T) {
 			func(s string) message { return &rpc.SnapshotRequest{Volume: s} }, "shop-web", "blog-web shop-root"},
 		{rpc.VolumeData_HasData_FullMethodName, func(s string) message { return &rpc.DataRequest{Data: s} }, data, otherData},
 		{rpc.VolumeData_RemoveKept_FullMethodName, func(s string) message { return &rpc.DataRequest{Data: s} }, data, otherData},
+		{rpc.VolumeData_CompareUpload_FullMethodName,
+			func(s string) message { return &rpc.CompareUploadRequest{Data: s} }, "shop-web-7", otherData},
 		{rpc.VolumeBackups_Save_FullMethodName, func(s string) message { return &rpc.SaveVolumeRequest{Data: s} }, data, otherData},
 		{rpc.VolumeBackups_Save_FullMethodName,
 			func(s string) message { return &rpc.SaveVolumeRequest{Data: "shop-web-7", Directory: s} }, "", "/mnt"},

@@ -67,7 +67,7 @@ func (c *chain) add(used traefikLabel) {
 		kinds := c.middlewares[name].named("")
 		if len(kinds) == 0 {
 			c.refuse(used.here, "the middleware %s is not in the labels of this project, "+
-				"and without it the route could be open to everybody; define it in labels: warrenctl help compose", name)
+				"and without it the route could be open to everybody; define it in labels: warrenctl help ingress", name)
 		}
 		for _, kind := range meta.SortedKeys(kinds) {
 			options := kinds[kind]

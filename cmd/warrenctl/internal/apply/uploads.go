@@ -51,8 +51,12 @@ func (x *change) findConflicts(c *cli.Context) (contested []followed, _ error) {
 		if err != nil {
 			return nil, err
 		}
-		if a.Count > 0 {
-			contested, conflicts = append(contested, f), append(conflicts, describeConflicts(f.volume, a))
+		if a.Count == 0 {
+			continue
+		}
+		contested, conflicts = append(contested, f), append(conflicts, describeConflicts(f.volume, a))
+		if verb := map[upload.Resolution]string{upload.Keep: "keeps", upload.Overwrite: "loses"}[r]; verb != "" {
+			x.p.Note("volume %s %s its own version of %s", f.volume.Metadata.Name, verb, upload.Abbreviate(a.Conflicts, a.Count))
 		}
 	}
 	if len(contested) == 0 || r != upload.Refuse {
