@@ -27,7 +27,7 @@ func (c *checker) hiddenChanges(step Step) {
 		isLost := was.Writable && !slices.ContainsFunc(to.Spec.Mounts, isSame)
 		if isLost && slices.ContainsFunc(c.before(v1.TaskKind), hasChanges) {
 			c.add(DataHidden, step.Key, "service %s no longer sees any changes that it has made in %s; "+
-				"they stay on its node, and return with the writable mount; to copy them to a volume: warrenctl help storage",
+				"they stay on its node, and return with the writable mount; to copy them to a volume: warrenctl help compose",
 				step.Key.Name, was.Target())
 		}
 	}

@@ -131,6 +131,8 @@ var enforcedBy = map[string]string{
 	"Keys of a Secret or Config":         "apis/v1.MaxKeys",
 	"Length of a key":                    "apis/v1.maxKey",
 	"Unpacked size of a mounted archive": "apis/v1.MaxArchiveBytes",
+	"Size of a directory that `apply` uploads for Compose": "runtime/compose/upload.MaxBytes",
+	"Entries of such a directory": "runtime/compose/upload.MaxEntries",
 	"Entries of a mounted archive":       "apis/v1.MaxArchiveEntries",
 
 	"Completions of a Job":                    "apis/v1.MaxCompletions",
