@@ -5,8 +5,11 @@ package node
 import (
 	"crypto/rand"
 	"fmt"
+	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+	"time"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
@@ -76,4 +79,49 @@ func TestComposeLargeDirectories(t *testing.T) {
 	applyProject(w, at("compose.yaml"), withLargeDirectories, "--wait", "--on-conflict=overwrite")
 	expect("app", "/app/1/page", "third")
 	expect("proxy", "/static/collected", "own")
+}
+
+// TestComposeSourceTree has 200 MB in 50,000 files, of which an edit brings little to the node, and next to nothing to the store.
+func TestComposeSourceTree(t *testing.T) {
+	t.Parallel()
+	w, dir := startNode(t), t.TempDir()
+	for i := range 50000 {
+		write(t, filepath.Join(dir, fmt.Sprintf("node_modules/%d/lib/%d.js", i/25, i)), strings.Repeat(rand.Text()+rand.Text(), 77))
+	}
+	const project = "name: shop\nservices: {app: {image: 'warren.io/hello:1', volumes: ['.:/app']}}"
+	deploy := func(what string) (received int64) {
+		before, began := contentSize(t, w), time.Now()
+		applyProject(w, filepath.Join(dir, "compose.yaml"), project)
+		applied := time.Since(began)
+		w.Await("the task has the files", func() bool {
+			tasks := w.CurrentTasks("shop-app")
+			return len(tasks) == 1 && ready(tasks[0]) && fileIn(tasks[0], "/app/node_modules/1000/version") == what
+		})
+		received = contentSize(t, w) - before
+		t.Logf("%s: apply took %s, the task ran after %s, and the node got %d bytes", what, applied, time.Since(began), received)
+		return received
+	}
+	write(t, filepath.Join(dir, "node_modules/1000/version"), "first")
+	deploy("first")
+	write(t, filepath.Join(dir, "node_modules/1000/version"), "second")
+	if received := deploy("second"); received > 1<<20 {
+		t.Errorf("an edit of one file has brought %d bytes", received)
+	}
+	if stored := len(w.Ctl("get", "services,secrets,volumes", "-o", "json")); stored > 16<<10 {
+		t.Errorf("the objects have %d bytes", stored)
+	}
+}
+
+// contentSize returns the size of the blobs in a node's image store.
+func contentSize(t *testing.T, w *harness.Node) (size int64) {
+	blobs, _ := filepath.Glob(filepath.Join(w.DataDir, "containerd/*content*/blobs/sha256/*"))
+	if len(blobs) == 0 {
+		t.Fatal("the node has no blobs")
+	}
+	for _, name := range blobs {
+		if info, err := os.Stat(name); err == nil {
+			size += info.Size()
+		}
+	}
+	return size
 }
