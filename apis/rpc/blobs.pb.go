@@ -330,6 +330,7 @@ func (*ApplyDeltaResponse) Descriptor() ([]byte, []int) {
 type FindLayersRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Digests       []string               `protobuf:"bytes,1,rep,name=digests,proto3" json:"digests,omitempty"`
+	Exact         bool                   `protobuf:"varint,2,opt,name=exact,proto3" json:"exact,omitempty"` // do not search for the same content in another compression. Since 0.2.7.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -369,6 +370,13 @@ func (x *FindLayersRequest) GetDigests() []string {
 		return x.Digests
 	}
 	return nil
+}
+
+func (x *FindLayersRequest) GetExact() bool {
+	if x != nil {
+		return x.Exact
+	}
+	return false
 }
 
 type FindLayersResponse struct {
@@ -576,9 +584,10 @@ const file_blobs_proto_rawDesc = "" +
 	"\x05delta\x18\x01 \x01(\tR\x05delta\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x12\n" +
 	"\x04size\x18\x03 \x01(\x03R\x04size\"\x14\n" +
-	"\x12ApplyDeltaResponse\"-\n" +
+	"\x12ApplyDeltaResponse\"C\n" +
 	"\x11FindLayersRequest\x12\x18\n" +
-	"\adigests\x18\x01 \x03(\tR\adigests\"\xaa\x01\n" +
+	"\adigests\x18\x01 \x03(\tR\adigests\x12\x14\n" +
+	"\x05exact\x18\x02 \x01(\bR\x05exact\"\xaa\x01\n" +
 	"\x12FindLayersResponse\x12A\n" +
 	"\x06layers\x18\x01 \x03(\v2).warren.v1.FindLayersResponse.LayersEntryR\x06layers\x1aQ\n" +
 	"\vLayersEntry\x12\x10\n" +

@@ -24,7 +24,7 @@ func (m *CompareUploadRequest) Question() upload.Question {
 
 // ToUploadAnswer returns the response for an answer.
 func ToUploadAnswer(a upload.Answer) *CompareUploadResponse {
-	m := &CompareUploadResponse{Buckets: a.Buckets, Count: int64(a.Count), HasNoBase: a.HasNoBase}
+	m := &CompareUploadResponse{Buckets: a.Buckets, Count: int64(a.Count), Removals: int64(a.Removals), HasNoBase: a.HasNoBase}
 	for _, name := range a.Conflicts {
 		m.Conflicts = append(m.Conflicts, utf8(name))
 	}
@@ -33,5 +33,6 @@ func ToUploadAnswer(a upload.Answer) *CompareUploadResponse {
 
 // Answer returns what a response says.
 func (m *CompareUploadResponse) Answer() upload.Answer {
-	return upload.Answer{Buckets: m.GetBuckets(), Conflicts: m.GetConflicts(), Count: int(m.GetCount()), HasNoBase: m.GetHasNoBase()}
+	return upload.Answer{Buckets: m.GetBuckets(), Conflicts: m.GetConflicts(), Count: int(m.GetCount()), Removals: int(m.GetRemovals()),
+		HasNoBase: m.GetHasNoBase()}
 }

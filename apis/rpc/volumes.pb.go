@@ -702,6 +702,7 @@ type CompareUploadResponse struct {
 	Conflicts     []string               `protobuf:"bytes,2,rep,name=conflicts,proto3" json:"conflicts,omitempty"`                     // the first ones
 	Count         int64                  `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`                            // of all conflicts
 	HasNoBase     bool                   `protobuf:"varint,4,opt,name=has_no_base,json=hasNoBase,proto3" json:"has_no_base,omitempty"` // the node does not know the earlier version, so every difference counts
+	Removals      int64                  `protobuf:"varint,5,opt,name=removals,proto3" json:"removals,omitempty"`                      // the number of files that would be removed, if those are most of the earlier version
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -764,6 +765,13 @@ func (x *CompareUploadResponse) GetHasNoBase() bool {
 	return false
 }
 
+func (x *CompareUploadResponse) GetRemovals() int64 {
+	if x != nil {
+		return x.Removals
+	}
+	return 0
+}
+
 var File_volumes_proto protoreflect.FileDescriptor
 
 const file_volumes_proto_rawDesc = "" +
@@ -814,12 +822,13 @@ const file_volumes_proto_rawDesc = "" +
 	"\x04path\x18\x01 \x01(\fR\x04path\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x12\n" +
 	"\x04size\x18\x03 \x01(\x03R\x04size\x12\x10\n" +
-	"\x03sum\x18\x04 \x01(\fR\x03sum\"\x85\x01\n" +
+	"\x03sum\x18\x04 \x01(\fR\x03sum\"\xa1\x01\n" +
 	"\x15CompareUploadResponse\x12\x18\n" +
 	"\abuckets\x18\x01 \x03(\rR\abuckets\x12\x1c\n" +
 	"\tconflicts\x18\x02 \x03(\tR\tconflicts\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\x03R\x05count\x12\x1e\n" +
-	"\vhas_no_base\x18\x04 \x01(\bR\thasNoBase2\xc3\x02\n" +
+	"\vhas_no_base\x18\x04 \x01(\bR\thasNoBase\x12\x1a\n" +
+	"\bremovals\x18\x05 \x01(\x03R\bremovals2\xc3\x02\n" +
 	"\aVolumes\x12E\n" +
 	"\bSnapshot\x12\x1a.warren.v1.SnapshotRequest\x1a\x1b.warren.v1.SnapshotResponse0\x01\x12R\n" +
 	"\rListSnapshots\x12\x1f.warren.v1.ListSnapshotsRequest\x1a .warren.v1.ListSnapshotsResponse\x12L\n" +

@@ -73,6 +73,9 @@ func TestComposeLargeDirectories(t *testing.T) {
 		t.Errorf("%s was replaced by %s, although its directory is the same", proxy, now)
 	}
 
+	w.Ctl("rollout", "undo", "service/shop-reader")
+	w.Await("the undo has brought the earlier files", func() bool { return fileIn(task("reader"), "/manuals/2/page") == "first" })
+
 	w.Ctl("delete", "-f", at("compose.yaml"), "--wait")
 	write(t, at("code/1/page"), "third")
 	contains(t, "apply", w.Try("apply", "-f", at("compose.yaml")).Stderr, "(volume shop-dir-code): 1/page\n")

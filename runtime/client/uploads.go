@@ -11,21 +11,30 @@ import (
 	"warren.io/warren/runtime/internal/layerdelta"
 )
 
-// ImportUpload imports the image of a large directory. It sends only the parts that the node lacks.
-func (h Host) ImportUpload(ctx context.Context, image *upload.Image) error {
-	has := map[string]bool{}
+// MissingParts returns the digests of those parts of a large directory that the node lacks.
+func (h Host) MissingParts(ctx context.Context, image *upload.Image) (map[string]bool, error) {
+	missing := map[string]bool{}
 	for some := range slices.Chunk(image.Parts(), layerdelta.MaxDigests) {
-		found, err := h.Layers().Find(ctx, &rpc.FindLayersRequest{Digests: some})
+		found, err := h.Layers().Find(ctx, &rpc.FindLayersRequest{Digests: some, Exact: true})
 		if err != nil {
-			return h.conn.explain(ctx, err)
+			return nil, h.conn.explain(ctx, err)
 		}
-		for asked, layer := range found.GetLayers() {
-			has[asked] = layer.GetDigest() == asked
+		for _, digest := range some {
+			if found.GetLayers()[digest].GetDigest() != digest {
+				missing[digest] = true
+			}
 		}
 	}
+	return missing, nil
+}
+
+// ImportUpload imports the image of a large directory, of which it sends only the missing parts.
+func (h Host) ImportUpload(ctx context.Context, image *upload.Image, missing map[string]bool) error {
 	archive, w := io.Pipe()
 	defer archive.Close()
-	go func() { _ = w.CloseWithError(image.WriteArchive(w, func(digest string) bool { return has[digest] })) }()
+	go func() {
+		_ = w.CloseWithError(image.WriteArchive(w, func(digest string) bool { return !missing[digest] }))
+	}()
 	_, err := h.ImportImage(ctx, archive, host.ImportOptions{})
 	return err
 }

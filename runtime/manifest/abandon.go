@@ -12,6 +12,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/policy/composename"
 	"warren.io/warren/runtime/policy/provenance"
 	"warren.io/warren/runtime/store"
 )
@@ -195,14 +196,16 @@ type storage struct {
 	writtenBy     map[string][]*v1.Volume // by the last service
 	ofImage       map[string][]*v1.Volume // by service
 	nodes         []string
-	nodeOf        map[string]string   // by volume
-	runsOn        map[string][]string // by service
+	nodeOf        map[string]string             // by volume
+	withOrigin    map[composename.Origin]string // the names of volumes
+	runsOn        map[string][]string           // by service
 }
 
 func storageOf(before State) *storage {
 	s := &storage{services: map[string]*v1.Service{}, known: map[string]bool{}, filled: map[string]bool{}, perSlot: map[string]bool{},
 		ofImage: map[string][]*v1.Volume{}, nodeOf: map[string]string{}, mounted: map[string]bool{}, writtenBy: map[string][]*v1.Volume{},
-		spare: map[string]*v1.Volume{}, inSet: map[string]bool{}, changed: map[string]bool{}, runsOn: map[string][]string{}}
+		spare: map[string]*v1.Volume{}, inSet: map[string]bool{}, changed: map[string]bool{}, runsOn: map[string][]string{},
+		withOrigin: map[composename.Origin]string{}}
 	all := slices.Concat(before(v1.ServiceKind), before(v1.VolumeKind), before(v1.NodeKind), before(v1.TaskKind))
 	for _, o := range all {
 		switch name, present := o.Meta().Name, o.Meta().Deleted.IsZero(); o := o.(type) {
@@ -214,7 +217,7 @@ func storageOf(before State) *storage {
 				}
 			}
 		case *v1.Volume:
-			s.nodeOf[name] = o.Status.Node
+			s.nodeOf[name], s.withOrigin[composename.OriginOf(o)] = o.Status.Node, name
 			if s.known[name], s.perSlot[name] = true, o.Spec.PerSlot; present && o.Status.Made {
 				s.filled[name], s.filled[o.Spec.SlotOf] = true, true
 				if all := provenance.ParseWriters(o.Metadata.Annotations[provenance.WrittenBy]); len(all) > 0 {

@@ -23,7 +23,10 @@ func (c *checker) hiddenChanges(step Step) {
 		return t.Spec.Service == step.Key.Name && t.Status.ChangedFiles
 	}
 	for _, was := range from.Spec.Mounts {
-		isSame := func(m v1.Mount) bool { return (m.Writable || m.Seed.Follow) && m.Target() == was.Target() }
+		isSame := func(m v1.Mount) bool {
+			takesThem := m.Seed.Follow && c.byKey[meta.Key{Kind: v1.VolumeKind.Name, Name: m.Volume}].Action == Created
+			return (m.Writable || takesThem) && m.Target() == was.Target()
+		}
 		isLost := was.Writable && !slices.ContainsFunc(to.Spec.Mounts, isSame)
 		if isLost && slices.ContainsFunc(c.before(v1.TaskKind), hasChanges) {
 			c.add(DataHidden, step.Key, "service %s no longer sees any changes that it has made in %s; "+
@@ -72,7 +75,9 @@ func mountersOf(volume string, wanted map[meta.Key]meta.Object) (all []*v1.Servi
 // task to mount the volume brings its own changes, if it is on their node.
 func (s *storage) takesChangesAlong(next *v1.Service, m v1.Mount, wanted map[meta.Key]meta.Object) bool {
 	isOnlyTask := len(mountersOf(m.Volume, wanted)) == 1 && (next.Spec.Replicas == nil || *next.Spec.Replicas <= 1)
-	return m.Seed.Follow && m.ArchiveImage == "" && len(s.nodes) == 1 && isOnlyTask
+	update := next.Spec.Update
+	overlaps := update != nil && (update.Order == v1.StartFirst || update.Strategy == v1.BlueGreen)
+	return m.Seed.Follow && m.ArchiveImage == "" && len(s.nodes) == 1 && isOnlyTask && !overlaps
 }
 
 // isSpread reports whether the services that would share a new volume run on several nodes.
@@ -92,23 +97,39 @@ func (s *storage) isSpread(volume string, wanted map[meta.Key]meta.Object) bool 
 // coveredDirectories returns the directories that get a volume of their own, although that of one above them may have
 // what tasks have written there.
 func (s *storage) coveredDirectories(next *v1.Service, wanted map[meta.Key]meta.Object) (all []Abandoned) {
-	directoryOf := func(m v1.Mount) string {
-		if v := wanted[meta.Key{Kind: v1.VolumeKind.Name, Name: m.Volume}]; v != nil && composename.OriginOf(v).IsDirectory() {
-			return path.Clean("/" + composename.OriginOf(v).Source)
-		}
-		return ""
-	}
-	for _, inner := range next.Spec.Mounts {
-		outer := mountAbove(next, path.Dir(inner.Target()))
-		if outer == nil || !s.filled[outer.Volume] || directoryOf(*outer) == "" || !s.isNew(inner.Volume, wanted) {
+	for _, m := range next.Spec.Mounts {
+		v := wanted[meta.Key{Kind: v1.VolumeKind.Name, Name: m.Volume}]
+		if v == nil || !s.isNew(m.Volume, wanted) || !composename.OriginOf(v).IsDirectory() {
 			continue
 		}
-		if below := strings.TrimPrefix(inner.Target(), outer.Target()+"/"); directoryOf(inner) == path.Join(directoryOf(*outer), below) {
+		inner := composename.OriginOf(v)
+		for dir := path.Clean(inner.Source); dir != "." && path.Base(dir) != ".."; {
+			dir = path.Dir(dir)
+			outer := s.directoryVolume(composename.Origin{Project: inner.Project, Source: "./" + dir}, wanted)
+			if outer == "" {
+				continue
+			}
 			name := next.Metadata.Name
-			all = append(all, Abandoned{Service: name, Successor: name, Path: inner.Target(), Volume: outer.Volume, Empty: inner.Volume, Within: below})
+			all = append(all, Abandoned{Service: name, Successor: name, Path: m.Target(), Volume: outer, Empty: m.Volume,
+				Within: strings.TrimPrefix(path.Clean(inner.Source), dir+"/")})
+			break
 		}
 	}
 	return all
+}
+
+// directoryVolume returns the volume with data that stands for a directory, or "". One of the last release has no record.
+func (s *storage) directoryVolume(dir composename.Origin, wanted map[meta.Key]meta.Object) string {
+	name := s.withOrigin[dir]
+	for key, o := range wanted {
+		if name == "" && key.Kind == v1.VolumeKind.Name && composename.OriginOf(o) == dir {
+			name = key.Name
+		}
+	}
+	if name == "" || !s.filled[name] {
+		return ""
+	}
+	return name
 }
 
 // checkSeedsArrive refuses an edit of a Compose directory whose volume cannot follow it yet.

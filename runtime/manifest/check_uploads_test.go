@@ -71,6 +71,8 @@ func TestAVolumeInPlaceOfAnUpload(t *testing.T) {
 			wanted: []meta.Object{service("a", follows), service("b", follows)}},
 		"readers on two nodes": {before: []meta.Object{service("a", uploaded), task("a", "n1", false), task("a", "n2", false), other},
 			wanted: []meta.Object{service("a", follows)}, refusal: "write :ro in all services"},
+		"for another service, inside a volume": {before: []meta.Object{service("a", outer), filled},
+			wanted: []meta.Object{service("b", follows)}, refusal: "hides what tasks have written there in volume dir"},
 		"inside a volume with data": {before: []meta.Object{service("a", outer), filled},
 			wanted: []meta.Object{service("a", outer, follows), directory("dir", "./.")}, refusal: "hides what tasks have written there in volume dir"},
 	} {

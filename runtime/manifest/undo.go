@@ -202,6 +202,8 @@ func outsideOfSnapshots(svc *v1.Service, earlier *v1.TaskTemplate, get func(meta
 
 func restoreRevision(svc *v1.Service, r *v1.Revision, withSources bool, get func(meta.Key) meta.Object) (note string, err error) {
 	before := v1.TemplateHash(svc)
+	// The image of a large directory can be read only with the keys of its time.
+	withSources = withSources || !slices.Equal(svc.Spec.ArchiveImages(), r.Spec.Template.ArchiveImages())
 	r.Spec.Restore(svc)
 	asWritten := v1.TemplateHash(svc)
 	projects.Complete(svc, svc)

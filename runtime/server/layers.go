@@ -47,17 +47,19 @@ func (s layersServer) Find(ctx context.Context, r *rpc.FindLayersRequest) (*rpc.
 		if err != nil {
 			return nil, err
 		}
-		if layer := s.find(ctx, blobs, sum); layer != nil {
+		if layer := s.find(ctx, blobs, sum, r.GetExact()); layer != nil {
 			found.Layers[sum] = layer
 		}
 	}
 	return found, nil
 }
 
-// find returns the blob with a digest, or else one with that diff ID, or nil.
-func (s layersServer) find(ctx context.Context, blobs host.ImageRegistry, sum string) *rpc.StoredLayer {
+// find returns the blob with a digest, or else, unless it is exact, one with that diff ID, or nil.
+func (s layersServer) find(ctx context.Context, blobs host.ImageRegistry, sum string, isExact bool) *rpc.StoredLayer {
 	blob, err := blobs.OpenBlob(ctx, sum)
-	if err != nil {
+	if err != nil && isExact {
+		return nil
+	} else if err != nil {
 		if sum, err = s.config.Hosts.(layerHosts).FindLayer(ctx, sum); err != nil {
 			return nil
 		}
@@ -82,7 +84,7 @@ func (s layersServer) Hold(ctx context.Context, r *rpc.HoldLayersRequest) (*rpc.
 		if err != nil {
 			return nil, err
 		}
-		switch layer := s.find(ctx, blobs, sum); {
+		switch layer := s.find(ctx, blobs, sum, false); {
 		case layer == nil:
 			err = host.ErrNotFound
 		case layer.GetDigest() == sum:

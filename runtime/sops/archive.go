@@ -81,7 +81,8 @@ func (d *Decrypter) checkSeeds(docs []manifest.Document) error {
 		if t := v1.TemplateOf(doc.Object); t != nil {
 			for _, m := range t.Mounts {
 				if h, found := encrypted[m.Seed.Secret+"/"+m.Seed.Key]; found {
-					return fmt.Errorf("%s: %s: the volume at %s would store the encrypted %s in the clear; mount it read-only", place(doc), doc.Object.Key(),
+					return fmt.Errorf("%s: %s: the volume at %s would store the encrypted %s in the clear; "+
+						"mount it read-only, from a directory that has no volume", place(doc), doc.Object.Key(),
 						m.Path, h.origin)
 				}
 			}

@@ -33,7 +33,12 @@ type Limits struct {
 // Small are the limits of an archive in a Secret, which a node may keep in memory. Large are those of one in parts.
 var (
 	Small = Limits{Bytes: v1.MaxArchiveBytes, Entries: v1.MaxArchiveEntries}
-	Large = Limits{Bytes: 2 << 30, Entries: 200000}
+	Large = Limits{Bytes: maxBytes, Entries: maxEntries}
+)
+
+const (
+	maxBytes   = 2 << 30
+	maxEntries = 200000
 )
 
 // maxPath is the length of the longest path that programs can open.

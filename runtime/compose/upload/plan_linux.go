@@ -28,6 +28,15 @@ type plan struct {
 	changes   []string // get the next content, or are removed
 	touches   []string // keep their content, and may get another mode or owner
 	conflicts []string
+	// doubts would be removed, but the upload has shrunk so much that it may be of a checkout without its data.
+	doubts []string
+}
+
+// minDoubts is the number of files by which an upload can always shrink.
+const minDoubts = 10
+
+func (m *merge) hasShrunk() bool {
+	return len(m.next) < len(m.base)/2 && len(m.base)-len(m.next) >= minDoubts
 }
 
 func (m *merge) plan() (p plan, _ error) {
@@ -48,6 +57,8 @@ func (m *merge) plan() (p plan, _ error) {
 		switch {
 		case now == want:
 			p.touches = append(p.touches, name)
+		case isUntouched && want.Kind == Missing && m.hasShrunk():
+			p.doubts = append(p.doubts, name)
 		case isUntouched && !m.isInTheWay(name, changed):
 			p.changes, changed[name] = append(p.changes, name), true
 		case was != want:

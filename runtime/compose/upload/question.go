@@ -51,6 +51,8 @@ type Answer struct {
 	// Conflicts are the first files that both sides have changed, and Count is the number of all.
 	Conflicts []string
 	Count     int
+	// Removals is the number of files that would be removed, if those are most of the last upload.
+	Removals int
 	// HasNoBase says that the node does not know what was uploaded before. Every difference is a conflict then.
 	HasNoBase bool
 }

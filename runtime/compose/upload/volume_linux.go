@@ -2,6 +2,7 @@ package upload
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/gob"
 	"errors"
 	"io/fs"
@@ -17,25 +18,31 @@ type Volume struct {
 	Dir string
 	// StateFile says what was merged last. It is out of the tasks' reach, and stays on its node.
 	StateFile string
-	// Arrival changes whenever other data takes the place of Dir, which voids the state.
-	Arrival Arrival
+	// Turn is that of the move that has brought the data, or 0. A state from before the last move is out of date.
+	Turn int64
 }
-
-// Arrival tells how data has come to a node. It is zero for data that was made there.
-type Arrival struct{ Turn, Step int64 }
 
 // state is the content of StateFile, in the format of encoding/gob.
 type state struct {
-	Arrival    Arrival
+	Turn       int64
 	Base       Index
 	Unfinished map[string][]Content
-	// Version is that of the archive of Base, and Previous the one before it.
-	Version, Previous digest
+	// Version is that of the archive of Base. Earlier has those that have led to it, the last one first.
+	Version digest
+	Earlier []digest
 	// Task is the UID of the task that has brought Version, and Owner that of the volume at that time.
 	Task, Owner int64
-	// Resolution is for the merge of the index with the summary Resolved.
+	Decision    decision
+}
+
+// maxEarlier is as many versions as a rollback may go back.
+const maxEarlier = 10
+
+// decision is what a user has said about the conflicts and doubts of one version.
+type decision struct {
+	Summary    Summary
 	Resolution Resolution
-	Resolved   Summary
+	Paths      []string // sorted
 }
 
 // load returns nil if it is not known what the directory has got.
@@ -47,7 +54,7 @@ func (v Volume) load() (*state, error) {
 		return nil, err
 	}
 	s := &state{}
-	if isCurrent := gob.NewDecoder(bytes.NewReader(data)).Decode(s) == nil && s.Arrival == v.Arrival; !isCurrent {
+	if isCurrent := gob.NewDecoder(bytes.NewReader(data)).Decode(s) == nil && s.Turn == v.Turn; !isCurrent {
 		return nil, nil
 	}
 	if s.Base == nil { // a nil one stands for a directory that is being filled
@@ -57,7 +64,7 @@ func (v Volume) load() (*state, error) {
 }
 
 func (v Volume) save(s *state) error {
-	s.Arrival = v.Arrival
+	s.Turn = v.Turn
 	var data bytes.Buffer
 	if err := gob.NewEncoder(&data).Encode(s); err != nil {
 		return err
@@ -77,6 +84,7 @@ func (v Volume) StartsEmpty() error {
 type Request struct {
 	Archive Archive
 	// Task and Volume are UIDs. A task that is older than the last one to bring files is about to be replaced.
+	// Task is 0 for one that has no place in that order.
 	Task, Volume int64
 	User         Owner
 	// IsFilled says that the directory has just got this archive.
@@ -93,12 +101,14 @@ func (e ConflictError) Error() string {
 // Update merges the changes of an upload. It returns the files that it has left although they differ and nobody has decided so.
 func (v Volume) Update(r Request) (left []string, _ error) {
 	s, err := v.load()
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, err
-	case s == nil || r.IsFilled:
+	}
+	if s == nil || r.IsFilled {
 		return v.adopt(r)
-	case s.Version == r.Archive.version && len(s.Unfinished) == 0, s.Owner == r.Volume && r.Task < s.Task:
+	}
+	isOutdated := s.Owner == r.Volume && r.Task != 0 && r.Task < s.Task
+	if isMerged := s.Version == r.Archive.version && len(s.Unfinished) == 0; isMerged || isOutdated {
 		return nil, nil
 	}
 	m, err := v.open(s)
@@ -109,27 +119,18 @@ func (v Volume) Update(r Request) (left []string, _ error) {
 	if m.next, err = r.Archive.Index(); err != nil {
 		return nil, err
 	}
-	resolution := Refuse
-	isDecided := s.Resolution != Refuse && slices.Equal(s.Resolved, m.next.Summary())
-	// A rollback has to start whatever the failed version has written.
-	isRollback := r.Archive.version == s.Previous || r.Archive.version == s.Version
-	if isDecided {
-		resolution = s.Resolution
-	} else if isRollback {
-		resolution = Keep
+	history := append([]digest{s.Version}, s.Earlier...)
+	back := slices.Index(history, r.Archive.version)
+	rules := rules{isRollback: back >= 0}
+	if slices.Equal(s.Decision.Summary, m.next.Summary()) {
+		rules.decision = s.Decision
 	}
-	p, err := v.apply(m, s, r, resolution)
-	if err != nil {
+	if left, err = v.apply(m, s, r, rules); err != nil {
 		return nil, err
 	}
-	done := &state{Base: m.next, Version: r.Archive.version, Task: r.Task, Owner: r.Volume}
-	if !isRollback {
-		done.Previous = s.Version
-	}
-	if isDecided {
-		p.conflicts = nil
-	}
-	return p.conflicts, v.save(done)
+	history = history[back+1:]
+	return left, v.save(&state{Base: m.next, Version: r.Archive.version, Earlier: history[:min(len(history), maxEarlier)],
+		Task: cmp.Or(r.Task, s.Task), Owner: r.Volume})
 }
 
 func (v Volume) open(s *state) (*merge, error) {
@@ -141,7 +142,8 @@ func (v Volume) open(s *state) (*merge, error) {
 }
 
 // adopt takes the directory as it is. Data that was moved or restored has the files of its upload and the changes of
-// tasks, which cannot be told apart. For data that was made here, it returns the files that differ: they may be edits.
+// tasks, which cannot be told apart. It returns the files that differ, since they may be edits; but not after a
+// move, which seldom comes with one.
 func (v Volume) adopt(r Request) (differing []string, _ error) {
 	m, err := v.open(nil)
 	if err != nil {
@@ -152,7 +154,7 @@ func (v Volume) adopt(r Request) (differing []string, _ error) {
 		return nil, err
 	}
 	var p plan
-	if !r.IsFilled && v.Arrival == (Arrival{}) {
+	if !r.IsFilled && v.Turn == 0 {
 		if p, err = m.plan(); err != nil {
 			return nil, err
 		}
@@ -160,28 +162,48 @@ func (v Volume) adopt(r Request) (differing []string, _ error) {
 	return p.conflicts, v.save(&state{Base: m.next, Version: r.Archive.version, Task: r.Task, Owner: r.Volume})
 }
 
-// resolve returns the plan of a merge, with the conflicts that stay.
-func resolve(m *merge, r Resolution) (plan, error) {
+// rules say what becomes of conflicts and doubts.
+type rules struct {
+	decision
+	// isRollback keeps the files of tasks, since the earlier version has to start whatever the failed one has written.
+	isRollback bool
+}
+
+// resolve returns the plan of a merge, and the paths that it leaves although nobody has decided so.
+func (r rules) resolve(m *merge) (_ plan, left []string, _ error) {
 	p, err := m.plan()
-	switch {
-	case err != nil || len(p.conflicts) == 0 || r == Keep:
-		return p, err
-	case r == Overwrite:
-		return plan{changes: slices.Sorted(slices.Values(append(p.changes, p.conflicts...))), touches: p.touches}, nil
+	if err != nil {
+		return p, nil, err
 	}
-	return p, ConflictError{p.conflicts}
+	isDecided := func(name string) bool {
+		_, found := slices.BinarySearch(r.Paths, name)
+		return found
+	}
+	if open := slices.DeleteFunc(slices.Clone(p.conflicts), isDecided); len(open) > 0 && !r.isRollback {
+		return p, nil, ConflictError{open}
+	}
+	for _, name := range slices.Concat(p.conflicts, p.doubts) {
+		switch {
+		case !isDecided(name):
+			left = append(left, name)
+		case r.Resolution == Overwrite:
+			p.changes = append(p.changes, name)
+		}
+	}
+	slices.Sort(p.changes)
+	return p, left, nil
 }
 
 // apply records in s what it is about to change.
-func (v Volume) apply(m *merge, s *state, r Request, resolution Resolution) (plan, error) {
-	p, err := resolve(m, resolution)
+func (v Volume) apply(m *merge, s *state, r Request, by rules) (left []string, _ error) {
+	p, left, err := by.resolve(m)
 	if err != nil {
-		return p, err
+		return nil, err
 	}
 	a := newApplier(m, r.User)
 	defer func() { _ = m.root.RemoveAll(staging) }() // after a failure, as on a full disk
 	if err := a.stage(r.Archive, p.changes); err != nil {
-		return p, err
+		return nil, err
 	}
 	intended := *s
 	intended.Unfinished = map[string][]Content{}
@@ -190,13 +212,13 @@ func (v Volume) apply(m *merge, s *state, r Request, resolution Resolution) (pla
 		intended.Unfinished[name] = append(slices.Clip(s.Unfinished[name]), m.next[name].Content, Content{})
 	}
 	if err := v.save(&intended); err != nil {
-		return p, err
+		return nil, err
 	}
 	// Other tasks have been running meanwhile.
-	if again, err := resolve(m, resolution); err != nil || !slices.Equal(again.changes, p.changes) {
-		return p, errors.Join(err, errBusy, v.save(s))
+	if again, _, err := by.resolve(m); err != nil || !slices.Equal(again.changes, p.changes) {
+		return nil, errors.Join(err, errBusy, v.save(s))
 	}
-	return p, a.commit(p)
+	return left, a.commit(p)
 }
 
 var errBusy = errors.New("tasks have changed the files while the upload was unpacked")
@@ -217,17 +239,15 @@ func (v Volume) Compare(q Question) (Answer, error) {
 		return Answer{Buckets: lacking}, err
 	}
 	p, err := m.plan()
-	a := Answer{Conflicts: p.conflicts[:min(len(p.conflicts), maxConflicts)], Count: len(p.conflicts), HasNoBase: s == nil}
+	a := Answer{Conflicts: p.conflicts[:min(len(p.conflicts), maxConflicts)], Count: len(p.conflicts), Removals: len(p.doubts), HasNoBase: s == nil}
 	switch {
-	case err != nil:
+	case err != nil || q.Resolution == Refuse:
 		return a, err
-	case s == nil && q.Resolution == Overwrite:
-		s = &state{}
 	case s == nil && q.Resolution == Keep: // what it has now counts as the changes of tasks
 		s = &state{Base: m.next}
-	case q.Resolution == Refuse:
-		return a, nil
+	case s == nil:
+		s = &state{}
 	}
-	s.Resolution, s.Resolved = q.Resolution, q.Summary
+	s.Decision = decision{q.Summary, q.Resolution, slices.Sorted(slices.Values(slices.Concat(p.conflicts, p.doubts)))}
 	return a, v.save(s)
 }

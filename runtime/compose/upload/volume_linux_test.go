@@ -245,12 +245,33 @@ func TestDays(t *testing.T) {
 	}
 }
 
-func TestADecisionIsForOneVersion(t *testing.T) {
-	s := newSite(t, files{"a": "1"})
+func TestADecisionIsForWhatWasNamed(t *testing.T) {
+	s := newSite(t, files{"a": "1", "b": "1"})
 	s.write(files{"a": "own"})
-	s.ask(files{"a": "2"}, Overwrite)
-	if _, err := s.Update(s.request(files{"a": "3"})); !errors.As(err, new(ConflictError)) {
-		t.Errorf("got %v, want a conflict", err)
+	s.ask(files{"a": "2", "b": "2"}, Overwrite)
+	if _, err := s.Update(s.request(files{"a": "3", "b": "2"})); !errors.As(err, new(ConflictError)) {
+		t.Errorf("another version: got %v, want a conflict", err)
+	}
+	s.write(files{"b": "saved at the stop signal"})
+	if _, err := s.Update(s.request(files{"a": "2", "b": "2"})); !errors.As(err, new(ConflictError)) {
+		t.Errorf("another file: got %v, want a conflict", err)
+	}
+}
+
+func TestACheckoutWithoutTheDataRemovesNothingUnasked(t *testing.T) {
+	all, readme := files{"README": "1"}, files{"README": "1"}
+	for i := range minDoubts {
+		all[fmt.Sprint("photo", i)] = "1"
+	}
+	for r, want := range map[Resolution]files{Refuse: all, Keep: all, Overwrite: readme} {
+		s := newSite(t, all)
+		if a := s.ask(readme, r); a.Removals != minDoubts {
+			t.Errorf("%q: got %+v", r, a)
+		}
+		if left, err := s.Update(s.request(readme)); err != nil || (len(left) > 0) != (r == Refuse) {
+			t.Errorf("%q: left %v: %v", r, left, err)
+		}
+		s.expect(want)
 	}
 }
 
@@ -258,6 +279,7 @@ func TestRollbackStartsAndKeepsWhatWasWritten(t *testing.T) {
 	first := files{"a": "1", "b": "1"}
 	s := newSite(t, first)
 	s.deploy(files{"a": "2", "b": "2"})
+	s.deploy(files{"a": "3", "b": "3"})
 	s.write(files{"b": "own"})
 	if left, err := s.Update(s.request(first)); err != nil || !slices.Equal(left, []string{"b"}) {
 		t.Fatalf("left %v: %v", left, err)
@@ -285,7 +307,7 @@ func TestHalfAMergeIsFinishedOrUndone(t *testing.T) {
 		r := s.request(second)
 		m.next, err = r.Archive.Index()
 		must(t, err)
-		_, err = s.apply(m, before, r, Refuse)
+		_, err = s.apply(m, before, r, rules{})
 		must(t, err, m.root.Close())
 		s.write(files{"b": "1", staging: "/", staging + "/1": "2"}) // as if the power had failed before that rename
 		s.deploy(then)
@@ -317,7 +339,7 @@ func TestWithoutARecord(t *testing.T) {
 	s.expect(had)
 
 	s = newSite(t, had) // it has been on another node, which has merged the next version, and where a task has written
-	s.Arrival.Turn++
+	s.Turn++
 	s.write(files{"edited": "3"})
 	s.deploy(next)
 	s.expect(files{"edited": "3", "same": "1", "own": "x"})

@@ -97,10 +97,17 @@ func (w *worker) warnOnce(want host.Task) {
 // createTimeout is far more than a start takes.
 const createTimeout = 2 * time.Minute
 
+// unpackTimeout is the same for a task with a large directory, on a slow disk.
+const unpackTimeout = time.Hour
+
 // create makes the container and starts it. It does not stop half-way when the host is closed: a start is short, and then nothing has to be cleaned
 // up.
 func (w *worker) create(want host.Task, img *images.Image) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(w.h.ctx), createTimeout)
+	limit := createTimeout
+	if len(want.Template.ArchiveImages()) > 0 {
+		limit = unpackTimeout
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(w.h.ctx), limit)
 	defer cancel()
 	w.h.orphans.sweeping.RLock()
 	defer w.h.orphans.sweeping.RUnlock()

@@ -21,7 +21,5 @@ func (k *Store) WithUpload(id string, use func(upload.Volume) error) error {
 	x.merging.Lock()
 	defer x.merging.Unlock()
 	top := k.env.find(id)
-	mark := readMark(top)
-	return use(upload.Volume{Dir: filepath.Join(top, contentDir), StateFile: filepath.Join(top, uploadFile),
-		Arrival: upload.Arrival{Turn: mark.Turn, Step: mark.Step}})
+	return use(upload.Volume{Dir: filepath.Join(top, contentDir), StateFile: filepath.Join(top, uploadFile), Turn: readMark(top).Turn})
 }

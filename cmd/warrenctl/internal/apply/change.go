@@ -81,13 +81,11 @@ func makeChange(p *ctl.Program, c *cli.Context, m mode) (x *change, err error) {
 	if err := x.provideContent(c); err != nil {
 		return nil, err
 	}
-	if up != nil {
-		if err := x.completeSelection(c.Context, up); err != nil {
-			return nil, err
-		}
-		if up.OneOff != nil && len(x.objects) == 0 {
-			return x, nil
-		}
+	if err := x.completeSelection(c.Context, up); err != nil {
+		return nil, err
+	}
+	if up != nil && up.OneOff != nil && len(x.objects) == 0 {
+		return x, nil
 	}
 	if x.options.Prune {
 		x.tasks = resource.TasksIfReadable(c.Context, x.s)

@@ -11,10 +11,10 @@ import (
 	"warren.io/warren/runtime/manifest"
 )
 
-// completeSelection is the last step before the commit of compose up or run, which may be for a part of a project.
+// completeSelection is the last step before a commit, which may be for a part of a project, such as some profiles. up may be nil.
 func (x *change) completeSelection(ctx context.Context, up *resource.Up) error {
 	uploads := x.uploadMounts()
-	if up.OneOff != nil {
+	if up != nil && up.OneOff != nil {
 		x.objects = up.OneOff.Withhold(x.read.Project, x.objects)
 		x.options.Starts = slices.DeleteFunc(x.options.Starts, func(key meta.Key) bool { return key == up.OneOff.Service.Key() })
 	}
@@ -45,7 +45,7 @@ func (x *change) uploadMounts() map[string]*v1.Mount {
 // followUploads adds the deployed services that are left out, but mount a large directory that changes. Its Secret would
 // restart them with keys that do not fit their image. Nothing else of them changes.
 func (x *change) followUploads(ctx context.Context, uploads map[string]*v1.Mount) error {
-	if len(uploads) == 0 {
+	if len(uploads) == 0 || x.read.Project == nil {
 		return nil
 	}
 	stored, _, err := x.s.Filter(client.Filter{Kinds: []string{v1.ServiceKind.Name}, Labels: v1.SetLabel + "=" + x.options.Set}).List(ctx)

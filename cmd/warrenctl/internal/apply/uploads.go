@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/urfave/cli/v2"
 
-	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
@@ -24,6 +24,7 @@ import (
 type followed struct {
 	volume *v1.Volume
 	files  upload.Index
+	source string // what the user calls them
 }
 
 func resolutionOf(c *cli.Context) (upload.Resolution, error) {
@@ -51,27 +52,34 @@ func (x *change) findConflicts(c *cli.Context) (contested []followed, _ error) {
 		if err != nil {
 			return nil, err
 		}
-		if a.Count == 0 {
+		if a.Count+a.Removals == 0 {
 			continue
 		}
-		contested, conflicts = append(contested, f), append(conflicts, describeConflicts(f.volume, a))
+		contested, conflicts = append(contested, f), append(conflicts, f.describe(a)...)
 		if verb := map[upload.Resolution]string{upload.Keep: "keeps", upload.Overwrite: "loses"}[r]; verb != "" {
-			x.p.Note("volume %s %s its own version of %s", f.volume.Metadata.Name, verb, upload.Abbreviate(a.Conflicts, a.Count))
+			x.p.Note("volume %s %s its own version of %s", f.volume.Metadata.Name, verb,
+				cmp.Or(upload.Abbreviate(a.Conflicts, a.Count), ctl.Plural(a.Removals, "file")))
 		}
 	}
 	if len(contested) == 0 || r != upload.Refuse {
 		return contested, nil
 	}
 	return nil, x.refuse(ctl.WithHint(fmt.Errorf("%s\nnothing was changed", strings.Join(conflicts, "\n")),
-		"--%s overwrite for your version, or --%[1]s keep for that of the tasks; warrenctl cp copies single files either way", resource.OnConflict))
+		"--%s overwrite for your version, or --%[1]s keep for that in the volume; warrenctl cp copies single files either way", resource.OnConflict))
 }
 
-func describeConflicts(v *v1.Volume, a upload.Answer) string {
-	dir, files := cmp.Or(composename.OriginOf(v).Source, "the seed"), upload.Abbreviate(a.Conflicts, a.Count)
-	if a.HasNoBase {
-		return fmt.Sprintf("volume %s differs from %s, and has no record of who has changed what: %s", v.Metadata.Name, dir, files)
+func (f followed) describe(a upload.Answer) (lines []string) {
+	name, files := f.volume.Metadata.Name, upload.Abbreviate(a.Conflicts, a.Count)
+	switch {
+	case a.HasNoBase:
+		lines = append(lines, fmt.Sprintf("volume %s differs from %s, and has no record of who has changed what: %s", name, f.source, files))
+	case a.Count > 0:
+		lines = append(lines, fmt.Sprintf("both you and tasks have changed files of %s (volume %s): %s", f.source, name, files))
 	}
-	return fmt.Sprintf("both you and tasks have changed files of %s (volume %s): %s", dir, v.Metadata.Name, files)
+	if a.Removals > 0 {
+		lines = append(lines, fmt.Sprintf("%s lacks most of what was uploaded, so volume %s would lose %s", f.source, name, ctl.Plural(a.Removals, "file")))
+	}
+	return lines
 }
 
 // resolveConflicts tells the nodes what the user has decided.
@@ -118,7 +126,8 @@ func (x *change) followedVolumes(ctx context.Context) (all []followed, _ error) 
 			continue
 		}
 		if files := x.indexOf(m); files != nil {
-			all = append(all, followed{v, files})
+			written := cmp.Or(resource.Find[*v1.Volume](x.objects, m.Volume), v)
+			all = append(all, followed{v, files, cmp.Or(composename.OriginOf(written).Source, "secret "+m.Seed.Secret)})
 		}
 	}
 	return all, nil
@@ -163,20 +172,19 @@ func (x *change) sendUploads(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	images = slices.DeleteFunc(images, func(image *upload.Image) bool {
-		return slices.ContainsFunc(copies, func(o meta.Object) bool {
-			stored := o.(*v1.ImageCopy).Spec
-			return v1.ImageName(stored.Name)+"@"+stored.Digest == image.Ref()
-		})
-	})
-	if len(images) == 0 {
-		return nil
-	}
-	if err := x.rehearse(ctx); err != nil {
-		return err
-	}
+	rehearse := sync.OnceValue(func() error { return x.rehearse(ctx) })
 	for _, image := range images {
-		if err := x.s.Host.ImportUpload(ctx, image); err != nil {
+		isRecorded := slices.ContainsFunc(resource.All[*v1.ImageCopy](copies), func(c *v1.ImageCopy) bool {
+			return v1.ImageName(c.Spec.Name)+"@"+c.Spec.Digest == image.Ref()
+		})
+		missing, err := x.s.Host.MissingParts(ctx, image)
+		if err == nil && (!isRecorded || len(missing) > 0) {
+			if err := rehearse(); err != nil {
+				return err
+			}
+			err = x.s.Host.ImportUpload(ctx, image, missing)
+		}
+		if err != nil {
 			return fmt.Errorf("send the files of %s: %w", image.Tag, err)
 		}
 	}

@@ -60,6 +60,11 @@ func (x *call) requestRun(action v1.RunAction) error {
 	if len(services) == 0 && action != v1.RunStop {
 		return st.project.Lacks("deployed services of the active profiles")
 	}
+	if action != v1.RunStop && x.readsFiles() {
+		if err := st.checkDelivered(services); err != nil {
+			return err
+		}
+	}
 	x.p.IsBrief = true
 	request.Services = ctl.Collect(services, (*v1.Service).Key)
 	if err := request.Commit(x.p, x.c.Context, st.s); err != nil || x.p.DryRun {

@@ -40,7 +40,8 @@ func formatMount(m *v1.Mount) string {
 		if m.Share != nil {
 			from += ", " + m.Share.Source + " by " + string(m.Share.Driver)
 		}
-		from += ctl.When(m.Seed.Secret != "", ", filled once from secret/"+m.Seed.Secret)
+		from += ctl.When(m.Seed.Follow, ", following secret/"+m.Seed.Secret)
+		from += ctl.When(m.Seed.Secret != "" && !m.Seed.Follow, ", filled once from secret/"+m.Seed.Secret)
 		from += ctl.When(m.ReadOnly, ", read-only")
 		return from
 	}

@@ -14,13 +14,9 @@ import (
 )
 
 // A replica that has changed a writable Secret or Config keeps its changes when a volume that follows the same files
-// takes the place of that mount.
+// takes the place of that mount. The originals stay, for a rollback.
 
 func keyOf(t host.Task, m *v1.Mount) string { return overlays.Key(t.Service, t.Slot, m.Target()) }
-
-func (mk *Maker) hasChangesAt(t host.Task, m *v1.Mount) bool {
-	return m.ArchiveImage == "" && mk.Overlays().MayHaveChanges(keyOf(t, m))
-}
 
 // fillWithChanges copies what the replica would have seen in its writable mount.
 func (mk *Maker) fillWithChanges(t host.Task, m *v1.Mount, usr specs.User, dir string) error {
@@ -34,6 +30,9 @@ func (mk *Maker) fillWithChanges(t host.Task, m *v1.Mount, usr specs.User, dir s
 	if err := errors.Join(store.Release(t.Name), os.Mkdir(files, 0o700)); err != nil {
 		return err
 	}
+	if store.IsMounted(keyOf(t, m)) { // its task could write on, and put links in the way of the copy
+		return errors.New("an earlier task still has the files that it has changed")
+	}
 	if err := mk.extract(t, m, usr, files); err != nil {
 		return err
 	}
@@ -42,12 +41,4 @@ func (mk *Maker) fillWithChanges(t host.Task, m *v1.Mount, usr specs.User, dir s
 		return err
 	}
 	return errors.Join(cfs.CopyDir(dir, merged), store.Release(t.Name))
-}
-
-// retireChanges keeps a reset of the volume from bringing the changes back. Versions that they have replaced stay.
-func (mk *Maker) retireChanges(t host.Task, m *v1.Mount) error {
-	if !mk.hasChangesAt(t, m) {
-		return nil
-	}
-	return mk.Overlays().Discard(keyOf(t, m))
 }

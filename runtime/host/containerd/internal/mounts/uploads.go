@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/opencontainers/runtime-spec/specs-go"
 
@@ -42,7 +43,8 @@ func (mk *Maker) extract(t host.Task, m *v1.Mount, usr specs.User, dir string) e
 
 // fillFromUpload gives a new volume the files of a seed that it follows.
 func (mk *Maker) fillFromUpload(t host.Task, m *v1.Mount, usr specs.User, dir string) error {
-	if mk.hasChangesAt(t, m) {
+	isReset := slices.ContainsFunc(t.Volumes, func(v host.Volume) bool { return v.Name == m.Volume && v.Made })
+	if !isReset && m.ArchiveImage == "" && mk.Overlays().MayHaveChanges(keyOf(t, m)) {
 		return mk.fillWithChanges(t, m, usr, dir)
 	}
 	return mk.extract(t, m, usr, dir)
@@ -60,9 +62,13 @@ func (mk *Maker) follow(t host.Task, m *v1.Mount, v host.Volume, usr specs.User,
 	if err != nil {
 		return err
 	}
+	request := upload.Request{Archive: archive, Task: t.UID, Volume: v.UID, User: ownerOf(usr), IsFilled: isFilled}
+	if t.MustFinish { // the UID of a CronJob's run is a time
+		request.Task = 0
+	}
 	var kept []string
 	err = mk.Volumes.WithUpload(v.ID(), func(dir upload.Volume) (err error) {
-		kept, err = dir.Update(upload.Request{Archive: archive, Task: t.UID, Volume: v.UID, User: ownerOf(usr), IsFilled: isFilled})
+		kept, err = dir.Update(request)
 		return err
 	})
 	if errors.As(err, new(upload.ConflictError)) {
@@ -74,9 +80,6 @@ func (mk *Maker) follow(t host.Task, m *v1.Mount, v host.Volume, usr specs.User,
 	if len(kept) > 0 {
 		message := fmt.Sprintf("volume %s keeps its own version of %s; warrenctl cp replaces it", v.Name, upload.Abbreviate(kept, len(kept)))
 		mk.Emit(host.Event{Task: t.Name, Warning: true, Reason: reasonFilesKept, Message: message})
-	}
-	if isFilled {
-		return mk.retireChanges(t, m)
 	}
 	return nil
 }

@@ -127,15 +127,10 @@ func (s *Store) MayHaveChanges(key string) bool {
 	return err != nil || slices.ContainsFunc(append(mounted, idle...), layer.isTouched)
 }
 
-// Discard removes the changes of a key, unless a task has them mounted.
-func (s *Store) Discard(key string) error {
-	mounting.Lock()
-	defer mounting.Unlock()
-	_, idle, err := s.layers("", key)
-	for _, l := range idle {
-		err = errors.Join(err, l.remove())
-	}
-	return err
+// IsMounted reports whether a task may have the changes of a key mounted.
+func (s *Store) IsMounted(key string) bool {
+	mounted, _, err := s.layers("", key)
+	return err != nil || len(mounted) > 0
 }
 
 // UpperDirs returns the directories on the disk that a task writes through its overlays.
