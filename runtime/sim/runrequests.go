@@ -70,7 +70,8 @@ func checkRequest(s *v1.Service, n *census) error {
 	if v1.HasOpenRunRequest(s) {
 		return fmt.Errorf("%s: its request %q is still open", s.Key(), s.Metadata.Annotations[v1.AnnotationRunRequest])
 	}
-	if v1.IsStopped(s) && n.ended < n.all || !v1.IsStopped(s) && n.stopped > 0 {
+	runsOn, staysStopped := v1.IsStopped(s) && n.ended < n.all, !v1.IsStopped(s) && n.stopped > 0
+	if runsOn || staysStopped {
 		return fmt.Errorf("%s: after its request %q it has %+v", s.Key(), s.Metadata.Annotations[v1.AnnotationRunRequest], *n)
 	}
 	return nil

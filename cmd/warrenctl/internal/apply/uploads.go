@@ -122,7 +122,8 @@ func (x *change) followedVolumes(ctx context.Context) (all []followed, _ error) 
 	}
 	for _, v := range resource.All[*v1.Volume](state) {
 		m, node := seeds[cmp.Or(v.Spec.SlotOf, v.Metadata.Name)], resource.Find[*v1.Node](state, v.Status.Node)
-		if m == nil || node == nil || node.Status.State != v1.NodeReady || !v1.Supports(node, v1.FeatureUploads) {
+		canAnswer := node != nil && node.Status.State == v1.NodeReady && v1.Supports(node, v1.FeatureUploads)
+		if m == nil || !canAnswer {
 			continue
 		}
 		if files := x.indexOf(m); files != nil {

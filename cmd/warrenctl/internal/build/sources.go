@@ -127,7 +127,8 @@ func (r *dockerfileReader) expand(text string) (_ string, isKnown bool) {
 	text = os.Expand(strings.Trim(text, `"'`), func(variable string) string {
 		name, fallback, hasFallback := strings.Cut(variable, ":-")
 		value, ok := r.globals[name]
-		isKnown = isKnown && (ok || hasFallback) && !strings.Contains(fallback, "$")
+		hasValue := ok || hasFallback
+		isKnown = isKnown && hasValue && !strings.Contains(fallback, "$")
 		return cmp.Or(value, fallback)
 	})
 	return text, isKnown

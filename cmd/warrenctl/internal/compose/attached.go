@@ -126,7 +126,8 @@ func (a *attachment) newLines(task string) host.LogOptions {
 func (a *attachment) hasEnded(svc *v1.Service) bool {
 	st, all := &svc.Status, a.judge.TasksOf(svc.Metadata.Name)
 	isUpdating := st.Rollout != nil && st.Rollout.Phase == v1.RolloutProgressing
-	if !a.judge.IsObserved(svc) || v1.HasOpenRunRequest(svc) || isUpdating || st.Ready+st.Unready > 0 || len(all) < st.Desired {
+	isChanging := !a.judge.IsObserved(svc) || v1.HasOpenRunRequest(svc) || isUpdating
+	if isChanging || st.Ready+st.Unready > 0 || len(all) < st.Desired {
 		return false
 	}
 	return !slices.ContainsFunc(all, func(t *v1.Task) bool {
@@ -172,7 +173,8 @@ func (a *attachment) failedDependency(svc *v1.Service) *v1.Service {
 	}
 	for _, on := range v1.OnServices(svc.Spec.DependsOn) {
 		other := a.judge.Service(on.Key())
-		if on.Optional || other == nil || v1.IsStopped(other) || !a.hasEnded(other) {
+		hasExited := other != nil && !v1.IsStopped(other) && a.hasEnded(other)
+		if on.Optional || !hasExited {
 			continue
 		}
 		if on.Condition == v1.DependsReady || on.Condition == v1.DependsCompleted && a.failedTask(other) != nil {

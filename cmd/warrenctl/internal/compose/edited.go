@@ -63,7 +63,8 @@ func mountedFiles(deployed, written *v1.Service) (keys []meta.Key) {
 		}
 		isDeployed := slices.ContainsFunc(deployed.Spec.Mounts, func(was v1.Mount) bool {
 			wasKey, _ := was.Source()
-			return was.Target() == m.Target() && (wasKey == key || m.Volume != "" && was.Volume == m.Volume)
+			isSameVolume := m.Volume != "" && was.Volume == m.Volume
+			return was.Target() == m.Target() && (wasKey == key || isSameVolume)
 		})
 		if isSource && isDeployed && !v1.HoldsPrivateValues(key) {
 			keys = append(keys, key)

@@ -80,10 +80,11 @@ func (st *stack) concerned(action v1.RunAction) ([]*v1.Service, error) {
 		return slices.DeleteFunc(all, func(s *v1.Service) bool { return !st.isActive(s) }), nil
 	}
 	chosen, err := st.deployed(st.c.Args().Slice())
+	restartsOthers := action == v1.RunRestart && !st.c.Bool("no-deps")
 	for i := 0; i < len(chosen); i++ {
 		for _, other := range all {
 			isNeeded := action == v1.RunStart && dependsOn(chosen[i], other)
-			follows := action == v1.RunRestart && !st.c.Bool("no-deps") && restartsWith(other, chosen[i]) && st.isActive(other)
+			follows := restartsOthers && restartsWith(other, chosen[i]) && st.isActive(other)
 			if (isNeeded || follows) && !slices.Contains(chosen, other) {
 				chosen = append(chosen, other)
 			}
