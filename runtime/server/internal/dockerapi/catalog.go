@@ -70,13 +70,19 @@ func (c *catalog) load(ctx context.Context, from store.Store) error {
 func (c *catalog) set(key meta.Key, o meta.Object) {
 	switch key.Kind {
 	case v1.TaskKind.Name:
+		was := c.tasks[key.Name]
 		c.removeTask(key.Name)
-		if o != nil {
-			c.addTask(o.(*v1.Task))
+		if o == nil {
+			return
+		}
+		c.addTask(o.(*v1.Task))
+		if is := c.tasks[key.Name]; was != nil && was.id == is.id {
+			is.former = was.former
 		}
 	case v1.ServiceKind.Name, v1.JobKind.Name:
-		delete(c.workloads, key)
-		if o != nil {
+		if o == nil {
+			c.removeWorkload(key)
+		} else {
 			c.workloads[key] = newWorkload(o)
 		}
 	case v1.NodeKind.Name:
@@ -87,6 +93,16 @@ func (c *catalog) set(key meta.Key, o meta.Object) {
 			c.nodes[key.Name] = node{n.Status.State == v1.NodeDown, subnet, int(has.CPU / 1000), int64(has.Memory)}
 		}
 	}
+}
+
+// removeWorkload leaves the tasks their names and labels, by which clients filter their last events.
+func (c *catalog) removeWorkload(key meta.Key) {
+	for _, t := range c.tasks {
+		if t.slot.workload == key && t.former == nil {
+			t.former = c.workloads[key]
+		}
+	}
+	delete(c.workloads, key)
 }
 
 func (c *catalog) addTask(o *v1.Task) {
@@ -145,7 +161,7 @@ func (c *catalog) workloadOf(s slot) *workload {
 // replica returns a task as a container. The name of a slot stays with its oldest task until that leaves. The others
 // have their ID before it, as Compose names a container that is about to replace another.
 func (c *catalog) replica(t *task) replica {
-	w, rivals := c.workloadOf(t.slot), c.slots[t.slot]
+	w, rivals := cmp.Or(t.former, c.workloadOf(t.slot)), c.slots[t.slot]
 	holder := rivals[len(rivals)-1]
 	if i := slices.IndexFunc(rivals, func(t *task) bool { return !t.isLeaving }); i >= 0 {
 		holder = rivals[i]

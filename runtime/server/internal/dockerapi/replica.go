@@ -39,6 +39,8 @@ type task struct {
 	isLeaving                  bool
 	created, started, finished time.Time
 	exitCode, restarts         int
+	// former is its workload as it was last seen, once that is deleted.
+	former *workload
 }
 
 // shortID is how much of an ID people see.
