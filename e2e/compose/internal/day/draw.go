@@ -105,7 +105,8 @@ func (g *generator) command(kind Kind, service Service) Step {
 			s.Flags = append(s.Flags, flag)
 		}
 	}
-	if kind == Run || g.step > 1 && g.step < stepsPerDay && g.oneIn(3) {
+	isFirstOrLast := g.step == 1 || g.step == stepsPerDay
+	if kind == Run || !isFirstOrLast && g.oneIn(3) {
 		s.Services = []string{service.Name}
 	}
 	if g.oneIn(3) {

@@ -71,13 +71,13 @@ func (h *history) changesKind(m Mount) bool {
 		a, b := path.Clean(was.Source), path.Clean(m.Source)
 		return isWithin(a, b) || isWithin(b, a)
 	}
-	return m.isBind() && !m.isFile() && !slices.ContainsFunc(h.binds, isKnown) && slices.ContainsFunc(h.binds, overlaps)
+	return m.isDirectory() && !slices.ContainsFunc(h.binds, isKnown) && slices.ContainsFunc(h.binds, overlaps)
 }
 
 func (h *history) recordBinds(p Project) {
 	for _, s := range p.Services {
 		for _, m := range s.Mounts {
-			if m.isBind() && !m.isFile() && !slices.Contains(h.binds, m) {
+			if m.isDirectory() && !slices.Contains(h.binds, m) {
 				h.binds = append(h.binds, m)
 			}
 		}

@@ -52,6 +52,8 @@ func (m Mount) isBind() bool { return strings.HasPrefix(m.Source, ".") }
 
 func (m Mount) isFile() bool { return path.Ext(m.Target) != "" }
 
+func (m Mount) isDirectory() bool { return m.isBind() && !m.isFile() }
+
 // Mounted reports whether the service mounts a file of the project's directory.
 func (s Service) Mounted(file string) bool {
 	return slices.ContainsFunc(s.Mounts, func(m Mount) bool { return m.isBind() && isWithin(file, path.Clean(m.Source)) })

@@ -74,7 +74,8 @@ func (g *generator) addMount(s *Service) {
 func canStart(mounts []Mount) bool {
 	for i, outer := range mounts {
 		for j, inner := range mounts {
-			if i != j && isWithin(inner.Target, outer.Target) && (outer.ReadOnly || inner.Target == outer.Target) {
+			isNested := i != j && isWithin(inner.Target, outer.Target)
+			if isNested && (outer.ReadOnly || inner.Target == outer.Target) {
 				return false
 			}
 		}
