@@ -25,15 +25,15 @@ import (
 // daysAtOnce keeps two processors busy, since a day mostly waits.
 const daysAtOnce = 12
 
-// These are the days that run in CI. In day 2, restart waits in vain for a dependency that down has deleted.
-const firstDay, fewDays = 3, 4
+// fewDays is how many run in CI.
+const fewDays = 4
 
 // TestDays runs generated days under Docker and under Warren, and compares them after each step. SEEDS=n runs the first
 // n of them, and SEED=n one.
 func TestDays(t *testing.T) {
-	first, count := firstDay, fewDays
+	first, count := 1, fewDays
 	if n, err := strconv.Atoi(os.Getenv("SEEDS")); err == nil {
-		first, count = 1, n
+		count = n
 	}
 	if n, err := strconv.Atoi(os.Getenv("SEED")); err == nil {
 		first, count = n, 1
@@ -42,7 +42,7 @@ func TestDays(t *testing.T) {
 }
 
 // TestMoreDays goes on where TestDays ends.
-func TestMoreDays(t *testing.T) { runDays(t, firstDay+fewDays, 40) }
+func TestMoreDays(t *testing.T) { runDays(t, fewDays+1, 40) }
 
 func runDays(t *testing.T, first, count int) {
 	checkRulesAreListed(t)

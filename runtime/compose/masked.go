@@ -48,7 +48,7 @@ func (p *Project) isPrivateFile(name string) bool {
 		return false
 	}
 	info, err := p.tree.Stat(name)
-	return err == nil && isSecret(info)
+	return err == nil && info.Mode()&0o004 == 0
 }
 
 func (c *converter) maskedModel(ctx context.Context, files []manifest.Text, o Options, isPrivate func(string) bool) (model, error) {

@@ -105,7 +105,9 @@ func (c *Controller) checkDependencies(tx *control.Tx, t *v1.Task, s *host.State
 
 // waivesDependency reports whether a user's request lets a task start without a service, which may be nil.
 func waivesDependency(t *v1.Task, on v1.Dependency, other *v1.Service, isRequested bool) bool {
-	if isRequested && t.Spec.RunRequest.Action == v1.RunRestart && !on.Restart && on.Service != t.Spec.NamespaceOwner() {
+	isRestarted := isRequested && t.Spec.RunRequest.Action == v1.RunRestart
+	goesFirst := on.Restart && other != nil || on.Service == t.Spec.NamespaceOwner()
+	if isRestarted && !goesFirst {
 		return true // as in Docker
 	}
 	// Or a stop would hold up the updates, drains and reboots of others. But a new task may need the work of a migration.
