@@ -55,7 +55,20 @@ func formsOf(raw store.RawObject) forms {
 // release has to refuse a backup with other new fields, since it would lose what a user has written.
 func dropAutomaticFields(o meta.Object) {
 	dropOfJob := func(st *v1.JobStatus) { st.Restores, st.UndoneIn = nil, "" }
+	dropOfTemplate := func(t *v1.TaskTemplate) {
+		for m := range t.AllMounts() {
+			m.Seed.Follow = false // every directory of a Compose project has it
+		}
+	}
 	switch o := o.(type) {
+	case *v1.Service:
+		o.Status.Exited, o.Status.RunRequest = 0, 0
+		dropOfTemplate(&o.Spec.TaskTemplate)
+	case *v1.Task:
+		o.Spec.RunRequest = v1.RunRequest{}
+		dropOfTemplate(&o.Spec.TaskTemplate)
+	case *v1.Revision:
+		dropOfTemplate(&o.Spec.Template)
 	case *v1.Node:
 		o.Status.Firewalled = nil
 	case *v1.VIP:

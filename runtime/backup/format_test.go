@@ -13,11 +13,14 @@ import (
 	"warren.io/warren/runtime/store"
 )
 
-// withAutomaticFields returns objects with the fields that no user sets: every status, and the spec of a VIP.
+// withAutomaticFields returns objects with the fields that no user sets: every status, and some of the specs.
 func withAutomaticFields() []meta.Object {
 	vip := meta.New[v1.VIP]("a")
 	fill(reflect.ValueOf(&vip.Spec))
-	all := []meta.Object{vip}
+	task := meta.New[v1.Task]("b")
+	fill(reflect.ValueOf(&task.Spec.RunRequest))
+	task.Spec.Mounts = []v1.Mount{{Volume: "a", Seed: v1.VolumeSeed{Secret: "a", Follow: true}}}
+	all := []meta.Object{vip, task}
 	for _, kind := range v1.Kinds {
 		o := kind.New()
 		o.Meta().Name = "a"
