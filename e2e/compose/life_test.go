@@ -86,6 +86,7 @@ func TestLifeOfContainers(t *testing.T) {
 	}
 	n.KillWarren()
 	n.StartAgain()
+	n.AwaitReady()
 	n.Ctl("apply", "-f", file, "--wait")
 	n.AwaitOutput("it is stopped", "why", "service/life-web")
 	if st := task("web").Status; st.Phase != v1.TaskFailed || st.Restarts != 1 {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/policy/composename"
@@ -84,6 +85,7 @@ func TestReleasedClientsApplyUnchangedFiles(t *testing.T) {
 		}
 		w.Run("", filepath.Join(harness.LastRelease(t), "warrenctl"), "apply", "-f", path).Must()
 		delete(want.Metadata.Annotations, composename.ProjectLabel) // a record, which the next apply of this release restores
+		delete(want.Metadata.Annotations, v1.AnnotationRunsOnce)    // that client means its own default
 		if changes := manifest.Changes(&want, new(w.Service(name))); len(changes) > 0 {
 			t.Errorf("apply of %s has changed %+v", file, changes)
 		}

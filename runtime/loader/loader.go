@@ -31,6 +31,8 @@ type Options struct {
 	FS fs.FS
 	// ModesUnknown says that the modes in FS are made up, so that each file may be one that only its owner can read.
 	ModesUnknown bool
+	// AsCommitted sees the files of this machine as git would store them: without owners, and with its modes.
+	AsCommitted bool
 	// Name is the name of the top directory of FS. A Compose project in there is called so, unless it has a name.
 	Name string
 	// Stdin is read for the path "-".

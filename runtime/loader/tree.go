@@ -41,8 +41,8 @@ type tree struct {
 	fsys    fs.FS
 	root    string // the absolute name of fsys
 	decrypt func(name string, data []byte) ([]byte, error)
-	// modesUnknown is Options.ModesUnknown.
-	modesUnknown bool
+	// These are as in Options.
+	modesUnknown, asCommitted bool
 
 	files   map[string]*content // by absolute name
 	visited map[string]bool
@@ -59,7 +59,8 @@ type content struct {
 }
 
 func newTree(o Options) *tree {
-	t := &tree{fsys: o.FS, decrypt: o.Decrypt, modesUnknown: o.ModesUnknown, files: map[string]*content{}, visited: map[string]bool{}}
+	t := &tree{fsys: o.FS, decrypt: o.Decrypt, modesUnknown: o.ModesUnknown, asCommitted: o.AsCommitted,
+		files: map[string]*content{}, visited: map[string]bool{}}
 	if o.FS != nil {
 		t.root, _ = filepath.Abs(virtualTop + cmp.Or(strings.Trim(path.Base("/"+o.Name), "/."), "default")) // only adds a drive
 	}
@@ -142,6 +143,9 @@ func (t *tree) isDir(name string) bool {
 // Stat implements compose.Tree.
 func (t *tree) Stat(name string) (fs.FileInfo, error) {
 	info, err := t.stat(name)
+	if err == nil && t.asCommitted {
+		info = committed{info}
+	}
 	if err != nil || !info.Mode().IsRegular() || info.Size() == 0 || info.Size() > maxEncrypted {
 		return info, err
 	}
@@ -151,6 +155,21 @@ func (t *tree) Stat(name string) (fs.FileInfo, error) {
 		return compose.PrivateKey{FileInfo: info}, nil
 	}
 	return info, nil
+}
+
+// committed is a file as git stores it.
+type committed struct{ fs.FileInfo }
+
+// Sys has no owner.
+func (committed) Sys() any { return nil }
+
+// Mode tells only whether it is a program.
+func (c committed) Mode() fs.FileMode {
+	mode := c.FileInfo.Mode()
+	if mode.IsDir() || mode&0o100 != 0 {
+		return mode.Type() | 0o755
+	}
+	return mode.Type() | 0o644
 }
 
 // privateKey matches the keys of TLS, SSH, PGP, OpenVPN, PuTTY, age and WireGuard, also within JSON, but no mere mention of them.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/compose"
 	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/manifest"
@@ -52,6 +53,7 @@ func checkKustomize(c *cli.Context) error {
 func LoadOptions(p *Program, c *cli.Context) loader.Options {
 	o := loader.Options{Stdin: p.In, Recursive: c.Bool("recursive"), Env: os.Environ(), EnvFiles: c.StringSlice("env-file"),
 		Profiles: c.StringSlice("profile"), Project: c.String("set"), SendsImages: true}
+	o.AsCommitted = c.Command.Name == "diff" && strings.HasPrefix(c.String("set"), v1.GitSetPrefix) // it previews a push
 	if p.Listed != nil {
 		o.Values = p.Listed.Values
 	}
