@@ -68,8 +68,3 @@ func (x *call) passOn(names ...string) (flags []string) {
 	}
 	return flags
 }
-
-// services returns the named services with their kind, since one may be called node or config.
-func (x *call) services() []string {
-	return ctl.Collect(x.c.Args().Slice(), func(name string) string { return "service/" + name })
-}
