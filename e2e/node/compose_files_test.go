@@ -333,6 +333,7 @@ services:
   app:
     image: warren.io/hello:1
     user: "1000:1000"
+    restart: always
     volumes: [./data:/data, ./kept:/kept, ./open:/open, ./late:/late]
 `
 	applyProject(w, at("compose.yaml"), text)
