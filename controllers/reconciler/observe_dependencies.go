@@ -53,9 +53,11 @@ func dependencyStatus(tx *control.Tx, svc *v1.Service, hash string) *v1.Dependen
 			continue
 		}
 		version := was.Versions[on.Service]
-		isFirstVersion := ok && version == "" && other.Status.Image.Template != "" // which may never become ready
-		if isFirstVersion || ok && isSettled(other) {
-			if version != "" && version != versionOf(other) {
+		hasVersion := ok && other.Status.Image.Template != ""
+		isFirstVersion := hasVersion && version == "" // which may never become ready
+		isIdle := hasVersion && hasEnded(tx, svc)     // it has nothing to restart, and a start waits for the update
+		if isFirstVersion || isIdle || ok && isSettled(other) {
+			if version != "" && version != versionOf(other) && !isIdle {
 				tx.Event(svc, "Restarting", "its tasks are replaced: service %s, on which it depends, was updated", on.Service)
 				is.RestartUpTo = svc.Status.Count
 				if hasProved(svc, hash) {
@@ -75,6 +77,12 @@ func dependencyStatus(tx *control.Tx, svc *v1.Service, hash string) *v1.Dependen
 		return nil
 	}
 	return &is
+}
+
+// hasEnded reports whether a Compose service has only tasks that have ended, and that no node is about to start.
+func hasEnded(tx *control.Tx, s *v1.Service) bool {
+	tasks := liveTasksOf(tx, s)
+	return len(tasks) > 0 && !slices.ContainsFunc(tasks, func(t *v1.Task) bool { return !v1.StaysEnded(t) || v1.AwaitsAttempt(t) })
 }
 
 // isSettled reports whether all tasks of a service have its template, and are ready or have succeeded.

@@ -107,6 +107,10 @@ func (rs *replicas) passTo(t *v1.Task, request v1.RunRequest) (isOpen bool) {
 		if !rs.mayResume(t) {
 			return false // it is replaced, or the status says what it lacks
 		}
+		if why := rs.updateBeforeStart(); why != "" {
+			p.explain(t, "%s", why)
+			return true
+		}
 		rs.ceiling.room.Take(t.Spec.Slot, t.Spec.OnlyNode)
 		request.Attempt, isOpen = next, true
 	case request.Action == v1.RunRestart && hasBegun:
@@ -126,6 +130,22 @@ func (rs *replicas) passTo(t *v1.Task, request v1.RunRequest) (isOpen bool) {
 func (rs *replicas) mayResume(t *v1.Task) bool {
 	isReplaced := rs.outdated(t) || rs.mustMove(t) || rs.whyVolumeStops(t) != "" || rs.whyCannotResume(rs.plan, t) != ""
 	return rs.slots.holder[slotOf(t)] == t && !isReplaced && rs.fitsCeiling(slotOf(t))
+}
+
+// updateBeforeStart says which dependency is in the middle of an update, or returns "". A node would take its old tasks
+// for the new ones.
+func (o *observed) updateBeforeStart() string {
+	for _, on := range v1.OnServices(o.stored.Spec.DependsOn) {
+		other, ok := o.service(on.Service)
+		if !ok || v1.IsStopped(other) {
+			continue
+		}
+		isPaused := other.Status.Rollout != nil && other.Status.Rollout.Phase == v1.RolloutPaused
+		if why := awaitedUpdate(o.tx, on, other, false); why != "" && !isPaused {
+			return why
+		}
+	}
+	return ""
 }
 
 // awaitsClients reports whether a service that depends on this one is being stopped.

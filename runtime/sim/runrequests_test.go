@@ -157,6 +157,26 @@ func TestRunRequestsFollowDependencies(t *testing.T) {
 	s.expectHealthy("db")
 }
 
+func TestEndedServiceRunsOnceAfterUpdateOfDependency(t *testing.T) {
+	s := newComposeSite(t, 1)
+	s.apply("db", "server:1", nil)
+	s.apply("seed", "script:1", dependingOn(v1.Dependency{Service: "db", Restart: true}))
+	s.apply("db", "server:2", nil)
+	s.expect(map[string]string{"db-1-2": "Running 1", "seed-1-1": "Completed 1"})
+
+	// As by up, which commits both at once.
+	db, seed := meta.CloneOf(s.check.services["db"]), meta.CloneOf(s.check.services["seed"])
+	db.Spec.Image = "server:1"
+	v1.RequestRun(seed, v1.RunStart, nil)
+	must(t, s.User(store.Op{Verb: store.Put, Key: db.Key(), Object: db, Guard: store.Any},
+		store.Op{Verb: store.Put, Key: seed.Key(), Object: seed, Guard: store.Any}))
+	s.wait()
+	s.expect(map[string]string{"db-1-3": "Running 1", "seed-1-1": "Completed 2"})
+	if s.status("seed-1-1").StartedAt.Before(s.status("db-1-3").StartedAt) {
+		t.Fatal("seed has run against the old db")
+	}
+}
+
 func TestStoppedServiceHoldsUpNothing(t *testing.T) {
 	s := newComposeSite(t, 2)
 	s.apply("db", "server:1", nil)
