@@ -240,6 +240,9 @@ func reconnection(was, is replica, at time.Time) (all []event) {
 	return all
 }
 
+// maxUnseenRuns limits the events for a task that has kept crashing while its node was cut off.
+const maxUnseenRuns = 10
+
 // transition returns what has happened to a container. Traefik looks again only at start, die and health_status. So a
 // change of where requests may go has one of these.
 func transition(was, is replica) (actions []events.Action) {
@@ -250,7 +253,8 @@ func transition(was, is replica) (actions []events.Action) {
 	}
 	isRunning := is.state == container.StateRunning
 	hasNewProcess := is.hasProcess() && (!was.hasProcess() || is.restarts != was.restarts)
-	hasRunUnseen := !was.hasProcess() && !is.started.IsZero() && !is.started.Equal(was.started) // it may have ended, too
+	mayHaveRun := !was.hasProcess() || is.restarts != was.restarts
+	hasRunUnseen := mayHaveRun && !is.started.IsZero() && !is.started.Equal(was.started) // it may have ended, too
 	hasStarted := hasNewProcess || hasRunUnseen
 	isReconfigured := isRunning && !reflect.DeepEqual(was.workload, is.workload)
 	health := events.ActionHealthStatusHealthy
@@ -260,6 +264,9 @@ func transition(was, is replica) (actions []events.Action) {
 	hasNewHealth := is.health() != was.health() && (is.health() != container.Starting || !hasStarted)
 	add(was.state == container.StateRunning && is.state == container.StateRemoving, health, events.ActionKill, events.ActionStop)
 	add(was.hasProcess() && (hasStarted || !is.hasProcess()), events.ActionDie)
+	for range min(is.restarts-was.restarts-1, maxUnseenRuns) { // a node reports only where it has got to
+		add(hasStarted, events.ActionStart, events.ActionDie)
+	}
 	add(hasStarted, events.ActionStart)
 	add(hasStarted && !is.hasProcess(), events.ActionDie)
 	add(was.containerName != is.containerName, events.ActionRename)

@@ -2,8 +2,11 @@ package dockerapi
 
 import (
 	"encoding/json"
+	"slices"
 	"testing"
+	"time"
 
+	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/events"
 
 	"warren.io/warren/runtime/store"
@@ -24,6 +27,17 @@ func TestEventsOutlastTheService(t *testing.T) {
 		}
 		if about := e.Actor.Attributes; e.Action != want || about["name"] != "shop-web-1" || about["com.docker.compose.project"] != "shop" {
 			t.Errorf("event %s of %v, want %s of shop-web-1 in the project shop", e.Action, about, want)
+		}
+	}
+}
+
+func TestEventsOfRunsBetweenTwoReports(t *testing.T) {
+	const start, die = events.ActionStart, events.ActionDie
+	was := replica{task: &task{state: container.StateRunning, started: began}}
+	for restarts, want := range [][]events.Action{{die}, {die, start, die}, {die, start, die, start, die}} {
+		is := replica{task: &task{state: container.StateExited, started: began.Add(time.Duration(restarts)), restarts: restarts}}
+		if got := transition(was, is); !slices.Equal(got, want) {
+			t.Errorf("after %d restarts: got %v, want %v", restarts, got, want)
 		}
 	}
 }
