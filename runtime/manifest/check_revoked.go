@@ -93,7 +93,7 @@ func (c *checker) changesNodes() bool {
 
 // stopsService reports whether the plan may delete a service, scale it to 0, or close its API socket.
 func (c *checker) stopsService(o Options) bool {
-	return prunesLater(o) || slices.ContainsFunc(c.steps, func(s Step) bool {
+	return o.PrunesLater || slices.ContainsFunc(c.steps, func(s Step) bool {
 		from, existed := s.From.(*v1.Service)
 		to, stays := s.To.(*v1.Service)
 		if existed && stays {
@@ -102,9 +102,6 @@ func (c *checker) stopsService(o Options) bool {
 		return s.Action == Deleted && s.Key.Kind == v1.ServiceKind.Name
 	})
 }
-
-// prunesLater reports whether a source checks a revision whose pruning is not part of the plan.
-func prunesLater(o Options) bool { return !o.Prune && o.Keeps != nil }
 
 // tasksAfter returns the tasks of a workload. If the plan changes it, they are those that will take their places.
 func (c *checker) tasksAfter(user meta.Object, before, after *planState) (tasks []*v1.Task) {

@@ -25,7 +25,7 @@ func (c *checker) states(o Options) (before, after *planState) {
 			}
 		}
 		for _, x := range c.before(kind) {
-			isPruned := prunesLater(o) && x.Meta().Labels[SetLabel] == o.Set && o.Keeps(x.Key()) && isPrunable(x)
+			isPruned := o.PrunesLater && x.Meta().Labels[SetLabel] == o.Set && isPrunable(x)
 			if !c.plans(x.Key()) && x.Meta().Deleted.IsZero() && !isPruned {
 				all = append(all, x)
 			}

@@ -48,6 +48,10 @@ func keepHostname(s, stored *v1.Service) {
 func restartForHealthcheck(s, stored *v1.Service) {
 	was, is := stored.Metadata.Annotations[v1.AnnotationHealthcheck], s.Metadata.Annotations[v1.AnnotationHealthcheck]
 	if was != "" && is != "" && was != is && !ReplacesTasks(stored, s) {
-		s.Metadata.Annotate(v1.AnnotationRestartedAt, time.Now().UTC().Format(time.RFC3339Nano))
+		markRestarted(s)
 	}
+}
+
+func markRestarted(s *v1.Service) {
+	s.Metadata.Annotate(v1.AnnotationRestartedAt, time.Now().UTC().Format(time.RFC3339Nano))
 }

@@ -38,6 +38,8 @@ type Options struct {
 	Projects []string
 	// Prune removes objects of the set that it does not contain any more.
 	Prune bool
+	// PrunesLater has Check count these objects as gone, although the plan leaves them.
+	PrunesLater bool
 	// Prunes, if not nil, selects which of these objects Prune removes. The others leave the set.
 	Prunes func(meta.Object) bool
 	// Keeps, if not nil, selects objects that stay in the set unchanged even if it does not contain them.
@@ -66,6 +68,8 @@ type Options struct {
 	Annotations map[string]string
 	// Starts are services that get a request to start their stopped and exited tasks again, in the same commit.
 	Starts []meta.Key
+	// Restarts are services that get new tasks, also if their template stays the same.
+	Restarts []meta.Key
 	// Note, if it names an object, is written in the same commit.
 	Note Note
 	// Check fills in the findings of the plan, also if it is refused.
@@ -364,6 +368,9 @@ func compare(want, have meta.Object, how Options) (Step, error) {
 	if s, ok := o.(*v1.Service); ok {
 		keepHostname(s, have.(*v1.Service))
 		restartForHealthcheck(s, have.(*v1.Service))
+		if slices.Contains(how.Restarts, s.Key()) {
+			markRestarted(s)
+		}
 		if slices.Contains(how.Starts, s.Key()) {
 			v1.RequestRun(s, v1.RunStart, nil)
 		}

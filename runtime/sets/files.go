@@ -66,7 +66,7 @@ func first(all []string, most, size int) (some []string) {
 // warnings returns the findings about a new revision, one line each. They stay with it, so they say when they held.
 func (s Store) warnings(ctx context.Context, set *v1.Set, r Request) (lines []string) {
 	o := s.requestOptions(ctx, set, r)
-	if o.Prune { // what has left the files is no second writer
+	if o.PrunesLater = o.Prune; o.Prune { // what has left the files is no second writer
 		o.Keeps = func(meta.Key) bool { return true }
 	}
 	o.Check, o.Prune = true, false            // pruning lists the whole store, and adds no findings
