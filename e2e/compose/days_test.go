@@ -38,25 +38,44 @@ func TestDays(t *testing.T) {
 	if n, err := strconv.Atoi(os.Getenv("SEED")); err == nil {
 		first, count = n, 1
 	}
-	runDays(t, first, count)
+	days := drawDays(first, count)
+	days["stale source"] = staleSource()
+	runDays(t, days)
 }
 
 // TestMoreDays goes on where TestDays ends.
-func TestMoreDays(t *testing.T) { runDays(t, fewDays+1, 40) }
+func TestMoreDays(t *testing.T) { runDays(t, drawDays(fewDays+1, 40)) }
 
-func runDays(t *testing.T, first, count int) {
+func drawDays(first, count int) map[string]day.Day {
+	days := map[string]day.Day{}
+	for seed := first; seed < first+count; seed++ {
+		days[fmt.Sprint("SEED=", seed)] = day.Draw(uint64(seed))
+	}
+	return days
+}
+
+// staleSource mounts the code over a build, and keeps what the build has installed in an anonymous volume.
+func staleSource() day.Day {
+	web := day.Service{Name: "web", IsBuilt: true, Mounts: []day.Mount{{Source: ".", Target: "/app"}, {Target: "/app/deps"}}}
+	p := day.Project{Name: "stale", Services: []day.Service{web}}
+	up := day.Step{Kind: day.Up, Project: p, Flags: []string{"-d", "--build"}}
+	edit := day.Step{Kind: day.EditCode, Project: p, File: day.Code, Text: "2"}
+	return day.Day{Project: p, Steps: []day.Step{up, edit, {Kind: day.Down, Project: p}, up}}
+}
+
+func runDays(t *testing.T, days map[string]day.Day) {
 	checkRulesAreListed(t)
 	docker, warren := startEngines(t)
-	var days sync.WaitGroup
+	var running sync.WaitGroup
 	room := make(chan struct{}, daysAtOnce)
-	for seed := first; seed < first+count; seed++ {
+	for name, d := range days {
 		room <- struct{}{}
-		days.Go(func() {
-			t.Run(fmt.Sprint("SEED=", seed), func(t *testing.T) { play(t, day.Draw(uint64(seed)), docker, warren) })
+		running.Go(func() {
+			t.Run(name, func(t *testing.T) { play(t, d, docker, warren) })
 			<-room
 		})
 	}
-	days.Wait()
+	running.Wait()
 }
 
 // engine is Docker or Warren, on a machine that all days share.

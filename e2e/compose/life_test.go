@@ -5,6 +5,7 @@ package compose
 import (
 	"net/http"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -100,12 +101,19 @@ func TestLifeOfContainers(t *testing.T) {
 	if web, migrate := task("web").Status, task("migrate").Status; web.StartedAt.Before(migrate.FinishedAt) {
 		t.Errorf("web has started at %s, and its migration has ended at %s", web.StartedAt, migrate.FinishedAt)
 	}
+	slow := n.Begin(compose("stop", "web")...)
+	n.AwaitTask("life-web", "is being stopped", func(t v1.Task) bool { return t.Status.Reason == v1.ReasonStopping })
 	n.Ctl(compose("stop", "-t", "0", "web", "kiosk")...)
+	slow.Wait().Must()
 
 	up := n.Begin(compose("up", "kiosk")...)
 	n.AwaitTask("life-kiosk", "is started by up", func(t v1.Task) bool { return t.Status.Ready })
 	up.Stop(syscall.SIGINT)
 	if st := task("kiosk").Status; st.Reason != v1.StopRequested {
 		t.Errorf("after Ctrl-C, the kiosk has %+v", st)
+	}
+	n.Ctl("restart", "service/life-kiosk", "--wait")
+	if tasks := n.Tasks("life-kiosk"); !slices.ContainsFunc(tasks, func(t v1.Task) bool { return t.Status.Ready }) {
+		t.Errorf("restart has left the kiosk stopped: %+v", tasks)
 	}
 }

@@ -4,6 +4,7 @@ package compose
 
 import (
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"warren.io/warren/e2e/artifacts"
@@ -30,6 +31,15 @@ func TestPullThenUp(t *testing.T) {
 		r.expect("after pull and up", 8000, version)
 		r.expect("after pull and up, over a build", 8001, version)
 	}
+
+	r.Ctl("compose", "-f", file, "stop", "plain")
+	r.push("plain:1", "19", "")
+	r.Ctl("compose", "-f", file, "pull")
+	if out := r.Ctl("compose", "-f", file, "up", "-d"); strings.Count(out, "shop-plain") != 1 {
+		t.Errorf("up has started the old image first:\n%s", out)
+	}
+	r.expect("after stop, pull and up", 8000, "19")
+
 	r.push("built:1", "19", "")
 	r.Ctl("compose", "-f", file, "up", "-d", "--pull", "always")
 	r.Ctl("compose", "-f", file, "up", "-d")

@@ -118,8 +118,8 @@ func TestChangedUploadsAreKept(t *testing.T) {
 	w, dir := startNode(t, "--allow-host-path", backups), t.TempDir()
 	const project = "name: office\nservices: {cups: {image: 'warren.io/hello:1', volumes: ['%s']}}\n"
 	const uploaded = "./printers.conf:/etc/cups/printers.conf"
-	apply := func(text string) v1.Task {
-		applyProject(w, dir+"/compose.yaml", text, "--wait")
+	apply := func(text string, flags ...string) v1.Task {
+		applyProject(w, dir+"/compose.yaml", text, append(flags, "--wait")...)
 		return awaitReplicas(w, "office-cups", 1)[0]
 	}
 	check := func(after string, cups v1.Task) {
@@ -134,7 +134,9 @@ func TestChangedUploadsAreKept(t *testing.T) {
 	w.AwaitTask("office-cups", "has data", func(t v1.Task) bool { return t.Status.ChangedFiles })
 
 	write(t, dir+"/printers.conf", "bad")
-	if got := fileIn(apply(fmt.Sprintf(project, uploaded)), "/etc/cups/printers.conf"); got != "bad" {
+	w.Try("apply", "-f", dir+"/compose.yaml").Want(1, "both you and task office-cups-1-1 have changed /etc/cups/printers.conf")
+	check("keep", apply(fmt.Sprintf(project, uploaded), "--on-conflict", "keep", "--prune"))
+	if got := fileIn(apply(fmt.Sprintf(project, uploaded), "--on-conflict", "overwrite"), "/etc/cups/printers.conf"); got != "bad" {
 		t.Fatalf("after the update the task has %q", got)
 	}
 	w.Await("an event names it", func() bool { return regexp.MustCompile(`ChangeReplaced.*printers.conf`).MatchString(w.Ctl("events")) })

@@ -60,7 +60,9 @@ func TestComposeRun(t *testing.T) {
 	inside, dir := insideProgram(t), t.TempDir()
 	w := startNode(t, "--allow-host-path", filepath.Dir(inside))
 	write(t, filepath.Join(dir, "compose.yaml"), tillProject)
-	setPassword := func(value string) { write(t, filepath.Join(dir, ".env"), "INSIDE="+inside+"\nPASSWORD="+value+"\n") }
+	setPassword := func(value string) {
+		write(t, filepath.Join(dir, ".env"), "INSIDE="+inside+"\nDRY_RUN=1\nPASSWORD="+value+"\n")
+	}
 	compose := func(args ...string) []string {
 		return slices.Concat([]string{"compose", "-f", filepath.Join(dir, "compose.yaml")}, args)
 	}
@@ -78,8 +80,9 @@ func TestComposeRun(t *testing.T) {
 
 	t.Log("a one-off has the files as they are now, and writes beside the service, which stays as it is")
 	setPassword("second")
-	about := w.Try(compose("run", "--rm", "-e", "A=$(HOME)", "-u", "77", "-w", "/data", "--entrypoint", "/inside", "db", "about")...).Want(0, "")
-	contains(t, "about", about.Out, "PASSWORD=second", "A=$(HOME)", `"uid":77`, `"dir":"/data"`)
+	about := w.Try(compose("run", "--rm", "-e", "A=$(HOME)", "-e", "DRY_RUN", "-u", "77", "-w", "/data",
+		"--entrypoint", "/inside", "db", "about")...).Want(0, "")
+	contains(t, "about", about.Out, "PASSWORD=second", "A=$(HOME)", "DRY_RUN=1", `"uid":77`, `"dir":"/data"`)
 	w.Try(compose("run", "--rm", "--entrypoint", "/inside mkdir", "db", "/data/made")...).Want(0, "")
 	w.Ctl(compose("exec", "db", "/inside", "remove", "/data/made")...)
 	if left := w.Ctl("get", "jobs,secrets", "-o", "name"); strings.Contains(left, "-run-") {
@@ -107,11 +110,16 @@ func TestComposeRun(t *testing.T) {
 	if now := w.Tasks("till-db"); len(now) != 1 || now[0].Status.PID != db.Status.PID {
 		t.Errorf("the service has not kept its process %d: %+v", db.Status.PID, now)
 	}
-	w.Ctl(compose("down")...)
+	write(t, inTask(db, "/cache/old"), "old")
+	contains(t, "down", w.Try(compose("down")...).Want(0, "").Stderr, "is in the snapshot till-db-cache@")
 	if left := w.Ctl("get", "jobs,tasks,services,secrets,volumes", "-o", "name"); left != "volume/till-data\nvolume/till-db-cache\n" {
 		t.Errorf("down has left:\n%s", left)
 	}
 	if v := harness.Item[v1.Volume](w, "volumes", "till-data"); v.Spec.Access != v1.SingleWriter {
 		t.Errorf("the volume has the access %s", v.Spec.Access)
+	}
+	w.Ctl(compose("up", "-d")...)
+	if got := fileIn(w.AwaitTask("till-db", "runs again", ready), "/cache/old"); got != noFile {
+		t.Errorf("the anonymous volume has outlived down, with %q", got)
 	}
 }

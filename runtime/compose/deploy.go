@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"cmp"
 	"reflect"
 	"strings"
 	"time"
@@ -43,12 +44,14 @@ func deploy(s *types.ServiceConfig, x *v1.ServiceSpec) {
 func cores(n float32) meta.CPU { return meta.CPU(n*1000 + 0.5) }
 
 // mode returns whether a service is written for a swarm. Files for a single machine use deploy, too, for resources and restarts.
-func mode(d *types.DeployConfig) string {
-	if d == nil || d.Mode == "" && d.Replicas == nil && updatesLikeCompose(d.UpdateConfig) &&
-		len(d.Placement.Constraints)+len(d.Placement.Preferences) == 0 && d.Placement.MaxReplicas == 0 {
-		return v1.ComposeStandalone
+func mode(s *types.ServiceConfig) string {
+	d := cmp.Or(s.Deploy, &types.DeployConfig{})
+	hasReplicas := d.Replicas != nil && s.Scale == nil // the library copies scale there
+	isPlaced := len(d.Placement.Constraints)+len(d.Placement.Preferences) > 0 || d.Placement.MaxReplicas > 0
+	if d.Mode != "" || hasReplicas || isPlaced || !updatesLikeCompose(d.UpdateConfig) {
+		return v1.ComposeSwarm
 	}
-	return v1.ComposeSwarm
+	return v1.ComposeStandalone
 }
 
 // updatesLikeCompose reports whether update_config asks for no more than Docker Compose does on one machine.

@@ -15,8 +15,24 @@ func TestStopFirstAloneMakesNoSwarmService(t *testing.T) {
 		{Order: "stop-first", Delay: 1}: v1.ComposeSwarm,
 		{Order: "start-first"}:          v1.ComposeSwarm,
 	} {
-		if got := mode(&types.DeployConfig{UpdateConfig: config}); got != want {
+		if got := mode(&types.ServiceConfig{Deploy: &types.DeployConfig{UpdateConfig: config}}); got != want {
 			t.Errorf("%+v: got %s, want %s", config, got, want)
+		}
+	}
+}
+
+func TestOnlySwarmServicesRestartByDefault(t *testing.T) {
+	for name, c := range map[string]struct {
+		types.ServiceConfig
+		want bool
+	}{
+		"stop-first": {types.ServiceConfig{Deploy: &types.DeployConfig{UpdateConfig: &types.UpdateConfig{Order: "stop-first"}}}, true},
+		"scale":      {types.ServiceConfig{Scale: new(2), Deploy: &types.DeployConfig{Replicas: new(2)}}, true},
+		"replicas":   {types.ServiceConfig{Deploy: &types.DeployConfig{Replicas: new(2)}}, false},
+		"placement":  {types.ServiceConfig{Deploy: &types.DeployConfig{Placement: types.Placement{MaxReplicas: 1}}}, false},
+	} {
+		if got := runsOnce(&c.ServiceConfig); got != c.want {
+			t.Errorf("%s: runs once is %t", name, got)
 		}
 	}
 }

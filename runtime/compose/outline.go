@@ -57,6 +57,7 @@ func (c *serviceConverter) outline() []meta.Object {
 	o := meta.New[v1.Service](c.name(c.in.Name))
 	c.spec = &o.Spec
 	c.spec.Image = c.image()
+	c.platform()
 	deploy(c.in, c.spec)
 	o.Metadata.Annotate(v1.AnnotationPullPolicy, string(c.pullPolicy()))
 	all := []meta.Object{o}
@@ -117,6 +118,9 @@ func (p *Project) Written(service string) (types.ServiceConfig, bool) {
 	}
 	return types.ServiceConfig{}, false
 }
+
+// Environment returns the variables that the files can use.
+func (p *Project) Environment() map[string]string { return p.project.Environment }
 
 // Model returns the merged files of an Outline, with only some services and their dependencies if any are named. It has
 // nothing that these do not use.

@@ -89,7 +89,7 @@ func (all *converter) service(s *types.ServiceConfig) *v1.Service {
 		c.annotate(&o.Metadata, at("services", s.Name, "deploy", "labels"), ours)
 	}
 	o.Metadata.Annotate(v1.AnnotationAnonymousVolumes, strings.Join(c.anonymousVolumes, " "))
-	o.Metadata.Annotate(v1.AnnotationCompose, mode(s.Deploy))
+	o.Metadata.Annotate(v1.AnnotationCompose, mode(s))
 	if runsOnce(s) {
 		o.Metadata.Annotate(v1.AnnotationRunsOnce, "true")
 	}
@@ -237,8 +237,8 @@ func restart(s *types.ServiceConfig) v1.Restart {
 // runsOnce reports whether a service has the default of Compose, which is not to restart a container. Its task still
 // comes back after a reboot, which Never would prevent.
 func runsOnce(s *types.ServiceConfig) bool {
-	d := s.Deploy
-	return s.Restart == "" && (d == nil || d.RestartPolicy == nil && d.Mode == "" && d.Replicas == nil && d.UpdateConfig == nil)
+	hasPolicy := s.Restart != "" || s.Deploy != nil && s.Deploy.RestartPolicy != nil
+	return !hasPolicy && mode(s) == v1.ComposeStandalone
 }
 
 func swarmRestart(p *types.RestartPolicy) v1.Restart {

@@ -16,7 +16,7 @@ func (c *serviceConverter) templates() {
 		rest := v1.ExpandTemplates(v.Value, func(string) string { return "" })
 		rest, _ = v1.ExpandNodeLabels(rest, nil)
 		found = found || rest != v.Value
-		if rest != v.Value && mode(c.in.Deploy) == v1.ComposeStandalone {
+		if rest != v.Value && mode(c.in) == v1.ComposeStandalone {
 			c.warn(at("services", c.in.Name, "environment", v.Name),
 				"is filled in as in a swarm, unlike with Docker Compose; "+
 					"to leave a template to the program, write it like {{(.Node.Name)}}")

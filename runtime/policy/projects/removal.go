@@ -84,6 +84,23 @@ func (r Removal) Volumes() (removed, directories []*v1.Volume) {
 	return removed, directories
 }
 
+// AnonymousVolumes returns those with data that the files have given to some deleted services.
+func (r Removal) AnonymousVolumes(deleted []meta.Key) (names []string) {
+	for _, v := range all[*v1.Volume](r.Index) {
+		first, isCopy := r.objects[originOf(v)].(*v1.Volume)
+		if !isCopy {
+			first = v
+		}
+		service := composename.OriginOf(first).AnonymousIn()
+		isTheirs := service != "" && slices.Contains(deleted, key(v1.ServiceKind, composename.Service(r.Stack, service)))
+		if isTheirs && r.deployedAs(first) == r.Stack && v.Status.Made {
+			names = append(names, v.Metadata.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
 // isDeclared reports whether a volume was applied with the stack. One that the stack only uses is external.
 func (r Removal) isDeclared(v *v1.Volume) bool {
 	isApplied := setOf(v) == r.Stack || setOf(v) != "" && Declared(v) == r.Stack

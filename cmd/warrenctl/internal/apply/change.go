@@ -106,6 +106,9 @@ func makeChange(p *ctl.Program, c *cli.Context, m mode) (x *change, err error) {
 
 // provideContent gives the cluster what the objects need besides each other.
 func (x *change) provideContent(c *cli.Context) error {
+	if err := x.settleSingleFiles(c); err != nil {
+		return err
+	}
 	contested, err := x.findConflicts(c)
 	if err != nil {
 		return err
@@ -203,6 +206,10 @@ func (x *change) commit(ctx context.Context) (err error) {
 	}
 	if err := x.stopLeftOut(ctx); err != nil {
 		return err
+	}
+	if len(x.options.Starts) > 0 { // or what has ended would run on its old image, until the restart that follows the commit
+		plan, _ := manifest.Compare(ctx, resource.WritableKinds(x.s), x.objects, x.options) // the commit reports mistakes
+		x.options.Restarts = x.images.outdated(plan)
 	}
 	x.options.Notify = func(message string) { x.p.Note("%s", message) }
 	x.plan, err = manifest.Apply(ctx, resource.WritableKinds(x.s), x.objects, x.options)

@@ -64,8 +64,12 @@ func (x *change) findConflicts(c *cli.Context) (contested []followed, _ error) {
 	if len(contested) == 0 || r != upload.Refuse {
 		return contested, nil
 	}
-	return nil, x.refuse(ctl.WithHint(fmt.Errorf("%s\nnothing was changed", strings.Join(conflicts, "\n")),
-		"--%s overwrite for your version, or --%[1]s keep for that in the volume; warrenctl cp copies single files either way", resource.OnConflict))
+	return nil, x.refuse(conflictError(conflicts))
+}
+
+func conflictError(lines []string) error {
+	return ctl.WithHint(fmt.Errorf("%s\nnothing was changed", strings.Join(lines, "\n")),
+		"--%s overwrite for your version, or --%[1]s keep for the other; warrenctl cp copies single files either way", resource.OnConflict)
 }
 
 func (f followed) describe(a upload.Answer) (lines []string) {

@@ -93,11 +93,11 @@ func (b builder) dialect(ctx context.Context) dialect {
 // knows no other kind. The Compose specification says to ignore a cache that a builder does not support.
 func (d dialect) translate(flags []string) (out []string) {
 	for _, flag := range flags {
-		cache, isCache := strings.CutPrefix(flag, "--cache-from=")
-		if !isCache || !d.isBuildah {
+		name, cache, _ := strings.Cut(flag, "=")
+		if isCache := name == "--cache-from" || name == "--cache-to"; !isCache || !d.isBuildah {
 			out = append(out, flag)
 		} else if repository := repositoryOf(cache); repository != "" {
-			out = append(out, "--cache-from="+repository)
+			out = append(out, name+"="+repository)
 		}
 	}
 	return out

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -18,8 +19,9 @@ import (
 )
 
 func downCommand(action toAction) *cli.Command {
-	return &cli.Command{Name: "down", Usage: "delete the project, but not its volumes", ArgsUsage: "[SERVICE...]", Action: action((*call).down),
-		Description: "This is delete --wait for what the files have. With -p and without -f, it is for the whole project.",
+	return &cli.Command{Name: "down", Usage: "delete the project, but not its data", ArgsUsage: "[SERVICE...]", Action: action((*call).down),
+		Description: "This is delete --wait for what the files have. With -p and without -f, it is for the whole project.\n" +
+			"Anonymous volumes start anew, as in Docker. Their data stays in a snapshot.",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "volumes", Aliases: []string{"v"}, Usage: "also delete the named and anonymous volumes, with their data"},
 			orphansFlag(), dryRunFlag(),
@@ -150,7 +152,25 @@ func (r *removal) delete(keys []meta.Key, volumes []*v1.Volume) error {
 		return nil
 	}
 	r.c.Context = resource.WithoutDataNotes(r.c.Context)
-	return r.call.run(r.deleteVerb(), ctl.Collect(keys, func(key meta.Key) string { return ctl.RefName(key.Kind, key.Name) })...)
+	if err := r.call.run(r.deleteVerb(), ctl.Collect(keys, func(key meta.Key) string { return ctl.RefName(key.Kind, key.Name) })...); err != nil {
+		return err
+	}
+	isDeleted := func(name string) bool { return resource.Named(volumes, name) != nil }
+	return r.reset(slices.DeleteFunc(r.decided.AnonymousVolumes(keys), isDeleted))
+}
+
+// reset has the next up fill anonymous volumes from the image, which may be another one by then. Docker makes new ones,
+// and leaves the old ones behind. Here their data stays in snapshots.
+func (r *removal) reset(volumes []string) error {
+	for i, name := range volumes {
+		if r.isDryRun() {
+			r.p.Note("volume %s would start empty, and keep its data in a snapshot", name)
+		} else if err := r.call.run([]string{"volume", "reset"}, name); err != nil {
+			return ctl.WithHint(err, "warrenctl volume reset for %s; the services are deleted, and would get the old files back",
+				strings.Join(volumes[i:], ", "))
+		}
+	}
+	return nil
 }
 
 // removeData removes what the nodes have kept of deleted volumes, since new ones would get it back. Setting retain

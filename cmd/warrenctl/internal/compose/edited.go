@@ -20,7 +20,10 @@ func (st *stack) checkDelivered(services []*v1.Service) error {
 		return nil
 	}
 	o, d := ctl.LoadOptions(st.p, st.c), ctl.UserDecrypter(st.p)
-	o.Project, o.Profiles = st.name, []string{"*"}
+	o.Project = st.name
+	for _, s := range services {
+		o.Profiles = append(o.Profiles, resource.Profiles(s)...)
+	}
 	d.CompareWith(func() (store.Store, error) { return st.s, nil })
 	read, err := d.Load(st.c.Context, o, files...)
 	if err != nil {

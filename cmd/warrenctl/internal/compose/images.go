@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -13,6 +14,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/image"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/compose"
 	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/sops"
@@ -126,6 +128,10 @@ func (x *call) pull() error {
 		if isOnlyBuilt || v1.PullPolicyOf(&svc.Metadata, "") == v1.PullNever || done[v1.ImageName(name)] {
 			continue
 		}
+		if pullsOnlyMissing(svc) && x.hasImage(s, svc) {
+			x.p.Note("%s is not pulled: the cluster has it, and pull_policy is missing", name)
+			continue
+		}
 		done[v1.ImageName(name)] = true
 		switch err := registry.Refresh(x.c.Context, name, canBuild); {
 		case err == nil:
@@ -138,4 +144,19 @@ func (x *call) pull() error {
 		}
 	}
 	return errors.Join(failed...)
+}
+
+// pullsOnlyMissing reports whether Docker would keep the image that it has. The policy has to be written for that.
+func pullsOnlyMissing(svc *v1.Service) bool {
+	isAsked := svc.Metadata.Annotations[v1.AnnotationPullPolicy] == string(v1.PullIfNotPresent)
+	return isAsked && !strings.HasSuffix(v1.FullImageName(svc.Spec.Image), ":latest")
+}
+
+// hasImage reports whether the image of a service was pulled or imported, or the deployed service runs it.
+func (x *call) hasImage(s *client.Store, svc *v1.Service) bool {
+	record := image.Records(x.c.Context, s)[v1.ImageName(svc.Spec.Image)]
+	o, _ := s.Get(x.c.Context, svc.Key()) // it need not be up
+	was, ok := o.(*v1.Service)
+	runsIt := ok && was.Spec.Image == svc.Spec.Image && was.Status.Image.Digest != ""
+	return record.Imported || record.Pulled || runsIt
 }

@@ -107,8 +107,11 @@ func (x *call) cp() error {
 	}
 	all = slices.DeleteFunc(all, func(c container) bool { return c.State != running || c.isOneOff })
 	switch {
+	case len(all) == 0 && isOut:
+		return ctl.WithHint(st.project.Lacks("a running task of "+from),
+			"for what is in a volume or a mounted directory: warrenctl compose run --rm -T --entrypoint tar %s c %s | tar x", from, fromPath)
 	case len(all) == 0:
-		return st.project.Lacks("a running task of " + from + to)
+		return st.project.Lacks("a running task of " + to)
 	case isOut:
 		return x.run([]string{"cp"}, ctl.RefName(v1.TaskKind.Name, all[0].Name)+":"+fromPath, target)
 	case source == ctl.Stdio && len(all) > 1:

@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
@@ -26,6 +25,7 @@ type overrides struct {
 	entrypoint, command []string
 	hasEntrypoint       bool
 	env                 v1.Env
+	inherited           []string // variables that get the value of the environment, or else of .env
 	stdin, tty          bool
 }
 
@@ -43,11 +43,10 @@ func (x *call) overrides() (o overrides, err error) {
 		if name == "" {
 			return o, ctl.Usagef("--env has no name before the '='") // the value may be a password
 		}
-		if !hasValue {
-			value, hasValue = os.LookupEnv(name)
-		}
 		if hasValue {
 			o.env = append(o.env, v1.EnvVar{Name: name, Value: value})
+		} else {
+			o.inherited = append(o.inherited, name)
 		}
 	}
 	return o, nil
@@ -101,6 +100,11 @@ func (o overrides) apply(t *v1.TaskTemplate, lacksEntrypoint bool) {
 func newOneOff(project resource.Project, w *resource.OneOff, o overrides) (oneoff.Request, error) {
 	svc := w.Service
 	job := jobOf(svc)
+	for _, name := range o.inherited {
+		if value, ok := w.Environment[name]; ok {
+			o.env = append(o.env, v1.EnvVar{Name: name, Value: value})
+		}
+	}
 	o.apply(&job.Spec.TaskTemplate, w.LacksEntrypoint)
 	parts := ownCopies(job, w.Sources, strings.Fields(svc.Metadata.Annotations[v1.AnnotationAnonymousVolumes]))
 	if values := loader.HideVariables(job, ctl.Collect(o.env, func(v v1.EnvVar) string { return v.Name })); values != nil {

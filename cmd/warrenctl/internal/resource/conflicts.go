@@ -7,5 +7,5 @@ const OnConflict = "on-conflict"
 
 // OnConflictFlag returns the flag of the verbs that upload directories.
 func OnConflictFlag() cli.Flag {
-	return &cli.StringFlag{Name: OnConflict, Usage: "where both you and tasks have changed a file of a mounted directory: keep theirs, or overwrite it"}
+	return &cli.StringFlag{Name: OnConflict, Usage: "where both you and tasks have changed a mounted file: keep theirs, or overwrite it"}
 }

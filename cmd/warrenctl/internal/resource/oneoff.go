@@ -21,6 +21,8 @@ type OneOff struct {
 	LacksEntrypoint bool
 	// Sources are the Secrets and Configs of the files, whether they were committed or not.
 	Sources []meta.Object
+	// Environment has the variables that the files can use.
+	Environment map[string]string
 }
 
 // prepare keeps the routes of the service from being selected, and its dependencies if they are not wanted.
@@ -39,6 +41,7 @@ func (o *OneOff) Withhold(project *compose.Project, selected []meta.Object) []me
 	o.Service = Find[*v1.Service](selected, o.Service.Metadata.Name)
 	written, _ := project.Written(o.Service.Metadata.Name)
 	o.Name, o.LacksEntrypoint = written.Name, written.Entrypoint != nil && len(written.Entrypoint) == 0
+	o.Environment = project.Environment()
 	o.Sources = slices.Concat(OfKind(v1.SecretKind, selected), OfKind(v1.ConfigKind, selected))
 	rest := slices.DeleteFunc(slices.Clone(selected), func(x meta.Object) bool { return x.Key() == o.Service.Key() })
 	var shared []meta.Key

@@ -39,7 +39,8 @@ func (r *RunRequest) Commit(p *ctl.Program, ctx context.Context, s *client.Store
 	}
 	return resource.Modify(p, ctx, s, keys, func(o meta.Object) (string, error) {
 		svc := o.(*v1.Service)
-		if isDone := r.Action == v1.RunStop && v1.IsStopped(svc); !isDone {
+		hurries := r.Grace != nil && v1.HasOpenRunRequest(svc)
+		if isDone := r.Action == v1.RunStop && v1.IsStopped(svc) && !hurries; !isDone {
 			v1.RequestRun(svc, r.Action, r.Grace)
 		}
 		return runWords[r.Action], nil

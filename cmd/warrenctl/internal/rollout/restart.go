@@ -86,6 +86,9 @@ func runRestart(p *ctl.Program, c *cli.Context, s *client.Store, keys []meta.Key
 		} else {
 			notes[o.Key()] = Restart(p, svc)
 		}
+		if v1.IsStopped(svc) {
+			v1.RequestRun(svc, v1.RunStart, nil)
+		}
 		w.ExpectRestart(was, svc)
 		images[o.Key()] = svc.Spec.Image
 		return "restarting", nil

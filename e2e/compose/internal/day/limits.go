@@ -8,8 +8,7 @@ import (
 // A day avoids these cases, in which no command of Docker's does what Warren does. Each is in help differences or help compose:
 //   - A change of a directory replaces the tasks of all services that mount it, also of those that the command leaves out.
 //   - start and restart refuse to run with files that are out of date.
-//   - An update of a dependency with restart: true replaces the tasks that Docker restarts in place.
-//   - An anonymous volume outlives down.
+//   - An update of a dependency with restart: true replaces the running tasks that Docker restarts in place.
 
 // history has what a day may have deployed, and what has been edited since.
 type history struct {
@@ -25,10 +24,6 @@ func (h *history) record(s Step) Step {
 		h.edited = append(h.edited, ComposeFile)
 	case EditFile, RemoveFile, EditCode:
 		h.edited = append(h.edited, s.File)
-	case Down:
-		if slices.ContainsFunc(slices.Concat(h.deployed, s.Project.Services), hasAnonymousVolume) {
-			s.Services, s.Flags = nil, []string{"-v"}
-		}
 	}
 	deploys := s.Kind == Up || s.Kind == Run
 	isRefused := (s.Kind == Start || s.Kind == Restart) && h.hasMountedEdits(s.Project)
@@ -41,10 +36,6 @@ func (h *history) record(s Step) Step {
 		h.edited = slices.DeleteFunc(h.edited, s.Delivers)
 	}
 	return s
-}
-
-func hasAnonymousVolume(s Service) bool {
-	return slices.ContainsFunc(s.Mounts, func(m Mount) bool { return m.Source == "" })
 }
 
 func (h *history) hasMountedEdits(p Project) bool {

@@ -22,7 +22,8 @@ func (g *generator) addService() {
 	for _, other := range g.project.Services {
 		// When a dependency fails, Compose gives up the other starts wherever they are.
 		if other.Profile == "" && other.Script != Fails && g.oneIn(3) {
-			s.DependsOn = append(s.DependsOn, Dependency{other.Name, conditionFor(other), other.neverChanges})
+			restarts := other.neverChanges || s.Script != "" && other.Script == ""
+			s.DependsOn = append(s.DependsOn, Dependency{other.Name, conditionFor(other), restarts})
 		}
 	}
 	if code := (Mount{Source: ".", Target: "/app"}); s.IsBuilt && !g.oneIn(3) && !g.changesKind(code) {

@@ -137,10 +137,15 @@ func (c *Container) chooseGoal(w Wanted, now time.Time) {
 	}
 }
 
-// overrideGrace gives a process that is about to be stopped the grace period that a task asks for.
+// overrideGrace gives a process that is about to be stopped the grace period that a task asks for. One that is being
+// stopped only gets a shorter one.
 func (c *Container) overrideGrace(t *host.Task) {
-	if t.StopGrace != nil && c.stage == running {
+	switch {
+	case t.StopGrace == nil:
+	case c.stage == running:
 		c.Grace = *t.StopGrace
+	case c.stage == stopping && c.stop.next != Abandon && *t.StopGrace < c.Grace:
+		c.stop.deadline, c.Grace = c.stop.deadline.Add(*t.StopGrace-c.Grace), *t.StopGrace
 	}
 }
 
