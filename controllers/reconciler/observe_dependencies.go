@@ -55,7 +55,8 @@ func dependencyStatus(tx *control.Tx, svc *v1.Service, hash string) *v1.Dependen
 		version := was.Versions[on.Service]
 		hasVersion := ok && other.Status.Image.Template != ""
 		isFirstVersion := hasVersion && version == "" // which may never become ready
-		isIdle := hasVersion && hasEnded(tx, svc)     // it has nothing to restart, and a start waits for the update
+		// Without tasks that run there is nothing to restart, and the next start waits for the update.
+		isIdle := hasVersion && !isPaused(other) && (svc.Status.Count == 0 || hasEnded(tx, svc))
 		if isFirstVersion || isIdle || ok && isSettled(other) {
 			if version != "" && version != versionOf(other) && !isIdle {
 				tx.Event(svc, "Restarting", "its tasks are replaced: service %s, on which it depends, was updated", on.Service)
@@ -83,6 +84,10 @@ func dependencyStatus(tx *control.Tx, svc *v1.Service, hash string) *v1.Dependen
 func hasEnded(tx *control.Tx, s *v1.Service) bool {
 	tasks := liveTasksOf(tx, s)
 	return len(tasks) > 0 && !slices.ContainsFunc(tasks, func(t *v1.Task) bool { return !v1.StaysEnded(t) || v1.AwaitsAttempt(t) })
+}
+
+func isPaused(s *v1.Service) bool {
+	return s.Status.Rollout != nil && s.Status.Rollout.Phase == v1.RolloutPaused
 }
 
 // isSettled reports whether all tasks of a service have its template, and are ready or have succeeded.

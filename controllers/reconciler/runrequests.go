@@ -137,11 +137,10 @@ func (rs *replicas) mayResume(t *v1.Task) bool {
 func (o *observed) updateBeforeStart() string {
 	for _, on := range v1.OnServices(o.stored.Spec.DependsOn) {
 		other, ok := o.service(on.Service)
-		if !ok || v1.IsStopped(other) {
+		if !ok || v1.IsStopped(other) || isPaused(other) {
 			continue
 		}
-		isPaused := other.Status.Rollout != nil && other.Status.Rollout.Phase == v1.RolloutPaused
-		if why := awaitedUpdate(o.tx, on, other, false); why != "" && !isPaused {
+		if why := awaitedUpdate(o.tx, on, other, false); why != "" {
 			return why
 		}
 	}

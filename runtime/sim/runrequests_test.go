@@ -177,6 +177,21 @@ func TestEndedServiceRunsOnceAfterUpdateOfDependency(t *testing.T) {
 	}
 }
 
+func TestRequestsDoNotWaitForWhatIsGone(t *testing.T) {
+	s := newComposeSite(t, 1)
+	s.apply("cache", "server:1", nil)
+	s.apply("app", "server:1", dependingOn(v1.Dependency{Service: "cache", Condition: v1.DependsStarted}))
+	s.request(v1.RunStop, "app")
+	s.mustCommit(store.Op{Verb: store.Delete, Key: s.check.services["cache"].Key(), Guard: store.Any})
+	s.request(v1.RunStart, "app")
+	s.expect(map[string]string{"app-1-1": "Running 2"})
+
+	s.apply("db", "script:1", nil)
+	s.apply("app", "server:1", dependingOn(v1.Dependency{Service: "db", Restart: true}))
+	s.request(v1.RunRestart, "app")
+	s.expect(map[string]string{"db-1-1": "Completed 1", "app-1-1": "Running 3"})
+}
+
 func TestStoppedServiceHoldsUpNothing(t *testing.T) {
 	s := newComposeSite(t, 2)
 	s.apply("db", "server:1", nil)

@@ -106,13 +106,20 @@ func (c *Controller) checkDependencies(tx *control.Tx, t *v1.Task, s *host.State
 // waivesDependency reports whether a user's request lets a task start without a service, which may be nil.
 func waivesDependency(t *v1.Task, on v1.Dependency, other *v1.Service, isRequested bool) bool {
 	isRestarted := isRequested && t.Spec.RunRequest.Action == v1.RunRestart
-	goesFirst := on.Restart && other != nil || on.Service == t.Spec.NamespaceOwner()
-	if isRestarted && !goesFirst {
+	isOwner := on.Service == t.Spec.NamespaceOwner()
+	goesFirst := on.Restart && other != nil && !isAtRest(other)
+	isGone := isRequested && other == nil && on.Condition == v1.DependsStarted
+	if !isOwner && (isRestarted && !goesFirst || isGone) {
 		return true // as in Docker
 	}
 	// Or a stop would hold up the updates, drains and reboots of others. But a new task may need the work of a migration.
 	needsResult := on.Condition == v1.DependsCompleted && t.Status.StartedAt.IsZero()
 	return v1.IsStopped(other) && !needsResult
+}
+
+// isAtRest reports whether all tasks of a service have ended, and none is asked to start.
+func isAtRest(s *v1.Service) bool {
+	return s.Status.Completed+s.Status.Exited >= s.Status.Desired && !v1.HasOpenRunRequest(s)
 }
 
 // dependencyMet reports whether a service has reached the condition of a dependency.

@@ -40,15 +40,6 @@ func (o Origin) Record(in meta.Object) {
 // IsDirectory reports whether a volume stands for a directory beside the Compose file.
 func (o Origin) IsDirectory() bool { return strings.HasPrefix(o.Source, "./") }
 
-// AnonymousIn returns the service that an anonymous volume belongs to, as the files call it, or "" for other volumes.
-func (o Origin) AnonymousIn() string {
-	service, _, ok := strings.Cut(o.Source, ":/")
-	if !ok || o.IsDirectory() {
-		return ""
-	}
-	return service
-}
-
 // CheckSame returns an error if a file would get another project's object, only because the two have the same name in
 // the cluster. The name of a volume that a file spells out is meant.
 func (o Origin) CheckSame(stored Origin, key meta.Key) error {

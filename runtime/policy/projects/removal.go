@@ -1,7 +1,9 @@
 package projects
 
 import (
+	"cmp"
 	"slices"
+	"strings"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -84,16 +86,20 @@ func (r Removal) Volumes() (removed, directories []*v1.Volume) {
 	return removed, directories
 }
 
-// AnonymousVolumes returns those with data that the files have given to some deleted services.
+// AnonymousVolumes returns those with data that the files have given to some deleted services, and that nothing else uses.
 func (r Removal) AnonymousVolumes(deleted []meta.Key) (names []string) {
-	for _, v := range all[*v1.Volume](r.Index) {
-		first, isCopy := r.objects[originOf(v)].(*v1.Volume)
-		if !isCopy {
-			first = v
+	var theirs []string
+	var used []meta.Key
+	for k, o := range r.objects {
+		if slices.Contains(deleted, k) {
+			theirs = append(theirs, strings.Fields(o.Meta().Annotations[v1.AnnotationAnonymousVolumes])...)
+		} else if v1.TemplateOf(o) != nil && k.Kind != v1.TaskKind.Name {
+			used = append(used, References(o)...)
 		}
-		service := composename.OriginOf(first).AnonymousIn()
-		isTheirs := service != "" && slices.Contains(deleted, key(v1.ServiceKind, composename.Service(r.Stack, service)))
-		if isTheirs && r.deployedAs(first) == r.Stack && v.Status.Made {
+	}
+	for _, v := range all[*v1.Volume](r.Index) {
+		first := cmp.Or(v.Metadata.Annotations[annotationAnonymousOf], v.Metadata.Name)
+		if v.Status.Made && slices.Contains(theirs, first) && !slices.Contains(used, v.Key()) {
 			names = append(names, v.Metadata.Name)
 		}
 	}

@@ -169,7 +169,7 @@ func (x *change) limitTo(ctx context.Context, up *resource.Up) (err error) {
 	if x.options.Starts, err = up.ChooseStarts(x.p, ctx, x.s, x.objects); err != nil {
 		return err
 	}
-	return up.DropDependencies(x.p, ctx, x.s, x.objects)
+	return up.WaiveDependencies(ctx, x.s, x.objects)
 }
 
 // maskAsStored hides in the files what the cluster hides from the user. Otherwise each such value would seem to change.

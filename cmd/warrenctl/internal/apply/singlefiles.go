@@ -23,11 +23,10 @@ import (
 // decided. A node prefers the edit, so keeping the task's version means leaving the edit out.
 func (x *change) settleSingleFiles(c *cli.Context) error {
 	r, err := resolutionOf(c)
-	mountsFiles := slices.ContainsFunc(x.templates(), (*v1.TaskTemplate).HasWritableSources)
-	if err != nil || x.read.Project == nil || !mountsFiles || !x.mayWrite() || r == upload.Overwrite {
+	if err != nil || r == upload.Overwrite {
 		return err
 	}
-	sources, conflicts := x.contestedFiles(c.Context)
+	sources, conflicts := x.contestedFiles(c.Context, x.uploadedFiles(c.Context))
 	if len(sources) == 0 {
 		return nil
 	}
@@ -41,45 +40,61 @@ func (x *change) settleSingleFiles(c *cli.Context) error {
 	return nil
 }
 
-// contestedFiles returns the Secrets and Configs of edited files that tasks have changed, too, and a line for each task.
+// uploadedFiles returns the Secrets and Configs that the change commits for the files of a Compose project.
+func (x *change) uploadedFiles(ctx context.Context) []meta.Object {
+	if x.read.Project == nil || !x.mayWrite() {
+		return nil
+	}
+	objects := x.objects
+	if up := resource.UpOf(ctx); up != nil && up.OneOff != nil {
+		objects = up.OneOff.Withhold(x.read.Project, objects)
+	}
+	all := slices.Concat(resource.OfKind(v1.SecretKind, objects), resource.OfKind(v1.ConfigKind, objects))
+	return slices.DeleteFunc(all, func(o meta.Object) bool { return v1.HoldsPrivateValues(o.Key()) })
+}
+
+// contestedFiles returns those of some files that are edited, and that tasks have changed, too, with a line for each task.
 // A status says only that a task has changed some file, so one that cannot be compared counts as changed.
-func (x *change) contestedFiles(ctx context.Context) (sources []meta.Key, conflicts []string) {
+func (x *change) contestedFiles(ctx context.Context, files []meta.Object) (sources []meta.Key, conflicts []string) {
+	if len(files) == 0 {
+		return nil, nil
+	}
 	for _, t := range resource.TasksIfReadable(ctx, x.s) {
 		if !t.Status.ChangedFiles || !t.Metadata.Deleted.IsZero() {
 			continue
 		}
 		for _, m := range t.Spec.Mounts {
 			key, _ := m.Source()
-			if !m.Writable || m.Extract == "." {
+			i := slices.IndexFunc(files, func(o meta.Object) bool { return o.Key() == key })
+			if i < 0 || !m.Writable || m.Extract == "." {
 				continue
 			}
-			edit, isEdited := x.editOf(ctx, key)
-			if !isEdited {
-				continue
-			}
-			theirs, err := x.readFile(ctx, t, m.Target())
-			if err != nil || !hasContent(edit.From, m.Key, theirs) && !hasContent(edit.To, m.Key, theirs) {
-				sources = append(sources, key)
-				conflicts = append(conflicts, fmt.Sprintf("both you and task %s have changed %s", t.Metadata.Name, m.Target()))
+			if conflict := x.conflictAt(ctx, t, &m, files[i]); conflict != "" {
+				sources, conflicts = append(sources, key), append(conflicts, conflict)
 			}
 		}
 	}
 	return sources, conflicts
 }
 
-// editOf returns the step by which the change gives a Secret or Config other content.
-func (x *change) editOf(ctx context.Context, key meta.Key) (edit manifest.Step, ok bool) {
-	i := slices.IndexFunc(x.objects, func(o meta.Object) bool { return o.Key() == key })
-	if i < 0 {
-		return edit, false
+// conflictAt says that both sides have changed the file of a task's mount, or returns "".
+func (x *change) conflictAt(ctx context.Context, t *v1.Task, m *v1.Mount, ours meta.Object) string {
+	plan, _ := manifest.Compare(ctx, resource.WritableKinds(x.s), []meta.Object{ours}, manifest.Options{Set: x.options.Set})
+	if len(plan.Steps) == 0 { // the commit reports the mistake
+		return ""
 	}
-	plan, _ := manifest.Compare(ctx, resource.WritableKinds(x.s), x.objects[i:i+1], manifest.Options{Set: x.options.Set}) // the commit reports mistakes
-	if len(plan.Steps) == 0 {
-		return edit, false
+	base := plan.Steps[0].From
+	if base == nil || !meta.SpecChanged(base, plan.Steps[0].To) {
+		return ""
 	}
-	edit = plan.Steps[0]
-	edit.To = x.objects[i]
-	return edit, edit.From != nil && meta.SpecChanged(edit.From, plan.Steps[0].To)
+	theirs, err := x.readFile(ctx, t, m.Target())
+	switch {
+	case err == nil && (hasContent(base, m.Key, theirs) || hasContent(ours, m.Key, theirs)):
+		return ""
+	case err == nil && m.Config != "":
+		return fmt.Sprintf("both you and task %s have changed %s", t.Metadata.Name, m.Target())
+	}
+	return fmt.Sprintf("you have changed %s, and so may task %s, which has written to its files", m.Target(), t.Metadata.Name)
 }
 
 // readFile returns as much of a task's file as it takes to compare it with a Secret or Config.

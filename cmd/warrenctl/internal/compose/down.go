@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -152,25 +153,29 @@ func (r *removal) delete(keys []meta.Key, volumes []*v1.Volume) error {
 		return nil
 	}
 	r.c.Context = resource.WithoutDataNotes(r.c.Context)
-	if err := r.call.run(r.deleteVerb(), ctl.Collect(keys, func(key meta.Key) string { return ctl.RefName(key.Kind, key.Name) })...); err != nil {
-		return err
-	}
 	isDeleted := func(name string) bool { return resource.Named(volumes, name) != nil }
-	return r.reset(slices.DeleteFunc(r.decided.AnonymousVolumes(keys), isDeleted))
+	anonymous := slices.DeleteFunc(r.decided.AnonymousVolumes(keys), isDeleted)
+	err := r.call.run(r.deleteVerb(), ctl.Collect(keys, func(key meta.Key) string { return ctl.RefName(key.Kind, key.Name) })...)
+	if err == nil {
+		anonymous, err = r.reset(anonymous)
+	}
+	if err != nil && len(anonymous) > 0 { // the error of an interrupted verb is not shown
+		r.p.Note("once the services are gone, run warrenctl volume reset for %s, or they get the old files back", strings.Join(anonymous, ", "))
+	}
+	return err
 }
 
 // reset has the next up fill anonymous volumes from the image, which may be another one by then. Docker makes new ones,
 // and leaves the old ones behind. Here their data stays in snapshots.
-func (r *removal) reset(volumes []string) error {
-	for i, name := range volumes {
+func (r *removal) reset(volumes []string) (left []string, failed error) {
+	for _, name := range volumes {
 		if r.isDryRun() {
 			r.p.Note("volume %s would start empty, and keep its data in a snapshot", name)
 		} else if err := r.call.run([]string{"volume", "reset"}, name); err != nil {
-			return ctl.WithHint(err, "warrenctl volume reset for %s; the services are deleted, and would get the old files back",
-				strings.Join(volumes[i:], ", "))
+			left, failed = append(left, name), cmp.Or(failed, err)
 		}
 	}
-	return nil
+	return left, failed
 }
 
 // removeData removes what the nodes have kept of deleted volumes, since new ones would get it back. Setting retain

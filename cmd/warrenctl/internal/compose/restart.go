@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -60,6 +61,11 @@ func (x *call) requestRun(action v1.RunAction) error {
 	if len(services) == 0 && action != v1.RunStop {
 		return st.project.Lacks("deployed services of the active profiles")
 	}
+	if action == v1.RunStart {
+		if err := st.checkDependencies(services); err != nil {
+			return err
+		}
+	}
 	if action != v1.RunStop && x.readsFiles() {
 		if err := st.checkDelivered(services); err != nil {
 			return err
@@ -91,6 +97,19 @@ func (st *stack) concerned(action v1.RunAction) ([]*v1.Service, error) {
 		}
 	}
 	return chosen, err
+}
+
+// checkDependencies refuses to start services that would wait for the health or the result of one that is not deployed.
+func (st *stack) checkDependencies(services []*v1.Service) error {
+	for _, s := range services {
+		for _, on := range v1.OnServices(s.Spec.DependsOn) {
+			isAwaited := !on.Optional && on.Condition != v1.DependsStarted
+			if isAwaited && st.index.Get(on.Key()) == nil {
+				return ctl.WithHint(fmt.Errorf("service %s depends on %s, which is not deployed", s.Metadata.Name, on.Service), "warrenctl compose up -d")
+			}
+		}
+	}
+	return nil
 }
 
 func dependsOn(s, other *v1.Service) bool {

@@ -98,9 +98,8 @@ func (u *Up) ChooseStarts(p *ctl.Program, ctx context.Context, s *client.Store, 
 	}), nil
 }
 
-// DropDependencies keeps the selected services from waiting for one that is left out and not up. The others stay in
-// dependsOn, so that the next up finds nothing to change.
-func (u *Up) DropDependencies(p *ctl.Program, ctx context.Context, s *client.Store, selected []meta.Object) error {
+// WaiveDependencies keeps the selected services from waiting for one that is left out and not up, until the next up.
+func (u *Up) WaiveDependencies(ctx context.Context, s *client.Store, selected []meta.Object) error {
 	if !u.NoDeps {
 		return nil
 	}
@@ -109,15 +108,17 @@ func (u *Up) DropDependencies(p *ctl.Program, ctx context.Context, s *client.Sto
 		return err
 	}
 	for _, svc := range All[*v1.Service](selected) {
-		svc.Spec.DependsOn = slices.DeleteFunc(svc.Spec.DependsOn, func(on v1.Dependency) bool {
+		for i := range svc.Spec.DependsOn {
+			on := &svc.Spec.DependsOn[i]
 			other := Find[*v1.Service](stored, on.Service)
-			isUp := other != nil && other.Status.Ready+other.Status.Completed > 0
-			if isUp || !u.leavesOut(on.Key()) {
-				return false
+			if isUp := other != nil && isAvailable(other, on.Condition); !isUp && u.leavesOut(on.Key()) {
+				on.Optional = true
 			}
-			p.Note("%s does not depend on %s until the next up, since that is not up", svc.Metadata.Name, on.Service)
-			return true
-		})
+		}
 	}
 	return nil
+}
+
+func isAvailable(s *v1.Service, condition v1.DependencyCondition) bool {
+	return s.Status.Ready > 0 || s.Status.Completed > 0 && condition != v1.DependsReady
 }

@@ -27,7 +27,7 @@ func Draw(seed uint64) Day {
 	}
 	d := Day{Project: g.project}
 	for g.step = 1; g.step <= stepsPerDay; g.step++ {
-		g.recordBinds(g.project)
+		g.recordMounts(g.project)
 		g.project = g.project.clone()
 		step := g.draw(g.nextKind(d.Steps))
 		step.Project = g.project

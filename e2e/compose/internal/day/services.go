@@ -35,6 +35,8 @@ func (g *generator) addService() {
 	g.project.Services = append(g.project.Services, s)
 }
 
+const started = "service_started"
+
 func conditionFor(s Service) string {
 	switch {
 	case s.Script != "":
@@ -42,7 +44,7 @@ func conditionFor(s Service) string {
 	case s.HasCheck:
 		return "service_healthy"
 	}
-	return "service_started"
+	return started
 }
 
 // restartPolicy returns one under which the service comes to rest.
@@ -66,7 +68,7 @@ func (g *generator) addMount(s *Service) {
 	default:
 		m.Source = pick(g, "./site", "./site", "./site", "./site/sub", "./certs", "./missing")
 	}
-	if mounts := append(slices.Clone(s.Mounts), m); canStart(mounts) && !g.changesKind(m) {
+	if mounts := append(slices.Clone(s.Mounts), m); canStart(mounts) && !g.changesKind(m) && !g.reusesTarget(*s, m) {
 		s.Mounts = mounts
 	}
 }
