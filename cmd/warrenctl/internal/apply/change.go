@@ -106,9 +106,6 @@ func makeChange(p *ctl.Program, c *cli.Context, m mode) (x *change, err error) {
 
 // provideContent gives the cluster what the objects need besides each other.
 func (x *change) provideContent(c *cli.Context) error {
-	if err := x.settleSingleFiles(c); err != nil {
-		return err
-	}
 	contested, err := x.findConflicts(c)
 	if err != nil {
 		return err

@@ -7,42 +7,25 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
-
-	"github.com/urfave/cli/v2"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
-	"warren.io/warren/runtime/compose/upload"
 	"warren.io/warren/runtime/manifest"
 )
 
-// settleSingleFiles refuses the edit of a mounted file of Compose that a task has changed, too, unless the user has
-// decided. A node prefers the edit, so keeping the task's version means leaving the edit out.
-func (x *change) settleSingleFiles(c *cli.Context) error {
-	r, err := resolutionOf(c)
-	if err != nil || r == upload.Overwrite {
-		return err
-	}
-	sources, conflicts := x.contestedFiles(c.Context, x.uploadedFiles(c.Context))
-	if len(sources) == 0 {
-		return nil
-	}
-	if r == upload.Refuse {
-		return x.refuse(conflictError(conflicts))
-	}
-	x.p.Note("%s; your version is left out this time", strings.Join(conflicts, "\n"))
+// leaveOut keeps the stored version of some Secrets and Configs. A node prefers the edit of a single file, so that is how
+// a task keeps its own.
+func (x *change) leaveOut(sources []meta.Key) {
 	x.objects = slices.DeleteFunc(x.objects, func(o meta.Object) bool { return slices.Contains(sources, o.Key()) })
 	keeps := x.options.Keeps
 	x.options.Keeps = func(key meta.Key) bool { return slices.Contains(sources, key) || keeps(key) }
-	return nil
 }
 
 // uploadedFiles returns the Secrets and Configs that the change commits for the files of a Compose project.
 func (x *change) uploadedFiles(ctx context.Context) []meta.Object {
-	if x.read.Project == nil || !x.mayWrite() {
+	if x.read.Project == nil {
 		return nil
 	}
 	objects := x.objects

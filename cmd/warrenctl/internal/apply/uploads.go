@@ -46,7 +46,14 @@ func (x *change) findConflicts(c *cli.Context) (contested []followed, _ error) {
 	if err != nil {
 		return nil, err
 	}
-	var conflicts []string
+	sources, conflicts := x.contestedFiles(c.Context, x.uploadedFiles(c.Context))
+	switch {
+	case len(sources) > 0 && r == upload.Keep:
+		x.p.Note("%s; your version is left out this time", strings.Join(conflicts, "\n"))
+		x.leaveOut(sources)
+	case len(sources) > 0 && r == upload.Overwrite:
+		x.p.Note("%s; the task's version is set aside on its node", strings.Join(conflicts, "\n"))
+	}
 	for _, f := range all {
 		a, err := x.compareUpload(c.Context, f, upload.Refuse)
 		if err != nil {
@@ -61,15 +68,11 @@ func (x *change) findConflicts(c *cli.Context) (contested []followed, _ error) {
 				cmp.Or(upload.Abbreviate(a.Conflicts, a.Count), ctl.Plural(a.Removals, "file")))
 		}
 	}
-	if len(contested) == 0 || r != upload.Refuse {
+	if len(conflicts) == 0 || r != upload.Refuse {
 		return contested, nil
 	}
-	return nil, x.refuse(conflictError(conflicts))
-}
-
-func conflictError(lines []string) error {
-	return ctl.WithHint(fmt.Errorf("%s\nnothing was changed", strings.Join(lines, "\n")),
-		"--%s overwrite for your version, or --%[1]s keep for the other; warrenctl cp copies single files either way", resource.OnConflict)
+	return nil, x.refuse(ctl.WithHint(fmt.Errorf("%s\nnothing was changed", strings.Join(conflicts, "\n")),
+		"--%s overwrite for your version, or --%[1]s keep for the other; warrenctl cp copies single files either way", resource.OnConflict))
 }
 
 func (f followed) describe(a upload.Answer) (lines []string) {

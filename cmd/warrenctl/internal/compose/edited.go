@@ -3,6 +3,7 @@ package compose
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -48,7 +49,8 @@ func (st *stack) checkDelivered(services []*v1.Service) error {
 	for _, step := range plan.Steps {
 		if s := mountedBy[step.Key]; s != nil && (step.From == nil || meta.SpecChanged(step.From, step.To)) {
 			return ctl.WithHint(fmt.Errorf("files that service %s mounts have changed, and only up delivers them", s.Metadata.Name),
-				"warrenctl compose up -d; or, with the files as they are deployed: warrenctl compose -p %s %s", st.name, st.c.Command.Name)
+				"warrenctl compose up -d; or, with the files as they are deployed: warrenctl compose -p %s %s", st.name,
+				strings.Join(append([]string{st.c.Command.Name}, st.c.Args().Slice()...), " "))
 		}
 	}
 	return nil

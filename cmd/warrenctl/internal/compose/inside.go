@@ -109,7 +109,8 @@ func (x *call) cp() error {
 	switch {
 	case len(all) == 0 && isOut:
 		return ctl.WithHint(st.project.Lacks("a running task of "+from),
-			"for what is in a volume or a mounted directory: warrenctl compose run --rm -T --entrypoint tar %s c %s | tar x", from, fromPath)
+			"warrenctl compose start %s; or, only for a named volume or a mounted directory: "+
+				"warrenctl compose run --rm --no-deps -T --entrypoint tar %[1]s c %s | tar x", from, fromPath)
 	case len(all) == 0:
 		return st.project.Lacks("a running task of " + to)
 	case isOut:

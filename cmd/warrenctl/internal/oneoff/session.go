@@ -125,7 +125,7 @@ func (x *session) awaitTask(ctx context.Context) (string, error) {
 			}
 		}
 		if task != nil && v1.TaskProblem(task) != "" && v1.TaskProblem(task) != said && !task.Status.Phase.Terminal() {
-			if said = v1.TaskProblem(task); !x.quiet && task.Status.Phase != v1.TaskRunning {
+			if said = v1.TaskProblem(task); !x.quiet && !isAboutToRun(task) {
 				x.p.Note("%s: %s", x.ref(), ctl.Sanitize(said))
 			}
 		}
@@ -138,6 +138,11 @@ func (x *session) awaitTask(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("it has not started after %s%s", x.timeout, ctl.When(said != "", ": "+ctl.Sanitize(said)))
 	}
 	return "", err
+}
+
+// isAboutToRun is also true of a task whose Secrets are on their way, as they are at first for each job that has its own.
+func isAboutToRun(t *v1.Task) bool {
+	return t.Status.Phase == v1.TaskRunning || t.Status.Reason == v1.ReasonUndelivered
 }
 
 // verdict returns resource.ErrDone if the task runs, an error if it never will, and otherwise nil. t may be nil.

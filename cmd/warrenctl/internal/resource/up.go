@@ -98,7 +98,8 @@ func (u *Up) ChooseStarts(p *ctl.Program, ctx context.Context, s *client.Store, 
 	}), nil
 }
 
-// WaiveDependencies keeps the selected services from waiting for one that is left out and not up, until the next up.
+// WaiveDependencies keeps the selected services from waiting for one that is left out, and is not up or waits itself.
+// The next up takes that back.
 func (u *Up) WaiveDependencies(ctx context.Context, s *client.Store, selected []meta.Object) error {
 	if !u.NoDeps {
 		return nil
@@ -108,6 +109,10 @@ func (u *Up) WaiveDependencies(ctx context.Context, s *client.Store, selected []
 		return err
 	}
 	for _, svc := range All[*v1.Service](selected) {
+		svc.Spec.DependsOn = slices.DeleteFunc(svc.Spec.DependsOn, func(on v1.Dependency) bool {
+			other := Find[*v1.Service](stored, on.Service)
+			return u.leavesOut(on.Key()) && other != nil && v1.AwaitedUpdates(other) != "" // which would hold up this one's, too
+		})
 		for i := range svc.Spec.DependsOn {
 			on := &svc.Spec.DependsOn[i]
 			other := Find[*v1.Service](stored, on.Service)

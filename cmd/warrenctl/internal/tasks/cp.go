@@ -79,6 +79,9 @@ func copyFromTask(p *ctl.Program, c *cli.Context, s *client.Store, task, name, l
 		}
 		local = abs
 	}
+	if strings.HasSuffix(name, "/.") { // the content of the directory, as in cp and docker cp
+		base = "."
+	}
 	dir, file, err := treetar.Target(filepath.ToSlash(local), base, ctl.IsDir)
 	if err != nil {
 		return err
