@@ -3,6 +3,7 @@
 package harness
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -56,10 +57,10 @@ func Begin(t *testing.T, cmd *exec.Cmd) *Process {
 	return p
 }
 
-// Begin starts warrenctl in the background.
+// Begin starts warrenctl in the background, where it may run for as long as the test.
 func (n *Node) Begin(args ...string) *Process {
 	n.T.Helper()
-	p := Begin(n.T, n.Program(n.Binary("warrenctl"), args...))
+	p := Begin(n.T, n.command(context.Background(), n.Binary("warrenctl"), args...))
 	p.Waiter = n.Waiter
 	return p
 }
