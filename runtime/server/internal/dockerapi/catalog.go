@@ -77,7 +77,7 @@ func (c *catalog) set(key meta.Key, o meta.Object) {
 		}
 		c.addTask(o.(*v1.Task))
 		if is := c.tasks[key.Name]; was != nil && was.id == is.id {
-			is.former = was.former
+			is.former, is.runs = was.former, is.runsAfter(was)
 		}
 	case v1.ServiceKind.Name, v1.JobKind.Name:
 		if o == nil {

@@ -264,11 +264,7 @@ func transition(was, is replica) (actions []events.Action) {
 	hasNewHealth := is.health() != was.health() && (is.health() != container.Starting || !hasStarted)
 	add(was.state == container.StateRunning && is.state == container.StateRemoving, health, events.ActionKill, events.ActionStop)
 	add(was.hasProcess() && (hasStarted || !is.hasProcess()), events.ActionDie)
-	unseenRuns := is.restarts - was.restarts // a node reports only where it has got to
-	if !was.started.IsZero() {
-		unseenRuns--
-	}
-	for range min(unseenRuns, maxUnseenRuns) {
+	for range min(is.runs-was.runs-1, maxUnseenRuns) {
 		add(hasStarted, events.ActionStart, events.ActionDie)
 	}
 	add(hasStarted, events.ActionStart)

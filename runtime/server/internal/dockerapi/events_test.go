@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/events"
 
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/store"
 )
 
@@ -31,13 +31,34 @@ func TestEventsOutlastTheService(t *testing.T) {
 	}
 }
 
+// A script runs three times. Whichever of its statuses are stored, each run has its events.
 func TestEventsOfRunsBetweenTwoReports(t *testing.T) {
+	statuses := []v1.TaskStatus{{Phase: v1.TaskStarting}}
+	for restarts := range 3 {
+		ran := v1.TaskStatus{Phase: v1.TaskRunning, Restarts: restarts, StartedAt: began.Add(time.Duration(restarts) * time.Second)}
+		runs, next := ran, ran
+		runs.PID, next.Restarts = 7, restarts+1
+		statuses = append(statuses, runs, ran, next)
+	}
+	statuses = statuses[:len(statuses)-1] // the third end is final
+	statuses[len(statuses)-1].Phase = v1.TaskFailed
 	const start, die = events.ActionStart, events.ActionDie
-	was := replica{task: &task{state: container.StateRunning, started: began}}
-	for restarts, want := range [][]events.Action{{die}, {die, start, die}, {die, start, die, start, die}} {
-		is := replica{task: &task{state: container.StateExited, started: began.Add(time.Duration(restarts)), restarts: restarts}}
-		if got := transition(was, is); !slices.Equal(got, want) {
-			t.Errorf("after %d restarts: got %v, want %v", restarts, got, want)
+	for stored := range 1 << (len(statuses) - 2) {
+		o, got := running("web", 1, 1), []events.Action{}
+		o.Status = statuses[0]
+		was := newTask(o)
+		for i, status := range statuses[1:] {
+			if isLast := i == len(statuses)-2; !isLast && stored>>i&1 == 0 {
+				continue
+			}
+			o.Status = status
+			is := newTask(o)
+			is.runs = is.runsAfter(was)
+			got, was = append(got, transition(replica{task: was}, replica{task: is})...), is
+		}
+		got = slices.DeleteFunc(got, func(a events.Action) bool { return a != start && a != die })
+		if want := []events.Action{start, die, start, die, start, die}; !slices.Equal(got, want) {
+			t.Errorf("with the statuses %08b: got %v", stored, got)
 		}
 	}
 }

@@ -39,6 +39,8 @@ type task struct {
 	isLeaving                  bool
 	created, started, finished time.Time
 	exitCode, restarts         int
+	// runs is how many processes it is known to have started.
+	runs int
 	// former is its workload as it was last seen, once that is deleted.
 	former *workload
 }
@@ -58,6 +60,9 @@ func newTask(o *v1.Task) *task {
 	if o.Spec.NetworkOf != "" {
 		t.networkTask = o.Spec.NetworkTask
 	}
+	if !st.StartedAt.IsZero() {
+		t.runs = st.Restarts + 1
+	}
 	if st.ExitCode != nil {
 		t.exitCode = *st.ExitCode
 	}
@@ -75,6 +80,18 @@ func newTask(o *v1.Task) *task {
 		t.state, t.check = container.StateRestarting, container.Unhealthy
 	}
 	return t
+}
+
+// runsAfter returns the runs of a task in view of its previous status. A node reports only where it has got to, and counts a
+// restart before its process has started.
+func (t *task) runsAfter(was *task) int {
+	switch {
+	case t.started.Equal(was.started):
+		return was.runs
+	case t.state == container.StateRestarting:
+		return max(was.runs+1, t.restarts)
+	}
+	return max(was.runs+1, t.restarts+1)
 }
 
 func healthOf(running *v1.Task) container.HealthStatus {
