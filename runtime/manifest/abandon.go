@@ -282,13 +282,17 @@ func (s *storage) imageDataOf(service string) (all []Abandoned) {
 }
 
 // dataOfDeleted returns what a deleted service with the name of next has written: the volumes of its images, and those of
-// a set that nothing uses any more. Nobody knows where it had the latter, so they count at each new volume.
+// a set that nothing uses any more. Only an anonymous one records its path, so the others count at each new volume.
 func (s *storage) dataOfDeleted(next *v1.Service, set string, wanted map[meta.Key]meta.Object) []Abandoned {
 	name := next.Metadata.Name
 	all := s.imageDataOf(name)
 	for _, v := range s.writtenBy[name] {
 		isOfSet := set != "" && v.Metadata.Labels[SetLabel] == set
 		if !isOfSet || wanted[v.Key()] != nil || s.mounted[v.Metadata.Name] {
+			continue
+		}
+		if at := composename.OriginOf(v).AnonymousPath(); at != "" {
+			all = append(all, Abandoned{Service: name, Path: at, Volume: v.Metadata.Name})
 			continue
 		}
 		for m := range next.Spec.AllMounts() {

@@ -9,6 +9,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/policy/composename"
 	"warren.io/warren/runtime/policy/provenance"
 	"warren.io/warren/runtime/store/memstore"
 )
@@ -52,6 +53,9 @@ func TestNoEmptyVolumeInPlaceOfData(t *testing.T) {
 	runningNative, second := objects{old, native("db", at("/data", "old"))}, objects{empty, native("pg", at("/data", "new"))}
 	created := volumeOfShop("new", func(v *v1.Volume) { v.Metadata.Labels = nil })
 	uploaded := objects{service("db", v1.Mount{Path: "/data", Config: "files"})}
+	anonymous := func(path string) *v1.Volume {
+		return volumeOfShop("old", written, func(v *v1.Volume) { v.Metadata.Annotate(composename.AnnotationSource, "db:"+path) })
+	}
 	const copies = "warrenctl volume export old | warrenctl volume import new -"
 
 	for name, c := range map[string]struct {
@@ -63,6 +67,7 @@ func TestNoEmptyVolumeInPlaceOfData(t *testing.T) {
 		"renamed, native":        {there: runningNative, files: objects{empty, native("db", at("/data", "new"))}, want: copies},
 		"renamed, orphans go":    {there: running, files: renamed, options: manifest.Options{Prune: true}, want: "create volume new"},
 		"renamed while down":     {there: objects{old}, files: renamed, want: copies},
+		"named while down":       {there: objects{anonymous("/data")}, files: renamed, want: copies},
 		"with its service":       {there: running, files: objects{empty, service("pg", at("/data", "new"))}, want: copies},
 		"with a pruned service":  {there: runningNative, files: second, options: manifest.Options{Prune: true}, want: copies},
 		"in place of the image":  {there: objects{ofImage, onImage}, files: objects{empty, native("db", at("/srv/data", "new"))}, want: "export of-image"},
@@ -81,6 +86,7 @@ func TestNoEmptyVolumeInPlaceOfData(t *testing.T) {
 		"no data yet":          {there: objects{volumeOfShop("old"), running[1]}, files: renamed},
 		"another path":         {there: running, files: objects{empty, service("db", at("/media", "new"))}},
 		"one more while down":  {there: objects{old}, files: objects{old, empty, renamed[1]}},
+		"anonymous, elsewhere": {there: objects{anonymous("/cache")}, files: renamed},
 		"a second file":        {there: runningNative, files: second},
 		"a second project":     {there: running, files: objects{empty, composeService("test", "db", "db:1", at("/data", "new"))}, options: manifest.Options{Set: "test"}},
 		"unreadable, imported": {there: objects{empty}, files: objects{unreadable, renamed[1]}},

@@ -109,7 +109,8 @@ func waivesDependency(t *v1.Task, on v1.Dependency, other *v1.Service, isRequest
 	isOwner := on.Service == t.Spec.NamespaceOwner()
 	goesFirst := on.Restart && other != nil && !isAtRest(other)
 	isGone := isRequested && other == nil && on.Condition == v1.DependsStarted
-	if !isOwner && (isRestarted && !goesFirst || isGone) {
+	needsNoWait := isRestarted && !goesFirst || isGone
+	if needsNoWait && !isOwner {
 		return true // as in Docker
 	}
 	// Or a stop would hold up the updates, drains and reboots of others. But a new task may need the work of a migration.

@@ -40,6 +40,15 @@ func (o Origin) Record(in meta.Object) {
 // IsDirectory reports whether a volume stands for a directory beside the Compose file.
 func (o Origin) IsDirectory() bool { return strings.HasPrefix(o.Source, "./") }
 
+// AnonymousPath returns where an anonymous volume is mounted, or "" for other volumes.
+func (o Origin) AnonymousPath() string {
+	_, path, _ := strings.Cut(o.Source, ":")
+	if o.IsDirectory() {
+		return ""
+	}
+	return path
+}
+
 // CheckSame returns an error if a file would get another project's object, only because the two have the same name in
 // the cluster. The name of a volume that a file spells out is meant.
 func (o Origin) CheckSame(stored Origin, key meta.Key) error {
