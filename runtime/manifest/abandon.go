@@ -286,6 +286,7 @@ func (s *storage) imageDataOf(service string) (all []Abandoned) {
 func (s *storage) dataOfDeleted(next *v1.Service, set string, wanted map[meta.Key]meta.Object) []Abandoned {
 	name := next.Metadata.Name
 	all := s.imageDataOf(name)
+	anonymous := strings.Fields(next.Metadata.Annotations[v1.AnnotationAnonymousVolumes]) // no volume is renamed to one of these
 	for _, v := range s.writtenBy[name] {
 		isOfSet := set != "" && v.Metadata.Labels[SetLabel] == set
 		if !isOfSet || wanted[v.Key()] != nil || s.mounted[v.Metadata.Name] {
@@ -296,7 +297,7 @@ func (s *storage) dataOfDeleted(next *v1.Service, set string, wanted map[meta.Ke
 			continue
 		}
 		for m := range next.Spec.AllMounts() {
-			if !m.ReadOnly && s.isNew(m.Volume, wanted) {
+			if !m.ReadOnly && s.isNew(m.Volume, wanted) && !slices.Contains(anonymous, m.Volume) {
 				all = append(all, Abandoned{Service: name, Path: m.Target(), Volume: v.Metadata.Name})
 			}
 		}

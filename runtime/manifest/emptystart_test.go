@@ -56,6 +56,8 @@ func TestNoEmptyVolumeInPlaceOfData(t *testing.T) {
 	anonymous := func(path string) *v1.Volume {
 		return volumeOfShop("old", written, func(v *v1.Volume) { v.Metadata.Annotate(composename.AnnotationSource, "db:"+path) })
 	}
+	withCache := service("db", at("/cache", "new"))
+	withCache.Metadata.Annotate(v1.AnnotationAnonymousVolumes, "new")
 	const copies = "warrenctl volume export old | warrenctl volume import new -"
 
 	for name, c := range map[string]struct {
@@ -87,6 +89,7 @@ func TestNoEmptyVolumeInPlaceOfData(t *testing.T) {
 		"another path":         {there: running, files: objects{empty, service("db", at("/media", "new"))}},
 		"one more while down":  {there: objects{old}, files: objects{old, empty, renamed[1]}},
 		"anonymous, elsewhere": {there: objects{anonymous("/cache")}, files: renamed},
+		"a cache while down":   {there: objects{old}, files: objects{empty, withCache}},
 		"a second file":        {there: runningNative, files: second},
 		"a second project":     {there: running, files: objects{empty, composeService("test", "db", "db:1", at("/data", "new"))}, options: manifest.Options{Set: "test"}},
 		"unreadable, imported": {there: objects{empty}, files: objects{unreadable, renamed[1]}},
