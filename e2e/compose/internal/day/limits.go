@@ -10,6 +10,7 @@ import (
 //   - start and restart refuse to run with files that are out of date.
 //   - An update of a dependency with restart: true replaces the running tasks that Docker restarts in place.
 //   - An anonymous volume is that of its service and path, whatever was mounted there in between.
+//   - A server that runs for a while is forgiven its failures, so only scripts reach the limit of on-failure.
 
 // history has what a day may have deployed, and what has been edited since.
 type history struct {

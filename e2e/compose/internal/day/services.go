@@ -52,7 +52,7 @@ func (g *generator) restartPolicy(s Service) string {
 	if s.Script != "" {
 		return pick(g, "", "", "no", "on-failure:2")
 	}
-	return pick(g, "", "", "no", "always", "unless-stopped", "on-failure", "on-failure:1")
+	return pick(g, "", "", "no", "always", "unless-stopped", "on-failure", "on-failure:5")
 }
 
 // addMount adds a mount, unless the service could not start with the one that it draws.
