@@ -34,7 +34,7 @@ func TestDrawsEverything(t *testing.T) {
 	want := []string{"compose up -d\n", "up -d b", "--build", "--no-deps", "--remove-orphans", "down -v", "run --rm -T a 'write /",
 		"add a service", "file: remove b", "has restart", "has the volumes", "has the setting", "write /tmp/", "write /var/data/",
 		"build: ", `".:/app", "/app/deps"`, "./site:/etc/app:ro", `./site:/srv"`, "./site/sub:", ":/srv/inner", "./missing:",
-		"./app.conf:", "data:/var/data", "command: [exit 1]", `restart: "always"`, `restart: "on-failure:1"`, "profiles:",
+		"./app.conf:", "data:/var/data", "command: [exit 1]", `restart: "always"`, `restart: "on-failure:5"`, "profiles:",
 		"service_started", "service_healthy", "service_completed_successfully", "restart: true"}
 	for _, kind := range []Kind{Down, Restart, Stop, Start} {
 		want = append(want, "compose "+string(kind)+"\n", "compose "+string(kind)+" a\n", "--profile tools "+string(kind))
