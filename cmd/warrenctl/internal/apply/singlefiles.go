@@ -77,7 +77,7 @@ func (x *change) conflictAt(ctx context.Context, t *v1.Task, m *v1.Mount, ours m
 	case err == nil && m.Config != "":
 		return fmt.Sprintf("both you and task %s have changed %s", t.Metadata.Name, m.Target())
 	}
-	return fmt.Sprintf("you have changed %s, and so may task %s, which has written to its files", m.Target(), t.Metadata.Name)
+	return fmt.Sprintf("you have changed %s, and task %s may have, too: it has written to a mounted file", m.Target(), t.Metadata.Name)
 }
 
 // readFile returns as much of a task's file as it takes to compare it with a Secret or Config.

@@ -159,7 +159,7 @@ func (r *removal) delete(keys []meta.Key, volumes []*v1.Volume) error {
 	if err == nil {
 		anonymous, err = r.reset(anonymous)
 	}
-	if err != nil && len(anonymous) > 0 { // the error of an interrupted verb is not shown
+	if err != nil && len(anonymous) > 0 && !r.isDryRun() { // the error of an interrupted verb is not shown
 		r.p.Note("once the services are gone, run warrenctl volume reset for %s, or they get the old files back", strings.Join(anonymous, ", "))
 	}
 	return err
