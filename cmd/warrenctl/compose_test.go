@@ -46,6 +46,9 @@ func (someData) CompareUpload(_ context.Context, _ string, q upload.Question) (a
 	}
 	a.Conflicts = slices.DeleteFunc(meta.SortedKeys(q.Files), func(name string) bool { return !strings.HasPrefix(name, "contested") })
 	a.Count = len(a.Conflicts)
+	if len(q.Files) == 1 { // the directory alone
+		a.Removals = 1
+	}
 	return a, nil
 }
 

@@ -24,6 +24,7 @@ const (
 	editsReplaceTasks   = "That command replaces the tasks"
 	writesStayInCluster = "What tasks write does not come back"
 	conflictsStopUp     = "A file that both you and a task have changed"
+	emptyingStopsUp     = "So does a directory that has lost most or all of its files"
 	failuresShow        = "`up`, `start` and `restart` exit with 3"
 	nothingToStartFails = "`start` and `restart` exit with 1"
 	stoppedStaysStopped = "`always` and `unless-stopped` are the same"
@@ -33,8 +34,8 @@ const (
 func checkRulesAreListed(t *testing.T) {
 	list, err := os.ReadFile(listFile)
 	harness.Must(t, err)
-	for _, rule := range []string{editsArriveWithUp, editsReplaceTasks, writesStayInCluster, conflictsStopUp, failuresShow,
-		nothingToStartFails, stoppedStaysStopped, endIsNotRecorded} {
+	for _, rule := range []string{editsArriveWithUp, editsReplaceTasks, writesStayInCluster, conflictsStopUp, emptyingStopsUp,
+		failuresShow, nothingToStartFails, stoppedStaysStopped, endIsNotRecorded} {
 		if !strings.Contains(string(list), "\n- "+rule) {
 			t.Errorf("no line of %s begins with %q", listFile, rule)
 		}
@@ -112,17 +113,31 @@ func (c *comparison) labelEdits(p day.Project) {
 	c.docker.files = []string{"-f", day.ComposeFile, "-f", path}
 }
 
-// resolveConflicts is the rule conflictsStopUp. It returns the flag with which Warren goes on.
+// isEmptiedVolume reports whether the user's directory has no entry left, and is a volume under Warren.
+func (c *comparison) isEmptiedVolume(dir string) bool {
+	entries, err := os.ReadDir(filepath.Join(c.warren.dir, dir))
+	volume := c.warren.project + "-dir-" + strings.ReplaceAll(dir, "/", "-")
+	return err == nil && len(entries) == 0 && c.warren.Try("get", "volume", volume).Code == 0
+}
+
+// resolveConflicts is the rules conflictsStopUp and emptyingStopsUp. It returns the flag with which Warren goes on.
 func (c *comparison) resolveConflicts(step day.Step) (flags []string) {
 	theirs, conflicts := c.readTree(c.docker), c.due(step) // by writesStayInCluster, only Docker's has what tasks wrote
-	maps.DeleteFunc(conflicts, func(file, mine string) bool { return theirs[file] == c.delivered[file] || theirs[file] == mine })
+	maps.DeleteFunc(conflicts, func(file, mine string) bool {
+		isUntouched := theirs[file] == c.delivered[file]
+		return theirs[file] == mine || isUntouched && !c.isEmptiedVolume(filepath.Dir(file))
+	})
 	if len(conflicts) == 0 {
 		return nil
 	}
 	refusal := c.warren.runCompose(step.Args()...)
 	c.tell(refusal.Text())
 	for file, mine := range conflicts {
-		refusal.Want(1, filepath.Base(file))
+		if dir := filepath.Dir(file); c.isEmptiedVolume(dir) {
+			refusal.Want(1, dir+" is empty")
+		} else {
+			refusal.Want(1, filepath.Base(file))
+		}
 		if step.KeepsTheirs {
 			c.delivered[file] = mine
 		}

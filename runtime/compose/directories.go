@@ -159,7 +159,7 @@ func (c *converter) volumeDirectory(here []string, dir string, out v1.Mount) (v1
 	case isUnreadable:
 		v.Metadata.Annotate(manifest.AnnotationUnreadable, near)
 	}
-	// Without a seed nothing is removed from the volume: another checkout may lack the data that the first has uploaded.
+	// Without a seed nothing is removed from the volume unasked: another checkout may lack the data that the first has uploaded.
 	out.NoCopy = true
 	c.keepOwner(&v.Spec, dir)
 	return out, true

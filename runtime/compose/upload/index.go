@@ -53,6 +53,12 @@ type File struct {
 // Index has the files of a directory by their paths. The directory itself is ".".
 type Index map[string]File
 
+// EmptyIndex returns the index of a directory without files.
+func EmptyIndex() Index { return Index{".": {Content: Content{Kind: Directory}}} }
+
+// IsEmpty reports whether there is nothing but the directory itself.
+func (x Index) IsEmpty() bool { return len(x) <= 1 }
+
 // Index reads the whole archive.
 func (a Archive) Index() (Index, error) {
 	all := Index{}

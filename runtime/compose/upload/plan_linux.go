@@ -32,11 +32,11 @@ type plan struct {
 	doubts []string
 }
 
-// minDoubts is the number of files by which an upload can always shrink.
+// minDoubts is the number of files by which an upload can always shrink, unless none is left.
 const minDoubts = 10
 
 func (m *merge) hasShrunk() bool {
-	return len(m.next) < len(m.base)/2 && len(m.base)-len(m.next) >= minDoubts
+	return m.next.IsEmpty() || len(m.next) < len(m.base)/2 && len(m.base)-len(m.next) >= minDoubts
 }
 
 func (m *merge) plan() (p plan, _ error) {

@@ -119,6 +119,11 @@ func (v Volume) Update(r Request) (left []string, _ error) {
 	if m.next, err = r.Archive.Index(); err != nil {
 		return nil, err
 	}
+	return v.advance(m, s, r)
+}
+
+// advance carries out a merge, and makes its files the base.
+func (v Volume) advance(m *merge, s *state, r Request) (left []string, err error) {
 	history := append([]digest{s.Version}, s.Earlier...)
 	back := slices.Index(history, r.Archive.version)
 	rules := rules{isRollback: back >= 0}
@@ -223,7 +228,8 @@ func (v Volume) apply(m *merge, s *state, r Request, by rules) (left []string, _
 
 var errBusy = errors.New("tasks have changed the files while the upload was unpacked")
 
-// Compare answers a question. If that has a resolution, it is recorded for the Update to the same files.
+// Compare answers a question. If that has a resolution, it is recorded for the Update to the same files. An empty
+// directory is no seed and has no Update, so its resolution takes effect at once.
 func (v Volume) Compare(q Question) (Answer, error) {
 	s, err := v.load()
 	if err != nil {
@@ -249,5 +255,10 @@ func (v Volume) Compare(q Question) (Answer, error) {
 		s = &state{}
 	}
 	s.Decision = decision{q.Summary, q.Resolution, slices.Sorted(slices.Values(slices.Concat(p.conflicts, p.doubts)))}
+	if top, hasBase := m.base["."]; hasBase && m.next.IsEmpty() {
+		m.next["."] = top // with its owner and mode
+		_, err := v.advance(m, s, Request{Volume: s.Owner})
+		return a, err
+	}
 	return a, v.save(s)
 }

@@ -156,7 +156,7 @@ func TestMerge(t *testing.T) {
 			next: files{"a": "2", "b": "1"}, want: files{"a": "2"}},
 		"the same on both sides": {base: files{"a": "1"}, task: files{"a": "2"}, next: files{"a": "2"}, want: files{"a": "2"}},
 		"a removed directory keeps the files of tasks": {base: files{"d": "/", "d/a": "1", "e": "/", "e/a": "1"}, task: files{"d/own": "x"},
-			next: files{}, want: files{"d": "/", "d/own": "x"}},
+			next: files{"f": "1"}, want: files{"d": "/", "d/own": "x", "f": "1"}},
 		"a new file in a directory that a task has removed": {base: files{"d": "/", "d/a": "1"}, task: files{"d": ""},
 			next: files{"d": "/", "d/a": "1", "d/b": "2"}, want: files{"d": "/", "d/b": "2"}},
 		"kinds change": {base: files{"d": "/", "d/a": "1", "f": "1", "l": "-> d"},
@@ -272,6 +272,23 @@ func TestACheckoutWithoutTheDataRemovesNothingUnasked(t *testing.T) {
 			t.Errorf("%q: left %v: %v", r, left, err)
 		}
 		s.expect(want)
+	}
+}
+
+func TestTheLastFileIsRemovedOnceTheUserSaysSo(t *testing.T) {
+	uploaded, both := files{"last": "1"}, files{"last": "1", "own": "task"}
+	for r, want := range map[Resolution]files{Refuse: both, Keep: both, Overwrite: {"own": "task"}} {
+		s := newSite(t, uploaded)
+		s.write(files{"own": "task"})
+		if a := s.ask(files{}, r); a.Removals != 1 {
+			t.Errorf("%q: got %+v", r, a)
+		}
+		s.expect(want)
+		if a := s.ask(files{}, Refuse); (a.Removals+a.Count > 0) != (r == Refuse) {
+			t.Errorf("%q: the next time, got %+v", r, a)
+		}
+		s.deploy(uploaded) // as a rollback does
+		s.expect(both)
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/compose/upload"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/policy/composename"
 )
 
@@ -78,6 +79,9 @@ func (x *change) findConflicts(c *cli.Context) (contested []followed, _ error) {
 func (f followed) describe(a upload.Answer) (lines []string) {
 	name, files := f.volume.Metadata.Name, upload.Abbreviate(a.Conflicts, a.Count)
 	switch {
+	case f.files.IsEmpty():
+		return []string{fmt.Sprintf("%s is empty or missing, so volume %s would lose %s that came from there",
+			f.source, name, ctl.Plural(a.Count+a.Removals, "file"))}
 	case a.HasNoBase:
 		lines = append(lines, fmt.Sprintf("volume %s differs from %s, and has no record of who has changed what: %s", name, f.source, files))
 	case a.Count > 0:
@@ -91,6 +95,12 @@ func (f followed) describe(a upload.Answer) (lines []string) {
 
 // resolveConflicts tells the nodes what the user has decided.
 func (x *change) resolveConflicts(c *cli.Context, contested []followed) error {
+	takesEffectAtOnce := func(f followed) bool { return f.files.IsEmpty() }
+	if slices.ContainsFunc(contested, takesEffectAtOnce) {
+		if err := x.rehearse(c.Context); err != nil {
+			return err
+		}
+	}
 	for _, f := range contested {
 		if _, err := x.compareUpload(c.Context, f, upload.Resolution(c.String(resource.OnConflict))); err != nil {
 			return err
@@ -115,7 +125,7 @@ func (x *change) followedVolumes(ctx context.Context) (all []followed, _ error) 
 	seeds := map[string]*v1.Mount{}
 	for _, t := range x.templates() {
 		for m := range t.AllMounts() {
-			if m.Seed.Follow {
+			if m.Seed.Follow || x.isEmptyDirectory(m) {
 				seeds[m.Volume] = m
 			}
 		}
@@ -141,6 +151,15 @@ func (x *change) followedVolumes(ctx context.Context) (all []followed, _ error) 
 	return all, nil
 }
 
+// isEmptyDirectory reports whether a mount is of a Compose directory that has no files, and so no seed.
+func (x *change) isEmptyDirectory(m *v1.Mount) bool {
+	if !m.NoCopy {
+		return false
+	}
+	v := resource.Find[*v1.Volume](x.objects, m.Volume)
+	return v != nil && composename.OriginOf(v).IsDirectory() && v.Metadata.Annotations[manifest.AnnotationUnreadable] == ""
+}
+
 func (x *change) templates() (all []*v1.TaskTemplate) {
 	for _, o := range x.objects {
 		if t := v1.TemplateOf(o); t != nil {
@@ -152,6 +171,9 @@ func (x *change) templates() (all []*v1.TaskTemplate) {
 
 // indexOf returns the files of a seed, or nil if the change does not have them, or a node would reject them.
 func (x *change) indexOf(m *v1.Mount) upload.Index {
+	if !m.Seed.Follow {
+		return upload.EmptyIndex()
+	}
 	for _, image := range x.read.Images() {
 		if image.Ref() == m.ArchiveImage {
 			return image.Index
