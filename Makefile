@@ -106,7 +106,7 @@ mutants: ## break the controllers on purpose and check that the simulation notic
 	@$(GO_HERE) run ./hack/mutants
 
 linear: ## check the history of three etcd members under kills, pauses and cuts for LENGTH=10m; SEED=n repeats the faults
-	@WARREN_LINEAR=$(or $(LENGTH),10m) WARREN_LINEAR_SEED=$(SEED) $(GO_HERE) test -tags e2e,$(TAGS) -count=1 -timeout 0 -v -run Linearizability ./runtime/etcd
+	@WARREN_LINEAR=$(or $(LENGTH),10m) WARREN_LINEAR_SEED=$(SEED) $(GO_HERE) test -tags e2e,$(TAGS) -count=1 -timeout 0 -v -run Linearizability ./runtime/store/etcd
 
 bench: build hello ## measure starts, throughput, memory and idle load (as root); ARGS='-only start,idle -quick'
 	@hack/deps all

@@ -17,10 +17,10 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl"
-	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/node"
 	keys "warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/etcd"
 )
 
 // version is set by the build, and so is the time of the newest change in it, in seconds since 1970.

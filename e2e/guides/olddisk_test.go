@@ -15,9 +15,9 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/encryption"
-	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/etcd"
 )
 
 // oldDisk is what can be read from a copy of a manager's data directory.

@@ -152,7 +152,7 @@ func TestDiskFull(t *testing.T) {
 	checkWorks(w, "later", kept)
 
 	// Full to the last byte, also for a warren that starts now.
-	ballast = fill(w, 8<<20) // nothing is written from here on: runtime/etcd tests writes that fail half-way
+	ballast = fill(w, 8<<20) // nothing is written from here on: runtime/store/etcd tests writes that fail half-way
 	awaitStoreCheck(w, "MiB are free at")
 	emptyReserve(w)
 	fillToLastByte(w)

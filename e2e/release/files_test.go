@@ -17,12 +17,12 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/bundle"
-	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/signature"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/etcd"
 	"warren.io/warren/runtime/volumebackup"
 )
 

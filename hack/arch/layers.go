@@ -17,13 +17,13 @@ var layers = []struct {
 	members packages
 }{
 	{"resources", `apis/...`},
-	{"libraries", `runtime/internal/... apis/rpc runtime/store runtime/nodesettings runtime/audit runtime/boltfile
-		runtime/durable runtime/encryption runtime/mirror runtime/signature runtime/textfile runtime/volumebackup
+	{"libraries", `runtime/internal/... apis/rpc runtime/store runtime/nodesettings runtime/audit runtime/store/boltfile
+		runtime/store/durable runtime/encryption runtime/mirror runtime/signature runtime/textfile runtime/volumebackup
 		runtime/volumetar runtime/host runtime/host/freezer runtime/host/leases runtime/host/netif
-		runtime/host/volumes runtime/policy/clock runtime/policy/records runtime/policy/imported runtime/policy/ties
+		runtime/host/volumes runtime/policy/clock runtime/store/records runtime/policy/imported runtime/policy/ties
 		runtime/policy/checkpoint runtime/policy/provenance runtime/policy/composename runtime/policy/routing
 		runtime/policy/skew runtime/compose/upload`},
-	{"core", `runtime/control/... runtime/store/... runtime/etcd/... runtime/pki/... runtime/backup/...
+	{"core", `runtime/control/... runtime/store/... runtime/store/etcd/... runtime/pki/... runtime/backup/...
 		runtime/manifest/... runtime/compose/... runtime/kubernetes/... runtime/loader/... runtime/sops/...
 		runtime/bundle/... runtime/git/... runtime/why/... runtime/policy/... runtime/internal/trust/former
 		runtime/internal/trust/boundary runtime/internal/trust/browsers`},
@@ -74,7 +74,7 @@ var bans = []struct {
 	{
 		importers: "runtime/host/...",
 		banned: `controllers/... runtime/control/... runtime/store/... runtime/client/... runtime/server/...
-			runtime/uplink/... runtime/membership/... runtime/internal/listwatch runtime/internal/retry`,
+			runtime/uplink/... runtime/membership/... runtime/store/listwatch runtime/internal/retry`,
 		reason: "the host is told what is wanted, and has no way to the store",
 	},
 	{
@@ -86,19 +86,19 @@ var bans = []struct {
 	},
 	{
 		importers: "runtime/...",
-		exempt:    "runtime/etcd/...",
+		exempt:    "runtime/store/etcd/...",
 		banned:    "runtime/store/etcdstore",
-		reason:    "only runtime/etcd opens the store",
+		reason:    "only runtime/store/etcd opens the store",
 	},
 	{
 		importers: "runtime/...",
-		exempt:    "runtime/etcd/... runtime/membership/... runtime/node runtime/node/internal/...",
-		banned:    "runtime/etcd/...",
+		exempt:    "runtime/store/etcd/... runtime/membership/... runtime/node runtime/node/internal/...",
+		banned:    "runtime/store/etcd/...",
 		reason:    "code that has a store works without an etcd member",
 	},
 	{
 		importers: "cmd/warrenctl/...",
-		banned: `runtime/etcd/... runtime/store/etcdstore runtime/host/containerd runtime/membership/...
+		banned: `runtime/store/etcd/... runtime/store/etcdstore runtime/host/containerd runtime/membership/...
 			runtime/node/...`,
 		reason: "warrenctl does not contain a node",
 	},

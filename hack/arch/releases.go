@@ -30,7 +30,7 @@ var libraryErrors = []string{
 
 // knowsOldData reports whether a file is a migration, or the reader of a format.
 func knowsOldData(f *File) bool {
-	return f.Dir() == "runtime/internal/migrations" || strings.HasPrefix(path.Base(f.Path), "format")
+	return f.Dir() == "runtime/store/migrations" || strings.HasPrefix(path.Base(f.Path), "format")
 }
 
 // readsMessages reports whether a file is the one of its package that takes facts from the words of messages.
@@ -129,7 +129,7 @@ func checkErrorTexts(f *File) []string {
 }
 
 // foreignMessages read the log of etcd, the commits of git, and the errors of the YAML parser.
-var foreignMessages = []string{"runtime/etcd/logging.go", "runtime/git/git.go", "runtime/manifest/syntax.go"}
+var foreignMessages = []string{"runtime/store/etcd/logging.go", "runtime/git/git.go", "runtime/manifest/syntax.go"}
 
 // textParser matches the functions that look into their first argument.
 var textParser = regexp.MustCompile(`^strings\.(Contains|Has|Cut|Index|LastIndex|Split|EqualFold)|\.(MatchString|Find\w*String)|^fmt\.Sscan`)

@@ -48,7 +48,7 @@ var externalImports = []struct {
 	prefix string
 	only   []string
 }{
-	{"go.etcd.io/", []string{"runtime/store/etcdstore", "runtime/etcd", "runtime/boltfile", "runtime/host/containerd"}},
+	{"go.etcd.io/", []string{"runtime/store/etcdstore", "runtime/store/etcd", "runtime/store/boltfile", "runtime/host/containerd"}},
 	{"github.com/containerd/", []string{"runtime/host/containerd", "runtime/internal/machine/processor"}},
 	{"github.com/opencontainers/runc", nil},
 	{"golang.zx2c4.com/", []string{"runtime/check", "runtime/host/wireguard"}},

@@ -153,7 +153,7 @@ func (r *runner) race(ctx context.Context) {
 		})
 	}
 	unit("unit tests", racePackages...)
-	unit("tests of etcd", "-run", raceEtcdTests, "./runtime/etcd")
+	unit("tests of etcd", "-run", raceEtcdTests, "./runtime/store/etcd")
 	unit("simulation", "-run", "ImageCop", simulation) // the only simulated clusters with goroutines
 }
 

@@ -9,9 +9,9 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/listwatch"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/listwatch"
 )
 
 // Credentials knows the credentials of programs, and when this process last accepted each. Like Users, it follows the

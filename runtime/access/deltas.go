@@ -8,8 +8,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
-	"warren.io/warren/runtime/internal/delta"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/delta"
 )
 
 // WatchDeltas is like Watch for a worker that has its whole view at that revision. It emits the changes as deltas.

@@ -10,9 +10,9 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/chans"
-	"warren.io/warren/runtime/internal/delta"
 	"warren.io/warren/runtime/internal/kinds"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/delta"
 )
 
 // feed follows the store once for all workers of a manager. It answers their lists from memory, and tells each only of what has changed in

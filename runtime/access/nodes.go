@@ -10,11 +10,11 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
-	"warren.io/warren/runtime/internal/listwatch"
 	"warren.io/warren/runtime/internal/trust/removal"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/policy/skew"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/listwatch"
 )
 
 // Nodes knows the nodes of the cluster and their keys. A certificate is valid for weeks; whether its node still exists, and is still the same

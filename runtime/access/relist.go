@@ -7,7 +7,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
-	"warren.io/warren/runtime/internal/delta"
+	"warren.io/warren/runtime/store/delta"
 )
 
 // Relist emits the worker's view in parts. Of an object that has one of the digests, it emits only the version.

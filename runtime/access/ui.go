@@ -8,9 +8,9 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/listwatch"
 	"warren.io/warren/runtime/policy/routing"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/listwatch"
 )
 
 // checkUI keeps operators from a published page, from the Secrets of its certificate, and from the ports in front of

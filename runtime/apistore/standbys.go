@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/listwatch"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/listwatch"
 )
 
 // checkNewStandbys denies a commit that takes the votes of managers without which the cluster could not go on.

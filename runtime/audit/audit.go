@@ -12,7 +12,7 @@ import (
 
 	"github.com/go-logr/logr"
 
-	"warren.io/warren/runtime/durable"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // Limits of the files: the present one and four earlier ones.

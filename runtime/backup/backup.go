@@ -15,8 +15,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/migrations"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/migrations"
 )
 
 // Format is the format that is written. Others are refused.

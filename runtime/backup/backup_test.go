@@ -13,8 +13,8 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/encryption"
-	"warren.io/warren/runtime/internal/migrations"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/migrations"
 )
 
 func packed(t testing.TB, o meta.Object, uid, rev int64) store.RawObject {

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/encryption"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // Files that are being written have these names. A kill may leave them behind.

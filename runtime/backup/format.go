@@ -5,8 +5,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/migrations"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/migrations"
 )
 
 // forms are the fields of a line that have an object. A reader refuses unknown fields in an object, but not beside it. So

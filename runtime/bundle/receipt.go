@@ -14,8 +14,8 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/signature"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // Receipt lists what a cluster has, so that the next bundle can omit it.

@@ -9,8 +9,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
-	"warren.io/warren/runtime/internal/delta"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/delta"
 )
 
 // WithDeltas returns the store for a worker that keeps a copy of all that it sees. From a list and its watch on, objects

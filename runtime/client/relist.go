@@ -9,8 +9,8 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/delta"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/delta"
 )
 
 // noObjects is a filter that nothing passes.

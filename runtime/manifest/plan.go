@@ -16,8 +16,8 @@ import (
 	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/internal/trust/rights"
 	"warren.io/warren/runtime/policy/projects"
-	"warren.io/warren/runtime/policy/records"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/records"
 )
 
 // SetLabel marks the objects that a set has applied. Pruning the set removes only those. It is ignored in files.

@@ -18,8 +18,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/internal/sites/succession"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // Identity is what a node knows about itself without its store. It is kept in DATA_DIR/node.json.

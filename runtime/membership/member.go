@@ -15,14 +15,14 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/client"
-	"warren.io/warren/runtime/durable"
-	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/internal/retry"
 	"warren.io/warren/runtime/internal/sites/succession"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/durable"
+	"warren.io/warren/runtime/store/etcd"
 )
 
 // Member is this manager as a member of etcd. Without other managers it has no address, and nobody can join it.

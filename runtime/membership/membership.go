@@ -1,6 +1,6 @@
 // Package membership is how machines belong to a cluster: what a node knows about itself, how it joins and is recovered, what it does when it
 // becomes a manager or stops being one, and what managers do for each other and for the other nodes. The store that managers share is in
-// runtime/etcd, keys and certificates are in runtime/pki.
+// runtime/store/etcd, keys and certificates are in runtime/pki.
 package membership
 
 import (
@@ -15,9 +15,9 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/client"
-	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/etcd"
 )
 
 // Env is what this package uses of the running node.

@@ -18,11 +18,8 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/backup"
-	"warren.io/warren/runtime/durable"
-	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/internal/backup/site"
-	"warren.io/warren/runtime/internal/migrations"
 	"warren.io/warren/runtime/internal/sites/succession"
 	"warren.io/warren/runtime/internal/trust/former"
 	"warren.io/warren/runtime/internal/trust/removal"
@@ -30,6 +27,9 @@ import (
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/sets"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/durable"
+	"warren.io/warren/runtime/store/etcd"
+	"warren.io/warren/runtime/store/migrations"
 )
 
 // Recovery recovers or checks the store of a node that does not run.

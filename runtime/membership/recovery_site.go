@@ -12,13 +12,13 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/backup"
-	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/internal/backup/restore"
 	"warren.io/warren/runtime/internal/backup/restore/staging"
 	"warren.io/warren/runtime/internal/backup/target"
 	"warren.io/warren/runtime/internal/sites/succession"
 	"warren.io/warren/runtime/internal/volume/pool"
+	"warren.io/warren/runtime/store/etcd"
 )
 
 // SiteRecovery recovers the state, the volumes and the images of a site. From is the URL of its backup target.

@@ -12,12 +12,12 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/internal/sites/succession"
 	"warren.io/warren/runtime/nodesettings"
 	"warren.io/warren/runtime/pki"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // InheritedFile is in the data directory of a successor. It has the settings of the machine that was replaced.

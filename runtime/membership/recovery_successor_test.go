@@ -18,7 +18,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/encryption"
-	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/internal/backup/repository"
 	"warren.io/warren/runtime/internal/backup/site"
 	"warren.io/warren/runtime/internal/backup/target"
@@ -26,6 +25,7 @@ import (
 	"warren.io/warren/runtime/nodesettings"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/etcd"
 	"warren.io/warren/runtime/store/memstore"
 )
 

@@ -14,8 +14,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/etcd"
 )
 
 // TestWaysOut: what a manager without others is told to do about a store that is lost works, and what would not is refused.

@@ -12,12 +12,12 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/client"
-	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/listwatch"
-	"warren.io/warren/runtime/internal/migrations"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/policy/skew"
+	"warren.io/warren/runtime/store/etcd"
+	"warren.io/warren/runtime/store/listwatch"
+	"warren.io/warren/runtime/store/migrations"
 )
 
 // askTimeout is how long a node may take to show its release.

@@ -18,13 +18,13 @@ import (
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/access"
-	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/migrations"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/policy/skew"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/etcd"
 	"warren.io/warren/runtime/store/memstore"
+	"warren.io/warren/runtime/store/migrations"
 )
 
 // startingManager returns the manager m1, and the refusals that it shows.

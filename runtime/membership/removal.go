@@ -9,11 +9,11 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/trust/browsers"
 	"warren.io/warren/runtime/internal/trust/removal"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/etcd"
 )
 
 // GuardRemovals returns a store of this member in which the removal of a node, or of the published page, is final.

@@ -10,10 +10,10 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/client"
-	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/etcd"
 )
 
 // Promote makes a worker a manager, with the authority that a manager has sent. It counts from the next start.

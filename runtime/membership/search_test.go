@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"warren.io/warren/runtime/etcd"
+	"warren.io/warren/runtime/store/etcd"
 )
 
 func TestLocateBackoff(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/listwatch"
+	"warren.io/warren/runtime/store/listwatch"
 )
 
 // FollowVolumes keeps Identity.Primary up to date until ctx ends. It is needed when the store can no longer be read.

@@ -11,9 +11,9 @@ import (
 
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/etcd"
 	"warren.io/warren/runtime/why"
 )
 

@@ -12,10 +12,10 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // Trust keeps the certificates of this node, and the authorities that it trusts, as the cluster has them. It implements the agent's TrustStore.

@@ -13,7 +13,7 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/controllers/nodes"
 	"warren.io/warren/runtime/client"
-	"warren.io/warren/runtime/durable"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // MachineID returns what this machine is called until it reboots. It is kept in the run directory, which nobody copies with a disk.

@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/durable"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // Copy is a copy of a tree on another machine. Its passes may be interrupted.

@@ -15,7 +15,6 @@ import (
 	"warren.io/warren/runtime/host/containerd"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/machine/datadisk"
-	"warren.io/warren/runtime/internal/migrations"
 	"warren.io/warren/runtime/internal/upgrade/guard"
 	"warren.io/warren/runtime/internal/volume/pool"
 	"warren.io/warren/runtime/membership"
@@ -27,6 +26,7 @@ import (
 	"warren.io/warren/runtime/node/internal/sites/enrollment"
 	"warren.io/warren/runtime/node/nodeaddr"
 	"warren.io/warren/runtime/pki"
+	"warren.io/warren/runtime/store/migrations"
 )
 
 // ErrDiskMissing means that a disk of the data directory is not mounted.

@@ -8,8 +8,8 @@ import (
 	"github.com/go-logr/logr/testr"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/membership"
+	"warren.io/warren/runtime/store/etcd"
 )
 
 // A manager that hears while it starts that it is none any more begins anew, and does not end with what its store last said.

@@ -15,7 +15,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/control"
-	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/machine/idle"
 	"warren.io/warren/runtime/internal/machine/stall"
@@ -42,6 +41,7 @@ import (
 	"warren.io/warren/runtime/node/metrics"
 	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/etcd"
 )
 
 // node lists the parts of this process, and hands each what it needs.

@@ -7,9 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/migrations"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/agent"
 	"warren.io/warren/runtime/node/internal/machine"
@@ -19,6 +17,8 @@ import (
 	"warren.io/warren/runtime/node/internal/sites/enrollment"
 	"warren.io/warren/runtime/node/internal/upgrade/runner"
 	"warren.io/warren/runtime/node/kiosk"
+	"warren.io/warren/runtime/store/etcd"
+	"warren.io/warren/runtime/store/migrations"
 )
 
 // managerParts returns the parts of a manager, which runs tasks, too.

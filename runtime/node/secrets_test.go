@@ -13,11 +13,11 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/etcd"
 )
 
 // lonely is a manager that nobody can reach, as it starts over what lies in dir. people is its store as they see it.

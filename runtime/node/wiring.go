@@ -14,7 +14,6 @@ import (
 	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/apistore"
 	"warren.io/warren/runtime/control"
-	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd"
 	"warren.io/warren/runtime/host/firewall"
@@ -44,6 +43,7 @@ import (
 	"warren.io/warren/runtime/node/nodeaddr"
 	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/etcd"
 )
 
 // newNode returns a node of which nothing has started. It runs until ctx ends at most.

@@ -17,9 +17,9 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/durable"
 	"warren.io/warren/runtime/textfile"
 )
 

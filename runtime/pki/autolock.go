@@ -12,9 +12,9 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // ErrLocked means that managers start locked, and that this process does not have the unlock key.

@@ -9,9 +9,9 @@ import (
 	"sync"
 	"time"
 
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/policy/clock"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // Clock is the clock of the machine, unless that is certainly slow: a machine without a battery boots in 1970. It is slow if it is before

@@ -9,8 +9,8 @@ import (
 	"sync"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/encryption"
+	"warren.io/warren/runtime/store/durable"
 )
 
 const (

@@ -25,8 +25,8 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/durable"
 	"warren.io/warren/runtime/textfile"
 )
 

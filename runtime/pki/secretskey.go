@@ -7,8 +7,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/encryption"
+	"warren.io/warren/runtime/store/durable"
 )
 
 const secretsKeyFile = "secrets.key"

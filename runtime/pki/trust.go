@@ -13,9 +13,9 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // parseCerts parses certificates in PEM, at least one.

@@ -23,8 +23,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/control"
-	"warren.io/warren/runtime/internal/delta"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/delta"
 )
 
 // wire is between the worker w1 and its manager. It counts messages, and lets a test change them.

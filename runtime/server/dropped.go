@@ -12,8 +12,8 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/policy/records"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/records"
 )
 
 // checkNothingDropped refuses to replace a stored object if that loses the value of a field which the JSON that was

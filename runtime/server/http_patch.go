@@ -17,8 +17,8 @@ import (
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/policy/records"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/records"
 )
 
 // maxPatchOperations limits a JSON patch.

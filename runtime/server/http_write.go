@@ -21,8 +21,8 @@ import (
 	"warren.io/warren/runtime/internal/outside"
 	"warren.io/warren/runtime/internal/sites/relay"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/policy/records"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/records"
 )
 
 // handler answers a request, or returns the error to answer with.

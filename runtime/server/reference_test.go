@@ -116,7 +116,7 @@ func TestReferenceRoutes(t *testing.T) {
 	paths := append(captures(`"(/[a-z][\w/{}.]*)"`, textOf(t, "*.go")), rpc.FetchPath, rpc.PushPath)
 	paths = slices.DeleteFunc(paths, func(p string) bool { return p == "/v2" }) // the same as /v2/
 	paths[slices.Index(paths, "/hooks/git/")] += "{name}"
-	for _, first := range captures(`"(\w+)"`, captures(`(?s)func IsPeerRequest.*?\[\]string\{(.*?)\}`, textOf(t, "../etcd/*.go"))[0]) {
+	for _, first := range captures(`"(\w+)"`, captures(`(?s)func IsPeerRequest.*?\[\]string\{(.*?)\}`, textOf(t, "../store/etcd/*.go"))[0]) {
 		paths = append(paths, "/"+first)
 	}
 	expectListed(t, referenceRows(t, "Route"), paths)

@@ -17,9 +17,9 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/delta"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/cachestore"
+	"warren.io/warren/runtime/store/delta"
 )
 
 func dropDigests(m proto.Message) {

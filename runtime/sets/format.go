@@ -3,7 +3,7 @@ package sets
 import (
 	"bytes"
 
-	"warren.io/warren/runtime/internal/migrations"
+	"warren.io/warren/runtime/store/migrations"
 )
 
 // limitedHeader is a first line without meaning, which release 0.2.6 writes for a source that is limited to a project.

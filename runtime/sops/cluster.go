@@ -10,9 +10,9 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/encryption"
-	"warren.io/warren/runtime/internal/listwatch"
 	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/listwatch"
 )
 
 // WithSecret returns a Decrypter with the keys in all values of a Secret, from a store that decrypts it. If the name is empty, errors say

@@ -11,7 +11,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/policy/records"
+	"warren.io/warren/runtime/store/records"
 )
 
 // ErrForbidden means that somebody may not do something.

@@ -17,10 +17,10 @@ import (
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/delta"
 	"warren.io/warren/runtime/internal/network/proxy"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/delta"
 )
 
 // Uplink is the connection to whichever manager answers.

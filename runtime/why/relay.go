@@ -3,7 +3,7 @@ package why
 import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/policy/health"
-	"warren.io/warren/runtime/policy/records"
+	"warren.io/warren/runtime/store/records"
 )
 
 func (s *explainer) relay(r *v1.Relay) {

@@ -15,9 +15,9 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"warren.io/warren/cmd/warrenctl/system"
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/pki"
+	"warren.io/warren/runtime/store/durable"
 	"warren.io/warren/runtime/textfile"
 )
 

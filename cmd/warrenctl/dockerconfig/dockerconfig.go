@@ -16,7 +16,7 @@ import (
 	"strings"
 
 	"warren.io/warren/cmd/warrenctl/system"
-	"warren.io/warren/runtime/durable"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // Place is where the programs of one user look.

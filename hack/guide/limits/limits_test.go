@@ -21,8 +21,8 @@ import (
 var enforcedBy = map[string]string{
 	"Nodes":                             "controllers/nodes.maxNodes",
 	"Tasks with an address on one node": "", // follows from the size of a subnet
-	"State of the cluster":              "runtime/etcd.defaultQuota",
-	"Free space that a manager needs for writes": "runtime/etcd.defaultMinFree",
+	"State of the cluster":              "runtime/store/etcd.defaultQuota",
+	"Free space that a manager needs for writes": "runtime/store/etcd.defaultMinFree",
 	"Events":                           "apis/v1.MaxEvents",
 	"Size of a file of the audit log":  "runtime/audit.MaxFile",
 	"Files of the audit log":           "runtime/audit.MaxFiles",
@@ -59,7 +59,7 @@ var enforcedBy = map[string]string{
 	"Concurrent calls on one connection": "runtime/server.maxStreams",
 	"Length of a label selector":         "apis/meta.maxSelector",
 
-	"Store revisions that a watch can go back": "runtime/etcd.minHistory",
+	"Store revisions that a watch can go back": "runtime/store/etcd.minHistory",
 
 	"Values in the body of an HTTP request": "runtime/server.maxBodyValues",
 	"Nesting in such a body":                "runtime/server.maxBodyDepth",
@@ -271,8 +271,8 @@ func TestRequirements(t *testing.T) {
 		`warns below (\d+ GiB)`:                "runtime/check.littleFree",
 		`\| (\d+) to \d+ \| TCP`:               "apis/v1.FirstChosenPort",
 		`\| \d+ to (\d+) \| TCP`:               "apis/v1.LastChosenPort",
-		`room keeps ([\d,]+) or more`:          "runtime/etcd.defaultHistory",
-		`warn from (\d+) %`:                    "runtime/etcd.quotaWarnPercent",
+		`room keeps ([\d,]+) or more`:          "runtime/store/etcd.defaultHistory",
+		`warn from (\d+) %`:                    "runtime/store/etcd.quotaWarnPercent",
 		`\| (\d+) and the next port`:           "runtime/host/wireguard.DefaultPort",
 		`\| (\d+) \| TCP \| all nodes, inside`: "runtime/host.ImagePort",
 	} {

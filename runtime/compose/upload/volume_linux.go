@@ -10,7 +10,7 @@ import (
 	"os"
 	"slices"
 
-	"warren.io/warren/runtime/durable"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // Volume is a directory that follows an upload. Its caller has to keep others from using it at the same time.

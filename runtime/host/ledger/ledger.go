@@ -11,8 +11,8 @@ import (
 
 	"github.com/go-logr/logr"
 
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/internal/machine/reserve"
+	"warren.io/warren/runtime/store/durable"
 )
 
 const suffix = ".json"

@@ -16,11 +16,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/mirror"
 	"warren.io/warren/runtime/policy/checkpoint"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // Checkpoints implements checkpoint.Disk. A checkpoint is an ordinary snapshot with one more file.

@@ -15,12 +15,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/internal/volume/blocks"
 	"warren.io/warren/runtime/internal/volume/fshealth"
 	"warren.io/warren/runtime/internal/volume/xfsimage"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // Data counts as damaged from the first sign until it is replaced or accepted, or the volume has left the node.

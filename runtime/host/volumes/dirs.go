@@ -9,10 +9,10 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/volume/custody"
 	"warren.io/warren/runtime/mirror"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // Sync syncs the file system that a directory is on.

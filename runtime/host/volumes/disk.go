@@ -12,11 +12,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/internal/volume/custody"
 	"warren.io/warren/runtime/mirror"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // disk implements custody.Disk. Quotas and the pool are its own business.

@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/internal/osfile"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // folders are the places of a node's volumes: the plain folder, and the automatic pool below it. Both have the same

@@ -9,13 +9,13 @@ import (
 	"strings"
 	"time"
 
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/leases"
 	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/internal/volume/blocks"
 	"warren.io/warren/runtime/internal/volume/custody"
 	"warren.io/warren/runtime/internal/volume/standby"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // follower keeps the copy of a volume up to date. It has its own timer, since it must go on while the agent waits for

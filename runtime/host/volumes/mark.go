@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/internal/volume/custody"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // Ancestors returns the earlier data that the data with an ID is known to descend from, as CLUSTER/ID.

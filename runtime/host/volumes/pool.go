@@ -13,9 +13,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/internal/volume/xfsimage"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // On ext4, volumes with a standby are in an image with XFS, the automatic pool:

@@ -18,9 +18,9 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/volume/custody"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // card is a node whose data directory is a sparse ext4 of its own.

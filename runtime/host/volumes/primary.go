@@ -14,12 +14,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/leases"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/volume/blocks"
 	"warren.io/warren/runtime/internal/volume/standby"
+	"warren.io/warren/runtime/store/durable"
 )
 
 const (

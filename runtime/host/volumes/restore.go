@@ -13,10 +13,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/volume/custody"
 	"warren.io/warren/runtime/mirror"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // Restore restores the snapshot of one volume, as RestoreTogether does.

@@ -10,9 +10,9 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/policy/checkpoint"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // RestoreCheckpoint implements checkpoint.Disk. It copies nothing. All that may be refused comes before the first exchange,

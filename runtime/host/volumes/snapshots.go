@@ -17,11 +17,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/internal/volume/custody"
 	"warren.io/warren/runtime/mirror"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // Tasks finds and controls the tasks that have a directory mounted.

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // A set is the snapshots of several volumes that are of one moment. Their records have the same Set.

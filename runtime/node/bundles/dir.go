@@ -20,12 +20,12 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/control"
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/internal/chans"
-	"warren.io/warren/runtime/internal/listwatch"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/sops"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/durable"
+	"warren.io/warren/runtime/store/listwatch"
 )
 
 // settled is how long a file must not have changed before it is read: somebody may still be writing it.

@@ -10,8 +10,8 @@ import (
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/listwatch"
 	"warren.io/warren/runtime/node/imagepeers"
+	"warren.io/warren/runtime/store/listwatch"
 )
 
 // WithImage returns where another node gets an image. Only managers know.

@@ -13,8 +13,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/apistore"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/listwatch"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/listwatch"
 )
 
 // Repositories are the images of all managers as clients of registries see them. It records pushes, and deletes images: on request, and old

@@ -14,8 +14,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/fake"
-	"warren.io/warren/runtime/internal/listwatch"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/listwatch"
 	"warren.io/warren/runtime/store/memstore"
 )
 

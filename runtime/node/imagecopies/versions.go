@@ -11,10 +11,10 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/listwatch"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/policy/imported"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/listwatch"
 )
 
 // annotationPushed on an ImageCopy has the repository to which the image was pushed. Only such images count as versions, so none that was

@@ -14,11 +14,11 @@ import (
 
 	"github.com/go-logr/logr"
 
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/treetar"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/store/durable"
 )
 
 const (

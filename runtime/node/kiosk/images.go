@@ -7,7 +7,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/chans"
-	"warren.io/warren/runtime/internal/listwatch"
+	"warren.io/warren/runtime/store/listwatch"
 )
 
 // watchImages sends to changed when an import moves a tag that the manifests name, until ctx ends.

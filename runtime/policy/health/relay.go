@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/policy/records"
+	"warren.io/warren/runtime/store/records"
 )
 
 func (v *Input) relayAspects(r *v1.Relay) []Assessment {

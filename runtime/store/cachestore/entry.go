@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/internal/migrations"
+	"warren.io/warren/runtime/store/migrations"
 )
 
 // entry is an object.

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/internal/machine/stall"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // disk is the file system of a file. What a method has done survives a power cut.

@@ -9,8 +9,8 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/chans"
-	"warren.io/warren/runtime/internal/migrations"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/migrations"
 )
 
 // objects are the copy in memory. The mutex is held while any of its methods run.

@@ -12,9 +12,9 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/delta"
 	"warren.io/warren/runtime/policy/skew"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/delta"
 )
 
 // Limits of the wait before the managers are called again.

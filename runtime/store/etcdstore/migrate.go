@@ -10,9 +10,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/internal/migrations"
 	"warren.io/warren/runtime/internal/retry"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/migrations"
 )
 
 // Stamp is the part of the value of LeaderKey that has the version of the store. No call of the API reaches it. A leader

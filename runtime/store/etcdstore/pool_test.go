@@ -8,9 +8,9 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/migrations"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/etcdstore"
+	"warren.io/warren/runtime/store/migrations"
 )
 
 // putTasks writes a task of one service for each value of a variable.

@@ -26,10 +26,10 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/image"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/bundle"
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/host/containerd/ociarchive"
 	"warren.io/warren/runtime/signature"
+	"warren.io/warren/runtime/store/durable"
 )
 
 func createBundleFlags() []cli.Flag {

@@ -18,7 +18,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/write"
 	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/policy/records"
+	"warren.io/warren/runtime/store/records"
 )
 
 // The types of patches.

@@ -24,8 +24,8 @@ import (
 	"warren.io/warren/cmd/warrenctl/contexts"
 	"warren.io/warren/cmd/warrenctl/system"
 	"warren.io/warren/runtime/client"
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/pki"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // Prefix before the name of a site tells it from a context of the same name.

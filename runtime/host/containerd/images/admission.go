@@ -17,11 +17,11 @@ import (
 	"github.com/opencontainers/image-spec/identity"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host/containerd/internal/retries"
 	"warren.io/warren/runtime/host/containerd/internal/room"
 	"warren.io/warren/runtime/host/containerd/internal/standin"
 	"warren.io/warren/runtime/host/containerd/ociarchive"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // admission decides whether an image is fetched or unpacked now, and cleans up after one that does not fit.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/go-logr/logr"
 
-	"warren.io/warren/runtime/durable"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // CrashMarker is a file that tells a crash from a stop. It is in DATA_DIR while a host is open, and until everything that a crash may have damaged

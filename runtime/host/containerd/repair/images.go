@@ -18,10 +18,10 @@ import (
 	"github.com/opencontainers/image-spec/identity"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"warren.io/warren/runtime/boltfile"
 	warrenimages "warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/host/containerd/internal/standin"
 	"warren.io/warren/runtime/internal/machine/processor"
+	"warren.io/warren/runtime/store/boltfile"
 )
 
 // Nameless is the repository of images whose names are lost. Tasks find them by digest.

@@ -20,8 +20,8 @@ import (
 	"github.com/containerd/containerd/v2/plugins/snapshots/overlay"
 	bolt "go.etcd.io/bbolt"
 
-	"warren.io/warren/runtime/boltfile"
 	"warren.io/warren/runtime/host/containerd/images"
+	"warren.io/warren/runtime/store/boltfile"
 )
 
 // Store is the persistent directory of a containerd that does not run.

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/internal/volume/blocks"
+	"warren.io/warren/runtime/store/durable"
 )
 
 const (

@@ -10,9 +10,9 @@ import (
 	"path/filepath"
 	"slices"
 
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/internal/backup/target"
+	"warren.io/warren/runtime/store/durable"
 )
 
 const ledgerFile = "seen.json"

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/durable"
+	"warren.io/warren/runtime/store/durable"
 )
 
 const (

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/listwatch"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/listwatch"
 )
 
 // change is an Ingress before and after a commit. Either may be nil.

@@ -8,9 +8,9 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/listwatch"
 	"warren.io/warren/runtime/policy/routing"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/listwatch"
 )
 
 var clusterKey = meta.Key{Kind: v1.ClusterKind.Name, Name: v1.ClusterName}

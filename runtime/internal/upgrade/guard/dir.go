@@ -11,10 +11,10 @@ import (
 	"syscall"
 	"time"
 
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/internal/machine/stall"
 	"warren.io/warren/runtime/internal/upgrade"
 	"warren.io/warren/runtime/internal/upgrade/release"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // Dir has the state file, and a directory for each stored program. It does not exist before the first upgrade.

@@ -12,9 +12,9 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/signature"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // Images is the image store of a node.

@@ -8,8 +8,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/signature"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // envelopeFile lies beside a stored program.

@@ -10,7 +10,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"warren.io/warren/runtime/durable"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // notes is the state of a replica. Replacing its file commits a change to any of the others:

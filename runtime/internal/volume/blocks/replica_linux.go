@@ -10,8 +10,8 @@ import (
 	"os"
 	"time"
 
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/mirror"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // Replica is a copy of a tree on another machine. Once it has been whole, Recover finds it whole after any

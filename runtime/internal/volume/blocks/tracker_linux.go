@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"warren.io/warren/runtime/durable"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // Tracker remembers a tree from one capture to the next, so that those cost what has changed. It knows the idle files,

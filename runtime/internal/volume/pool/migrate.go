@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host/volumes"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // step is a part of a migration. The node may die after any of them.

@@ -18,9 +18,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/internal/volume/xfsimage"
+	"warren.io/warren/runtime/store/durable"
 )
 
 const (

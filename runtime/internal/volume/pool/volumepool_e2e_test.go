@@ -18,10 +18,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/internal/volume/xfsimage"
 	"warren.io/warren/runtime/mirror"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // TestMain runs the tests in a mount namespace of their own, so that a kill leaves nothing mounted.

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/internal/osfile"
+	"warren.io/warren/runtime/store/durable"
 )
 
 const (

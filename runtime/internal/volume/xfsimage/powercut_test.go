@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/durable"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // TestResizesUntilPowerCut is the part of TestResizeSurvivesPowerCuts in e2e/vm that runs in the machine. It checks the

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"warren.io/warren/runtime/durable"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // xfs_repair drops the files that it cannot read, and leaves a file system that looks healthy. But the kernel stamps

@@ -11,9 +11,9 @@ import (
 
 	"github.com/go-logr/logr"
 
-	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/server"
+	"warren.io/warren/runtime/store/etcd"
 )
 
 // Part is a part of a node. It has those functions that it needs.

@@ -14,13 +14,13 @@ import (
 	"github.com/go-logr/logr"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/migrations"
 	"warren.io/warren/runtime/internal/sites/relay"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/internal/part"
 	"warren.io/warren/runtime/node/internal/sites/notifier"
 	"warren.io/warren/runtime/node/internal/sites/relayserver"
 	"warren.io/warren/runtime/node/internal/sites/sitemetrics"
+	"warren.io/warren/runtime/store/migrations"
 )
 
 // RelayConfig holds what a relay is started with.

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"sync"
 
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/osfile"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // Releases before 0.2.2 made no marks, so an empty host path of theirs would pass for lost data. No migration can make

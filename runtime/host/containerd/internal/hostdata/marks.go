@@ -13,9 +13,9 @@ import (
 
 	"github.com/moby/sys/mountinfo"
 
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/osfile"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // Missing says which host path of a task is empty in place of its data, or returns "".

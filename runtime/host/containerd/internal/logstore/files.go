@@ -6,8 +6,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host/containerd/tasklog"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // Dirs returns the directory of the current logs, and that of the kept ones.

@@ -16,11 +16,11 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/tasklog"
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/internal/chans"
+	"warren.io/warren/runtime/store/durable"
 )
 
 const (

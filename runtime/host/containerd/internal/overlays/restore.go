@@ -13,8 +13,8 @@ import (
 	"strings"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/internal/osfile"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // replacement says to which version of a source a change belongs that was taken out of a layer. It lies beside the

@@ -15,8 +15,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/internal/osfile"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // errNoAssets is the error of a binary that was built without hack/build/assets.

@@ -16,9 +16,9 @@ import (
 	"github.com/distribution/reference"
 	"github.com/go-logr/logr"
 
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host/containerd/internal/room"
 	"warren.io/warren/runtime/policy/clock"
+	"warren.io/warren/runtime/store/durable"
 )
 
 const (

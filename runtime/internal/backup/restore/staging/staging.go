@@ -22,7 +22,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/volumes"
@@ -31,6 +30,7 @@ import (
 	"warren.io/warren/runtime/internal/backup/site"
 	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/internal/volume/unfinished"
+	"warren.io/warren/runtime/store/durable"
 	"warren.io/warren/runtime/volumebackup"
 )
 

@@ -17,7 +17,6 @@ import (
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/control"
-	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/gitops"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/machine/idle"
@@ -38,6 +37,7 @@ import (
 	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/sets"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/etcd"
 )
 
 // ControlPlane is what only managers do. A worker has one, too, which refuses the calls of the API.

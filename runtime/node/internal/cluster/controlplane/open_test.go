@@ -9,10 +9,10 @@ import (
 	"github.com/go-logr/logr"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/internal/cluster"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/etcd"
 )
 
 // busy is a store whose disk does not take the first commits in time: one of them is done all the same.

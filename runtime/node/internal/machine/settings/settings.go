@@ -16,7 +16,6 @@ import (
 	"github.com/go-logr/logr"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
@@ -24,6 +23,7 @@ import (
 	"warren.io/warren/runtime/internal/network/proxy"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/nodesettings"
+	"warren.io/warren/runtime/store/durable"
 )
 
 const fileName = "settings.json"

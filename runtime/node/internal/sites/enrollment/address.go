@@ -9,8 +9,8 @@ import (
 	"strings"
 	"unicode"
 
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/internal/sites/relay"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // addressFile is in the data directory of a box whose relay has moved since the image was made.

@@ -10,12 +10,12 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/listwatch"
 	"warren.io/warren/runtime/internal/sites/fleet"
 	"warren.io/warren/runtime/internal/sites/relay"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/node/internal/sites/link"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/listwatch"
 )
 
 // Finish does what needs the running node, tells head office the result, and removes File. s admits what is written.

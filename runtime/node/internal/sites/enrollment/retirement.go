@@ -12,12 +12,12 @@ import (
 	"sync"
 	"time"
 
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/sites/fleet"
 	"warren.io/warren/runtime/internal/sites/relay"
 	"warren.io/warren/runtime/internal/upgrade/guard"
 	"warren.io/warren/runtime/membership"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // orderFile has a start wipe the node. It has the state of the blank box, and becomes File when the wipe is done, so no

@@ -13,9 +13,9 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/sites/fleet"
 	"warren.io/warren/runtime/membership"
-	"warren.io/warren/runtime/policy/records"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
+	"warren.io/warren/runtime/store/records"
 )
 
 // condemnedBox returns a node that has its order, and its next key. failures are the results of its first wipes.

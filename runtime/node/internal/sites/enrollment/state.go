@@ -13,12 +13,12 @@ import (
 	"os"
 	"path/filepath"
 
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/internal/backup/restore/staging"
 	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/internal/sites/fleet"
 	"warren.io/warren/runtime/internal/sites/relay"
 	"warren.io/warren/runtime/membership"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // File is in the data directory from the first boot until head office knows that the box is installed.

@@ -7,9 +7,9 @@ import (
 	"errors"
 	"path/filepath"
 
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/internal/sites/relay"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // tokenFile is in the data directory of a box that a retirement has given another enrollment token. It outlasts the

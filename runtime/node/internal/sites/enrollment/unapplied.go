@@ -12,9 +12,9 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/listwatch"
-	"warren.io/warren/runtime/policy/records"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/listwatch"
+	"warren.io/warren/runtime/store/records"
 )
 
 var clusterKey = meta.Key{Kind: v1.ClusterKind.Name, Name: v1.ClusterName}

@@ -18,10 +18,10 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/listwatch"
 	"warren.io/warren/runtime/internal/sites/relay"
 	"warren.io/warren/runtime/internal/sites/succession"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/listwatch"
 )
 
 // Connector keeps the link of a manager.

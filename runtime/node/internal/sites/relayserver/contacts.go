@@ -7,9 +7,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // contact is the last that was heard of a site.

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/internal/sites/relay"
+	"warren.io/warren/runtime/store/durable"
 )
 
 const (

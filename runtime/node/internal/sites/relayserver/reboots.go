@@ -13,11 +13,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/sites/batches"
 	"warren.io/warren/runtime/internal/sites/fleet"
 	"warren.io/warren/runtime/internal/sites/relay"
+	"warren.io/warren/runtime/store/durable"
 )
 
 const (

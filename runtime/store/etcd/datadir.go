@@ -12,9 +12,9 @@ import (
 	"go.etcd.io/etcd/server/v3/storage/backend"
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/internal/machine/reserve"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/durable"
 )
 
 const (

@@ -8,9 +8,9 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/migrations"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/etcdstore"
+	"warren.io/warren/runtime/store/migrations"
 )
 
 const oldAnnotation = "warren.io/completed-before"

@@ -27,7 +27,7 @@ func TestEveryRecordHasAClass(t *testing.T) {
 		// The host writes no objects; its labels are those of containers and images.
 		case path == "runtime/host", entry.Name() == "testdata":
 			return fs.SkipDir
-		case !strings.HasSuffix(path, ".go"), strings.HasSuffix(path, "_test.go"), path == "runtime/policy/records/table.go":
+		case !strings.HasSuffix(path, ".go"), strings.HasSuffix(path, "_test.go"), path == "runtime/store/records/table.go":
 			return nil
 		}
 		source, err := fs.ReadFile(root, path)
@@ -49,7 +49,7 @@ func TestEveryRecordHasAClass(t *testing.T) {
 		_, isAnnotation := annotations[name]
 		_, isLabel := labels[name]
 		if !isAnnotation && !isLabel && !slices.Contains(otherNames, name) {
-			t.Errorf("%s has %s: give it a class in runtime/policy/records/table.go", path, name)
+			t.Errorf("%s has %s: give it a class in runtime/store/records/table.go", path, name)
 		}
 	}
 	for _, table := range []map[string]class{annotations, labels} {

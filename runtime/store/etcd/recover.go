@@ -14,8 +14,8 @@ import (
 	"go.uber.org/zap"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/boltfile"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/boltfile"
 	"warren.io/warren/runtime/store/etcdstore"
 )
 

@@ -11,9 +11,9 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"warren.io/warren/runtime/internal/migrations"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/etcdstore"
+	"warren.io/warren/runtime/store/migrations"
 )
 
 const leaderKey = etcdstore.LeaderKey

@@ -12,7 +12,7 @@ import (
 	"go.etcd.io/etcd/server/v3/storage/wal"
 	"go.uber.org/zap"
 
-	"warren.io/warren/runtime/boltfile"
+	"warren.io/warren/runtime/store/boltfile"
 )
 
 // rebuildFromDatabase replaces a member that has lost its WAL by a new one with the contents of its database, which is at most

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/internal/osfile"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // Version is that of the stores, data directories and backups that this release writes. A version is the oldest release

@@ -32,11 +32,11 @@ import (
 	"go.etcd.io/etcd/server/v3/storage/wal"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/internal/machine/reserve"
-	"warren.io/warren/runtime/internal/migrations"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/durable"
 	"warren.io/warren/runtime/store/etcdstore"
+	"warren.io/warren/runtime/store/migrations"
 )
 
 // Config configures a member.

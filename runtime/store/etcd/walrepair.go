@@ -16,7 +16,7 @@ import (
 	"go.etcd.io/etcd/server/v3/storage/wal"
 	"go.etcd.io/etcd/server/v3/storage/wal/walpb"
 
-	"warren.io/warren/runtime/durable"
+	"warren.io/warren/runtime/store/durable"
 )
 
 // truncatedLogError is the error of a single member whose WAL ends before the state of its database: in a power cut, cheap SD cards lose

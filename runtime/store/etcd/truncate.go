@@ -12,7 +12,7 @@ import (
 	"go.etcd.io/etcd/server/v3/storage/wal"
 	"go.uber.org/zap"
 
-	"warren.io/warren/runtime/boltfile"
+	"warren.io/warren/runtime/store/boltfile"
 )
 
 // truncateDatabase removes the unused end of the database file. The file grows in steps of 16 MB, and etcd reads all of it into memory: on
