@@ -12,8 +12,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"warren.io/warren/runtime/check"
 	"warren.io/warren/runtime/node"
+	"warren.io/warren/runtime/node/check"
 	"warren.io/warren/runtime/node/nodeaddr"
 )
 

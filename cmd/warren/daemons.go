@@ -6,11 +6,11 @@ import (
 	"runtime"
 
 	"warren.io/warren/runtime/host/containerd"
-	"warren.io/warren/runtime/host/daemon"
 	"warren.io/warren/runtime/host/dns"
 	"warren.io/warren/runtime/host/floating"
-	"warren.io/warren/runtime/host/freezer"
 	"warren.io/warren/runtime/host/ingress"
+	"warren.io/warren/runtime/host/machine/daemon"
+	"warren.io/warren/runtime/host/machine/freezer"
 	"warren.io/warren/runtime/host/nftables/loadbalancer"
 	"warren.io/warren/runtime/host/wireguard"
 )

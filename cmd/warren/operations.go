@@ -13,9 +13,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"warren.io/warren/apis/rpc"
-	"warren.io/warren/runtime/check"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/node"
+	"warren.io/warren/runtime/node/check"
 )
 
 func rebootFlag() cli.Flag {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"warren.io/warren/runtime/check"
+	"warren.io/warren/runtime/node/check"
 )
 
 func TestNodeCheckReadsTheConfigAgain(t *testing.T) {

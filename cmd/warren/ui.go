@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/cmd/warrenctl"
-	"warren.io/warren/runtime/host/daemon"
+	"warren.io/warren/runtime/host/machine/daemon"
 )
 
 // runPublishedUI serves the published page if a node has started this process as `warren ui ROOT`, and returns its

@@ -11,7 +11,7 @@ import (
 	"warren.io/warren/controllers/internal/jobplan"
 	"warren.io/warren/controllers/internal/timetable"
 	"warren.io/warren/runtime/control"
-	"warren.io/warren/runtime/nodesettings"
+	"warren.io/warren/runtime/policy/nodesettings"
 	"warren.io/warren/runtime/policy/projects"
 )
 

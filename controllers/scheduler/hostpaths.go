@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/nodesettings"
+	"warren.io/warren/runtime/policy/nodesettings"
 )
 
 // hostPaths keeps a task from the nodes that would reject it. It comes before the filters about passing states, so

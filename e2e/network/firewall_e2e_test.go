@@ -17,7 +17,7 @@ import (
 	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/testbed"
-	"warren.io/warren/runtime/check"
+	"warren.io/warren/runtime/node/check"
 )
 
 // shell runs a script on the machine.

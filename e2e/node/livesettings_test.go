@@ -19,7 +19,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/runtime/nodesettings"
+	"warren.io/warren/runtime/policy/nodesettings"
 )
 
 // declare replaces the settings in the cluster, and waits until the node reports them.

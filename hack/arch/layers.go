@@ -17,9 +17,9 @@ var layers = []struct {
 	members packages
 }{
 	{"resources", `apis/...`},
-	{"libraries", `runtime/internal/... apis/rpc runtime/store runtime/nodesettings runtime/audit runtime/store/boltfile
+	{"libraries", `runtime/internal/... apis/rpc runtime/store runtime/policy/nodesettings runtime/audit runtime/store/boltfile
 		runtime/store/durable runtime/encryption runtime/mirror runtime/signature runtime/textfile runtime/volumebackup
-		runtime/volumetar runtime/host runtime/host/freezer runtime/host/leases runtime/host/netif
+		runtime/volumetar runtime/host runtime/host/machine/freezer runtime/host/leases runtime/host/netif
 		runtime/host/volumes runtime/policy/clock runtime/store/records runtime/policy/imported runtime/policy/ties
 		runtime/policy/checkpoint runtime/policy/provenance runtime/policy/composename runtime/policy/routing
 		runtime/policy/skew runtime/compose/upload`},
@@ -32,7 +32,7 @@ var layers = []struct {
 	// What the controllers decide, these carry out.
 	{"effects", `runtime/host/... runtime/gitops/... runtime/issuers/... runtime/membership/... runtime/sets/...
 		runtime/trial/... runtime/webhook/...`},
-	{"node", `runtime/node/... runtime/check/... runtime/sim/...`},
+	{"node", `runtime/node/... runtime/node/check/... runtime/sim/...`},
 	{"programs", `cmd/... e2e/... hack/... manifests/...`},
 }
 
@@ -62,13 +62,13 @@ var bans = []struct {
 		importers: "controllers/...",
 		exempt:    "controllers/agent/... controllers/registry",
 		banned:    "runtime/...",
-		allowed:   "runtime/control runtime/nodesettings " + controllerPolicy,
+		allowed:   "runtime/control runtime/policy/nodesettings " + controllerPolicy,
 		reason:    "a controller works on resources only",
 	},
 	{
 		importers: "controllers/agent/... controllers/registry",
 		banned:    "runtime/...",
-		allowed:   "runtime/control runtime/nodesettings runtime/host " + controllerPolicy,
+		allowed:   "runtime/control runtime/policy/nodesettings runtime/host " + controllerPolicy,
 		reason:    "an agent reaches the machine only through the interface of the host",
 	},
 	{
@@ -79,7 +79,7 @@ var bans = []struct {
 	},
 	{
 		importers: "runtime/...",
-		exempt:    "runtime/host/... runtime/node/... runtime/check/...",
+		exempt:    "runtime/host/... runtime/node/... runtime/node/check/...",
 		banned:    "runtime/host/...",
 		allowed:   "runtime/host runtime/host/fake runtime/host/netif runtime/host/volumes",
 		reason:    "only the node runs containers and networks",

@@ -51,10 +51,10 @@ var externalImports = []struct {
 	{"go.etcd.io/", []string{"runtime/store/etcdstore", "runtime/store/etcd", "runtime/store/boltfile", "runtime/host/containerd"}},
 	{"github.com/containerd/", []string{"runtime/host/containerd", "runtime/internal/machine/processor"}},
 	{"github.com/opencontainers/runc", nil},
-	{"golang.zx2c4.com/", []string{"runtime/check", "runtime/host/wireguard"}},
-	{"github.com/google/nftables", []string{"runtime/check", "runtime/host/firewall", "runtime/host/nftables", "runtime/host/network",
+	{"golang.zx2c4.com/", []string{"runtime/node/check", "runtime/host/wireguard"}},
+	{"github.com/google/nftables", []string{"runtime/node/check", "runtime/host/firewall", "runtime/host/nftables", "runtime/host/network",
 		"runtime/host/internal/iptables", "runtime/host/internal/fencerules"}},
-	{"github.com/vishvananda/", []string{"runtime/check", "runtime/host/floating", "runtime/host/netif", "runtime/host/network", "runtime/host/nftables", "runtime/host/wireguard",
+	{"github.com/vishvananda/", []string{"runtime/node/check", "runtime/host/floating", "runtime/host/netif", "runtime/host/network", "runtime/host/nftables", "runtime/host/wireguard",
 		"runtime/host/internal/conntrack"}},
 	{"github.com/google/go-containerregistry", nil},
 	{"github.com/go-git/", []string{"runtime/git"}},
@@ -72,7 +72,7 @@ var externalImports = []struct {
 	{"github.com/charmbracelet/", []string{"cmd/warrenctl/internal/ui/terminal"}},
 	{"github.com/cilium/ebpf", []string{"runtime/host/dns", "runtime/host/nftables/reentry"}},
 	{"github.com/miekg/dns", []string{"runtime/host/dns", "runtime/host/network", "runtime/host/internal/fencerules"}},
-	{"github.com/coreos/go-systemd/v22/dbus", []string{"runtime/host/systemd"}},
+	{"github.com/coreos/go-systemd/v22/dbus", []string{"runtime/host/machine/systemd"}},
 }
 
 // controllerImports may not be imported below controllers/: networks, the machine, clocks and randomness.

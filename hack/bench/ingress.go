@@ -14,8 +14,8 @@ import (
 
 	"warren.io/warren/e2e/testbed"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/daemon"
 	"warren.io/warren/runtime/host/ingress"
+	"warren.io/warren/runtime/host/machine/daemon"
 )
 
 const manyHosts = 1000

@@ -32,7 +32,7 @@ var racePackages = []string{
 	"./runtime/store", "./runtime/store/cachestore", "./runtime/store/memstore", "./runtime/control", "./runtime/server", "./runtime/uplink",
 	"./runtime/membership", "./runtime/apistore", "./runtime/gitops", "./runtime/node", "./runtime/host/dns", "./runtime/host/volumes",
 	"./runtime/host/containerd", "./runtime/host/containerd/tasklog", "./runtime/host/containerd/readiness",
-	"./runtime/host/internal/eviction", "./runtime/host/containerd/internal/shims", "./runtime/host/containerd/internal/taskshares",
+	"./runtime/host/machine/eviction", "./runtime/host/containerd/internal/shims", "./runtime/host/containerd/internal/taskshares",
 	"./runtime/node/agent", "./runtime/node/bundles", "./runtime/node/clusterbackup", "./runtime/node/debuginfo",
 	"./runtime/node/hosts", "./runtime/node/imagecopies", "./runtime/node/imagedir", "./runtime/node/imagepeers",
 	"./runtime/node/kiosk", "./runtime/node/metrics", "./runtime/node/nodeaddr",

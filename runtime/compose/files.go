@@ -16,7 +16,7 @@ import (
 	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/internal/winfs"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/nodesettings"
+	"warren.io/warren/runtime/policy/nodesettings"
 )
 
 // bind converts a bind mount. Files next to the Compose file do not exist on other machines, so they are uploaded, or

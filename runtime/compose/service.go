@@ -15,8 +15,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/nodesettings"
 	"warren.io/warren/runtime/policy/composename"
+	"warren.io/warren/runtime/policy/nodesettings"
 )
 
 // serviceConverter converts the service in of a file to spec.

@@ -5,7 +5,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/internal/requirements"
-	"warren.io/warren/runtime/nodesettings"
+	"warren.io/warren/runtime/policy/nodesettings"
 )
 
 // planState is the cluster before or after a plan, as a requirements.State. It reads each kind when it is first needed.

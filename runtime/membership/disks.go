@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"os"
 
-	"warren.io/warren/runtime/internal/machine/datadisk"
+	"warren.io/warren/runtime/host/machine/datadisk"
 )
 
 // CheckDisks fails while a disk of a data directory is not mounted. Nothing may be written there until then.

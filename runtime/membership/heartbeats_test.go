@@ -9,7 +9,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/machine/stall"
+	"warren.io/warren/runtime/internal/stall"
 )
 
 func TestStalledManagerDropsOnlyItsOwnHeartbeat(t *testing.T) {

@@ -15,8 +15,8 @@ import (
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/internal/sites/succession"
-	"warren.io/warren/runtime/nodesettings"
 	"warren.io/warren/runtime/pki"
+	"warren.io/warren/runtime/policy/nodesettings"
 	"warren.io/warren/runtime/store/durable"
 )
 

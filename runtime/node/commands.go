@@ -13,8 +13,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/host/containerd"
+	"warren.io/warren/runtime/host/machine/datadisk"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/machine/datadisk"
 	"warren.io/warren/runtime/internal/upgrade/guard"
 	"warren.io/warren/runtime/internal/volume/pool"
 	"warren.io/warren/runtime/membership"

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"warren.io/warren/runtime/internal/machine/diskhealth"
+	"warren.io/warren/runtime/host/machine/diskhealth"
 	"warren.io/warren/runtime/internal/upgrade/guard"
 	"warren.io/warren/runtime/internal/upgrade/release"
 	"warren.io/warren/runtime/membership"

@@ -11,7 +11,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/undo"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/nodesettings"
+	"warren.io/warren/runtime/policy/nodesettings"
 	"warren.io/warren/runtime/store"
 )
 

@@ -14,7 +14,7 @@ import (
 	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/fake"
-	"warren.io/warren/runtime/nodesettings"
+	"warren.io/warren/runtime/policy/nodesettings"
 	"warren.io/warren/runtime/store"
 )
 

@@ -7,8 +7,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/nodesettings"
 	"warren.io/warren/runtime/policy/fence"
+	"warren.io/warren/runtime/policy/nodesettings"
 )
 
 // secretDelivered triggers a run for the Secrets of this node, one of which may be for its proxy or a registry.

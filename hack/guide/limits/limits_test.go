@@ -267,8 +267,8 @@ func TestEveryLimitOfTheKindsIsListed(t *testing.T) {
 func TestRequirements(t *testing.T) {
 	text := page(t)
 	for pattern, name := range map[string]string{
-		`At least (\d+ MiB)\.`:                 "runtime/check.minFree",
-		`warns below (\d+ GiB)`:                "runtime/check.littleFree",
+		`At least (\d+ MiB)\.`:                 "runtime/node/check.minFree",
+		`warns below (\d+ GiB)`:                "runtime/node/check.littleFree",
 		`\| (\d+) to \d+ \| TCP`:               "apis/v1.FirstChosenPort",
 		`\| \d+ to (\d+) \| TCP`:               "apis/v1.LastChosenPort",
 		`room keeps ([\d,]+) or more`:          "runtime/store/etcd.defaultHistory",

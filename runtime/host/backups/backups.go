@@ -22,10 +22,10 @@ import (
 
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/machine/datadisk"
+	"warren.io/warren/runtime/host/machine/hostpaths"
 	"warren.io/warren/runtime/host/volumes"
-	"warren.io/warren/runtime/internal/machine/datadisk"
-	"warren.io/warren/runtime/internal/machine/hostpaths"
-	"warren.io/warren/runtime/nodesettings"
+	"warren.io/warren/runtime/policy/nodesettings"
 	"warren.io/warren/runtime/volumebackup"
 )
 

@@ -14,10 +14,10 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/machine/datadisk"
 	"warren.io/warren/runtime/host/volumes"
-	"warren.io/warren/runtime/internal/machine/datadisk"
-	"warren.io/warren/runtime/internal/machine/stall"
 	"warren.io/warren/runtime/internal/osfile"
+	"warren.io/warren/runtime/internal/stall"
 	"warren.io/warren/runtime/volumebackup"
 )
 

@@ -12,7 +12,7 @@ import (
 	"warren.io/warren/runtime/host/containerd/internal/mounts"
 	"warren.io/warren/runtime/host/containerd/internal/shims"
 	"warren.io/warren/runtime/host/internal/lifecycle"
-	"warren.io/warren/runtime/host/internal/proc"
+	"warren.io/warren/runtime/host/machine/proc"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/osfile"
 )

@@ -19,11 +19,11 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/cgroups"
 	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/host/containerd/internal/programs"
 	"warren.io/warren/runtime/host/containerd/internal/shims"
 	"warren.io/warren/runtime/host/internal/layout"
+	"warren.io/warren/runtime/host/machine/cgroups"
 )
 
 // child is a host in a process of its own.

@@ -8,7 +8,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/internal/apisocket"
 	"warren.io/warren/runtime/host/containerd/internal/mounts"
-	"warren.io/warren/runtime/host/daemon"
+	"warren.io/warren/runtime/host/machine/daemon"
 )
 
 func (w *worker) openAPISocket() error {

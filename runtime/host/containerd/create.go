@@ -21,7 +21,6 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/cgroups"
 	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/host/containerd/internal/logstore"
 	"warren.io/warren/runtime/host/containerd/internal/mounts"
@@ -29,8 +28,9 @@ import (
 	"warren.io/warren/runtime/host/containerd/internal/taskshares"
 	"warren.io/warren/runtime/host/containerd/ociarchive"
 	"warren.io/warren/runtime/host/containerd/runtimespec"
-	"warren.io/warren/runtime/host/internal/fulldisk"
 	"warren.io/warren/runtime/host/internal/lifecycle"
+	"warren.io/warren/runtime/host/machine/cgroups"
+	"warren.io/warren/runtime/host/machine/fulldisk"
 	"warren.io/warren/runtime/internal/chans"
 )
 

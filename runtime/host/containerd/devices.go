@@ -14,9 +14,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/cgroups"
-	"warren.io/warren/runtime/host/containerd/devices"
-	"warren.io/warren/runtime/host/internal/proc"
+	"warren.io/warren/runtime/host/machine/cgroups"
+	"warren.io/warren/runtime/host/machine/devices"
+	"warren.io/warren/runtime/host/machine/proc"
 	"warren.io/warren/runtime/internal/delay"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/devices"
 	"warren.io/warren/runtime/host/internal/lifecycle"
+	"warren.io/warren/runtime/host/machine/devices"
 )
 
 const twoGPUs = `{"cdiVersion": "0.6.0", "kind": "example.org/gpu", "devices": [

@@ -9,15 +9,15 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/cgroups"
 	"warren.io/warren/runtime/host/containerd/internal/graceful"
 	"warren.io/warren/runtime/host/containerd/internal/shims"
 	"warren.io/warren/runtime/host/internal/layout"
 	"warren.io/warren/runtime/host/internal/lifecycle"
-	"warren.io/warren/runtime/host/internal/proc"
-	"warren.io/warren/runtime/host/systemd"
+	"warren.io/warren/runtime/host/machine/cgroups"
+	"warren.io/warren/runtime/host/machine/diskhealth"
+	"warren.io/warren/runtime/host/machine/proc"
+	"warren.io/warren/runtime/host/machine/systemd"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/machine/diskhealth"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/images"
-	"warren.io/warren/runtime/host/internal/fulldisk"
 	"warren.io/warren/runtime/host/internal/lifecycle"
+	"warren.io/warren/runtime/host/machine/fulldisk"
 	"warren.io/warren/runtime/internal/osfile"
 )
 

@@ -16,7 +16,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/devices"
+	"warren.io/warren/runtime/host/machine/devices"
 )
 
 // No driver has localMajor, so the error of opening such a device tells whether the task may.

@@ -26,7 +26,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/cgroups"
+	"warren.io/warren/runtime/host/machine/cgroups"
 	"warren.io/warren/runtime/host/network/netns"
 )
 

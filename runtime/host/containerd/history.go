@@ -7,12 +7,12 @@ import (
 
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/host/containerd/cgroups"
-	"warren.io/warren/runtime/host/internal/gauge"
-	"warren.io/warren/runtime/host/internal/history"
 	"warren.io/warren/runtime/host/internal/lifecycle"
 	"warren.io/warren/runtime/host/leases"
-	"warren.io/warren/runtime/internal/machine/idle"
+	"warren.io/warren/runtime/host/machine/cgroups"
+	"warren.io/warren/runtime/host/machine/gauge"
+	"warren.io/warren/runtime/host/machine/history"
+	"warren.io/warren/runtime/internal/idle"
 	"warren.io/warren/runtime/policy/usage"
 )
 

@@ -21,12 +21,12 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/cgroups"
-	"warren.io/warren/runtime/host/containerd/internal/procwatch"
 	"warren.io/warren/runtime/host/containerd/internal/shims"
-	"warren.io/warren/runtime/host/internal/eviction"
-	"warren.io/warren/runtime/host/internal/proc"
-	"warren.io/warren/runtime/internal/machine/shortage"
+	"warren.io/warren/runtime/host/machine/cgroups"
+	"warren.io/warren/runtime/host/machine/eviction"
+	"warren.io/warren/runtime/host/machine/proc"
+	"warren.io/warren/runtime/host/machine/procwatch"
+	"warren.io/warren/runtime/host/machine/shortage"
 )
 
 // freezerKind is the freezer of one version of control groups.

@@ -13,8 +13,8 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/cgroups"
 	"warren.io/warren/runtime/host/containerd/runtimespec"
+	"warren.io/warren/runtime/host/machine/cgroups"
 )
 
 // TestVariablesFromSecrets: the program has them, also where it is not the first process, and commands in the task have them too. Nothing else

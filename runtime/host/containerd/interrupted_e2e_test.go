@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/cgroups"
+	"warren.io/warren/runtime/host/machine/cgroups"
 )
 
 // interruptedRunc makes a container, runs a command, and kills its shim. It deletes nothing, as when containerd has removed the bundle before it cleans

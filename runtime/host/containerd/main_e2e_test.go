@@ -17,8 +17,8 @@ import (
 	"github.com/go-logr/logr/funcr"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/freezer"
 	"warren.io/warren/runtime/host/internal/lifecycle"
+	"warren.io/warren/runtime/host/machine/freezer"
 )
 
 const (

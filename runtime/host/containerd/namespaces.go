@@ -8,9 +8,9 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/internal/mounts"
-	"warren.io/warren/runtime/host/containerd/internal/procwatch"
 	"warren.io/warren/runtime/host/containerd/runtimespec"
-	"warren.io/warren/runtime/host/internal/proc"
+	"warren.io/warren/runtime/host/machine/proc"
+	"warren.io/warren/runtime/host/machine/procwatch"
 )
 
 // shareNamespaces puts a container into the IPC and PID namespaces of the node or of another task, if it asks for

@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/internal/procwatch"
-	"warren.io/warren/runtime/host/internal/proc"
+	"warren.io/warren/runtime/host/machine/proc"
+	"warren.io/warren/runtime/host/machine/procwatch"
 )
 
 func replica(name string, slot int) host.Task {

@@ -12,9 +12,9 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/internal/roots"
-	"warren.io/warren/runtime/host/internal/eviction"
-	"warren.io/warren/runtime/host/internal/fulldisk"
 	"warren.io/warren/runtime/host/internal/layout"
+	"warren.io/warren/runtime/host/machine/eviction"
+	"warren.io/warren/runtime/host/machine/fulldisk"
 )
 
 func (h *Host) newShortages() *eviction.Supervisor {

@@ -12,7 +12,7 @@ import (
 	"github.com/containerd/containerd/v2/core/mount"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/machine/diskhealth"
+	"warren.io/warren/runtime/host/machine/diskhealth"
 )
 
 // shutdown ends the grace periods of all tasks.

@@ -19,7 +19,7 @@ import (
 	"github.com/containerd/containerd/v2/core/containers"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/internal/proc"
+	"warren.io/warren/runtime/host/machine/proc"
 )
 
 // stallShim stops the shim of a task and starts f. It returns when f has had time to run into containerd's timeout.

@@ -17,8 +17,8 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/cgroups"
-	"warren.io/warren/runtime/host/freezer"
+	"warren.io/warren/runtime/host/machine/cgroups"
+	"warren.io/warren/runtime/host/machine/freezer"
 	"warren.io/warren/runtime/host/volumes"
 )
 

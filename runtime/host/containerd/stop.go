@@ -14,10 +14,10 @@ import (
 	"github.com/moby/sys/signal"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/cgroups"
 	"warren.io/warren/runtime/host/containerd/internal/graceful"
 	"warren.io/warren/runtime/host/containerd/taskexec"
 	"warren.io/warren/runtime/host/internal/lifecycle"
+	"warren.io/warren/runtime/host/machine/cgroups"
 	"warren.io/warren/runtime/internal/chans"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"warren.io/warren/runtime/host/containerd/internal/graceful"
 	"warren.io/warren/runtime/host/internal/lifecycle"
-	"warren.io/warren/runtime/internal/machine/diskhealth"
+	"warren.io/warren/runtime/host/machine/diskhealth"
 )
 
 // stopTurnOf reads the turn of a container. It does not use the disk.

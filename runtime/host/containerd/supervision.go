@@ -8,11 +8,11 @@ import (
 	"github.com/containerd/containerd/api/services/tasks/v1"
 	"github.com/containerd/errdefs/pkg/errgrpc"
 
-	"warren.io/warren/runtime/host/containerd/internal/procwatch"
 	"warren.io/warren/runtime/host/containerd/internal/shims"
 	"warren.io/warren/runtime/host/containerd/readiness"
 	"warren.io/warren/runtime/host/containerd/taskexec"
-	"warren.io/warren/runtime/host/internal/proc"
+	"warren.io/warren/runtime/host/machine/proc"
+	"warren.io/warren/runtime/host/machine/procwatch"
 	"warren.io/warren/runtime/internal/delay"
 )
 

@@ -14,11 +14,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/host/containerd/cgroups"
 	"warren.io/warren/runtime/host/containerd/internal/roots"
 	"warren.io/warren/runtime/host/containerd/internal/shims"
 	"warren.io/warren/runtime/host/internal/lifecycle"
 	"warren.io/warren/runtime/host/leases"
+	"warren.io/warren/runtime/host/machine/cgroups"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/osfile"
 )

@@ -9,9 +9,9 @@ import (
 	"github.com/prometheus/procfs"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/cgroups"
 	"warren.io/warren/runtime/host/containerd/internal/logmeter"
-	"warren.io/warren/runtime/host/internal/gauge"
+	"warren.io/warren/runtime/host/machine/cgroups"
+	"warren.io/warren/runtime/host/machine/gauge"
 )
 
 var _ host.Meter = (*Host)(nil)

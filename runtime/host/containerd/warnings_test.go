@@ -9,7 +9,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/internal/taskshares"
-	"warren.io/warren/runtime/host/internal/eviction"
+	"warren.io/warren/runtime/host/machine/eviction"
 )
 
 // hostRunning returns the only worker of a host, which calls changed with the task's warning after each change.

@@ -10,8 +10,8 @@ import (
 	"warren.io/warren/runtime/host/containerd/internal/graceful"
 	"warren.io/warren/runtime/host/containerd/internal/logstore"
 	"warren.io/warren/runtime/host/containerd/readiness"
-	"warren.io/warren/runtime/host/internal/eviction"
-	"warren.io/warren/runtime/host/internal/fulldisk"
+	"warren.io/warren/runtime/host/machine/eviction"
+	"warren.io/warren/runtime/host/machine/fulldisk"
 )
 
 // watches are what looks after a process until it is asked to stop.

@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/devices"
 	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/host/containerd/internal/updatelock"
 	"warren.io/warren/runtime/host/containerd/readiness"
-	"warren.io/warren/runtime/host/internal/gauge"
 	"warren.io/warren/runtime/host/internal/lifecycle"
+	"warren.io/warren/runtime/host/machine/devices"
+	"warren.io/warren/runtime/host/machine/gauge"
 	"warren.io/warren/runtime/internal/chans"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"github.com/go-logr/logr"
 
-	"warren.io/warren/runtime/host/daemon"
-	"warren.io/warren/runtime/internal/machine/idle"
+	"warren.io/warren/runtime/host/machine/daemon"
+	"warren.io/warren/runtime/internal/idle"
 )
 
 // ProcessName is the name of the process with the server.

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/host/daemon"
+	"warren.io/warren/runtime/host/machine/daemon"
 )
 
 // port is the port of DNS.

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/machine/memlock"
+	"warren.io/warren/runtime/host/machine/memlock"
 )
 
 // A socket that is bound to port 53 would keep other DNS servers from listening on all addresses, and the reverse.

@@ -11,7 +11,7 @@ import (
 	"github.com/go-logr/logr"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/daemon"
+	"warren.io/warren/runtime/host/machine/daemon"
 	"warren.io/warren/runtime/internal/delay"
 )
 

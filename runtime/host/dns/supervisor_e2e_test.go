@@ -16,7 +16,7 @@ import (
 	"github.com/go-logr/logr/testr"
 	"github.com/miekg/dns"
 
-	"warren.io/warren/runtime/host/daemon"
+	"warren.io/warren/runtime/host/machine/daemon"
 )
 
 // TestMain also runs as the DNS server, which is this test program.

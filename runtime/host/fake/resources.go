@@ -7,7 +7,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/machine/shortage"
+	"warren.io/warren/runtime/host/machine/shortage"
 )
 
 // Use is what each process of a task takes of the memory and the disk. The zero value takes nothing.

@@ -1,6 +1,6 @@
 package fake
 
-import "warren.io/warren/runtime/internal/machine/shortage"
+import "warren.io/warren/runtime/host/machine/shortage"
 
 // SpareMemory returns the bytes that tasks can take without causing a shortage.
 func (m *Machine) SpareMemory() (bytes int64, known bool) {

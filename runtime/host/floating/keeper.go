@@ -12,8 +12,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"warren.io/warren/runtime/host/daemon"
 	"warren.io/warren/runtime/host/floating/election"
+	"warren.io/warren/runtime/host/machine/daemon"
 	"warren.io/warren/runtime/host/netif"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"

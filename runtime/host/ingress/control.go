@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/host/daemon"
+	"warren.io/warren/runtime/host/machine/daemon"
 )
 
 // A connection to the control socket carries one request and its reply. Each is a byte with descriptors attached, and then a message in JSON.

@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"time"
 
-	"warren.io/warren/runtime/host/daemon"
-	"warren.io/warren/runtime/internal/machine/idle"
+	"warren.io/warren/runtime/host/machine/daemon"
+	"warren.io/warren/runtime/internal/idle"
 )
 
 // ProcessName is the name of the process with the proxy.

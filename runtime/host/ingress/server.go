@@ -14,7 +14,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/daemon"
+	"warren.io/warren/runtime/host/machine/daemon"
 	"warren.io/warren/runtime/internal/chans"
 )
 

@@ -11,8 +11,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
-	"warren.io/warren/runtime/host/daemon"
-	"warren.io/warren/runtime/internal/machine/listeners"
+	"warren.io/warren/runtime/host/machine/daemon"
+	"warren.io/warren/runtime/host/machine/listeners"
 )
 
 // sockets are listening sockets. They are descriptors and not net.Listeners, because Go would wake warren up for each connection.

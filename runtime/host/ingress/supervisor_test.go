@@ -23,7 +23,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	probe "warren.io/warren/hack/machine"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/daemon"
+	"warren.io/warren/runtime/host/machine/daemon"
 )
 
 // TestMain also runs as the process, which is this test program.

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/host/nftables"
-	"warren.io/warren/runtime/internal/machine/noinotify"
+	"warren.io/warren/runtime/internal/noinotify"
 )
 
 // Each report makes a node check its whole network, and the lock is also taken for other network namespaces.

@@ -13,7 +13,7 @@ import (
 	"github.com/moby/locker"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/machine/noinotify"
+	"warren.io/warren/runtime/internal/noinotify"
 )
 
 func TestAddressesSkipReservedAndCycle(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 	"warren.io/warren/runtime/host/nftables"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/machine/idle"
+	"warren.io/warren/runtime/internal/idle"
 )
 
 const (

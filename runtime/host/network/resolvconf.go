@@ -21,7 +21,7 @@ import (
 
 	"warren.io/warren/runtime/host/network/netns"
 	"warren.io/warren/runtime/internal/chans"
-	"warren.io/warren/runtime/internal/machine/idle"
+	"warren.io/warren/runtime/internal/idle"
 )
 
 const (

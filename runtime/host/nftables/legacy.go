@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/host/internal/iptables"
-	"warren.io/warren/runtime/internal/machine/idle"
+	"warren.io/warren/runtime/internal/idle"
 )
 
 // legacyLock is opened by every program that changes the tables of the legacy iptables.

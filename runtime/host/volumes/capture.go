@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/freezer"
+	"warren.io/warren/runtime/host/machine/freezer"
 	"warren.io/warren/runtime/internal/volume/blocks"
 	"warren.io/warren/runtime/internal/volume/fshealth"
 )

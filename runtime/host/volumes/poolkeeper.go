@@ -14,7 +14,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/machine/idle"
+	"warren.io/warren/runtime/internal/idle"
 	"warren.io/warren/runtime/internal/volume/xfsimage"
 )
 

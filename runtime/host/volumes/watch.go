@@ -5,7 +5,7 @@ import (
 	"os"
 	"time"
 
-	"warren.io/warren/runtime/internal/machine/idle"
+	"warren.io/warren/runtime/internal/idle"
 )
 
 // watchInterval is how soon the loss of data is noticed. A running task does not notice it, and volumes are reconciled once a minute.

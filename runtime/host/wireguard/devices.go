@@ -14,7 +14,7 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl"
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
-	"warren.io/warren/runtime/host/daemon"
+	"warren.io/warren/runtime/host/machine/daemon"
 	"warren.io/warren/runtime/host/netif"
 )
 

@@ -14,7 +14,7 @@ import (
 	"golang.zx2c4.com/wireguard/ipc"
 	"golang.zx2c4.com/wireguard/tun"
 
-	"warren.io/warren/runtime/host/daemon"
+	"warren.io/warren/runtime/host/machine/daemon"
 )
 
 // Serve implements `warren wg MTU DEVICE...`: WireGuard for a kernel without it. The devices exist until it exits, and are configured in the same way

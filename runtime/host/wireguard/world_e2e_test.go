@@ -25,7 +25,7 @@ import (
 
 	"warren.io/warren/e2e/testbed"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/daemon"
+	"warren.io/warren/runtime/host/machine/daemon"
 )
 
 // TestMain also runs as a node's end of the mesh, in the network of a test host, and as its daemon.

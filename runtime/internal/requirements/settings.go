@@ -6,7 +6,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/nodesettings"
+	"warren.io/warren/runtime/policy/nodesettings"
 )
 
 // WithSettings returns a node with the host paths and devices that it will report once the cluster declares other

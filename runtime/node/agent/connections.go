@@ -8,9 +8,9 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/machine/shortage"
 	"warren.io/warren/runtime/host/network"
-	"warren.io/warren/runtime/internal/machine/idle"
-	"warren.io/warren/runtime/internal/machine/shortage"
+	"warren.io/warren/runtime/internal/idle"
 )
 
 // connectionSample is how many connections are read to find out who fills the table.

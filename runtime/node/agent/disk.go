@@ -10,7 +10,7 @@ import (
 	"warren.io/warren/controllers/agent/tasks"
 	"warren.io/warren/controllers/agent/volumes"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/machine/stall"
+	"warren.io/warren/runtime/internal/stall"
 )
 
 // guardDisk tells the controllers and the host about faults of the disk. All controllers share one goroutine, so it

@@ -12,7 +12,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/machine/idle"
+	"warren.io/warren/runtime/internal/idle"
 )
 
 // fitnessInterval is the time between two looks whether a fault of the machine has been mended. Nothing reports that.

@@ -6,7 +6,7 @@ import (
 	agentfloating "warren.io/warren/controllers/agent/floating"
 	"warren.io/warren/runtime/host/containerd"
 	"warren.io/warren/runtime/host/floating"
-	"warren.io/warren/runtime/host/systemd"
+	"warren.io/warren/runtime/host/machine/systemd"
 	"warren.io/warren/runtime/node/metrics"
 )
 

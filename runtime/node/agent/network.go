@@ -16,12 +16,12 @@ import (
 	"warren.io/warren/runtime/host/containerd"
 	"warren.io/warren/runtime/host/dns"
 	"warren.io/warren/runtime/host/firewall"
+	"warren.io/warren/runtime/host/machine/systemd"
 	"warren.io/warren/runtime/host/netif"
 	"warren.io/warren/runtime/host/network"
 	"warren.io/warren/runtime/host/nftables"
 	"warren.io/warren/runtime/host/nftables/isolation"
 	"warren.io/warren/runtime/host/nftables/loadbalancer"
-	"warren.io/warren/runtime/host/systemd"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/node/metrics"
 )

@@ -7,7 +7,7 @@ import (
 	"warren.io/warren/controllers/agent/serviceproxy"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd"
-	"warren.io/warren/runtime/host/ledger"
+	"warren.io/warren/runtime/host/machine/ledger"
 	"warren.io/warren/runtime/internal/network/ipam"
 	"warren.io/warren/runtime/node/internal/network/echo"
 )

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/machine/diskhealth"
 	"warren.io/warren/runtime/host/volumes"
-	"warren.io/warren/runtime/internal/machine/diskhealth"
 )
 
 // addressBook is a mesh that remembers where the other nodes are, so that they are found without a manager.

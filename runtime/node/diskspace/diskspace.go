@@ -17,10 +17,10 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/machine/diskhealth"
-	"warren.io/warren/runtime/internal/machine/idle"
-	"warren.io/warren/runtime/internal/machine/reserve"
-	"warren.io/warren/runtime/internal/machine/stall"
+	"warren.io/warren/runtime/host/machine/diskhealth"
+	"warren.io/warren/runtime/host/machine/reserve"
+	"warren.io/warren/runtime/internal/idle"
+	"warren.io/warren/runtime/internal/stall"
 )
 
 const (

@@ -8,9 +8,9 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/host/machine/diskhealth"
 	"warren.io/warren/runtime/internal/chans"
-	"warren.io/warren/runtime/internal/machine/diskhealth"
-	"warren.io/warren/runtime/internal/machine/stall"
+	"warren.io/warren/runtime/internal/stall"
 )
 
 // Fault returns why the data directory cannot be written, or the zero value. It does not touch the disk.

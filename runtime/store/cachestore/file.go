@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/internal/machine/stall"
+	"warren.io/warren/runtime/internal/stall"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/durable"
 )

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"weak"
 
-	"warren.io/warren/runtime/internal/machine/stall"
+	"warren.io/warren/runtime/internal/stall"
 )
 
 // guards has a weak.Pointer to the guard of each path. A write may outlive its caller, and keeps its guard alive.

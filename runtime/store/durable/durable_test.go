@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"warren.io/warren/runtime/internal/machine/stall"
+	"warren.io/warren/runtime/internal/stall"
 )
 
 func TestWrite(t *testing.T) {

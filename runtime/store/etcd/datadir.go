@@ -12,7 +12,7 @@ import (
 	"go.etcd.io/etcd/server/v3/storage/backend"
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/internal/machine/reserve"
+	"warren.io/warren/runtime/host/machine/reserve"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/durable"
 )

@@ -15,7 +15,7 @@ import (
 	"github.com/go-logr/logr"
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/internal/machine/reserve"
+	"warren.io/warren/runtime/host/machine/reserve"
 	"warren.io/warren/runtime/store"
 )
 

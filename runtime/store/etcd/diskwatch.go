@@ -10,8 +10,8 @@ import (
 
 	"go.etcd.io/etcd/server/v3/etcdserver"
 
-	"warren.io/warren/runtime/internal/machine/idle"
-	"warren.io/warren/runtime/internal/machine/stall"
+	"warren.io/warren/runtime/internal/idle"
+	"warren.io/warren/runtime/internal/stall"
 	"warren.io/warren/runtime/store"
 )
 

@@ -32,7 +32,7 @@ import (
 	"go.etcd.io/etcd/server/v3/storage/wal"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/internal/machine/reserve"
+	"warren.io/warren/runtime/host/machine/reserve"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/durable"
 	"warren.io/warren/runtime/store/etcdstore"

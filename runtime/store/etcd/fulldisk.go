@@ -12,7 +12,7 @@ import (
 	"go.etcd.io/etcd/server/v3/storage/wal"
 	"go.uber.org/zap"
 
-	"warren.io/warren/runtime/internal/machine/reserve"
+	"warren.io/warren/runtime/host/machine/reserve"
 )
 
 // The only member goes on committing on a disk without a free block, since its WAL and its database have their next

@@ -14,7 +14,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/cmd/warrenctl/internal/write"
 	"warren.io/warren/runtime/client"
-	"warren.io/warren/runtime/nodesettings"
+	"warren.io/warren/runtime/policy/nodesettings"
 )
 
 const settingsScope = "A setting is for the nodes that are named before it, or else for all nodes. See warrenctl help settings."

@@ -10,7 +10,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
-	"warren.io/warren/runtime/nodesettings"
+	"warren.io/warren/runtime/policy/nodesettings"
 )
 
 // printSettings prints the values that a node has with their sources, and those of the cluster that it does not have.

@@ -6,7 +6,7 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/host/containerd/cgroups"
+	"warren.io/warren/runtime/host/machine/cgroups"
 )
 
 func TestCPUsInVersion2(t *testing.T) {

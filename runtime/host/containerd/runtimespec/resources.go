@@ -10,8 +10,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/host/containerd/cgroups"
-	"warren.io/warren/runtime/internal/machine/shortage"
+	"warren.io/warren/runtime/host/machine/cgroups"
+	"warren.io/warren/runtime/host/machine/shortage"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/host/containerd/cgroups"
+	"warren.io/warren/runtime/host/machine/cgroups"
 )
 
 // machineFiles makes the files of a machine below a folder.

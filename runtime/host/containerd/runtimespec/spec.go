@@ -19,8 +19,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/attach"
-	"warren.io/warren/runtime/host/containerd/cgroups"
 	"warren.io/warren/runtime/host/containerd/ociarchive"
+	"warren.io/warren/runtime/host/machine/cgroups"
 )
 
 // errInvalid marks a task that cannot run as it is written, on any node.

@@ -16,7 +16,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/cgroups"
+	"warren.io/warren/runtime/host/machine/cgroups"
 )
 
 func input(t v1.TaskTemplate) Input {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"warren.io/warren/runtime/internal/machine/noinotify"
+	"warren.io/warren/runtime/internal/noinotify"
 )
 
 func TestFollowWithoutInotify(t *testing.T) {

@@ -22,7 +22,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"warren.io/warren/runtime/internal/machine/stall"
+	"warren.io/warren/runtime/internal/stall"
 )
 
 const (

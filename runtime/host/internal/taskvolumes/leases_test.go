@@ -7,9 +7,9 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/cgroups"
 	"warren.io/warren/runtime/host/internal/tasklist"
 	"warren.io/warren/runtime/host/leases"
+	"warren.io/warren/runtime/host/machine/cgroups"
 )
 
 // After a switchover, the new terms and the new writer reach a node together.

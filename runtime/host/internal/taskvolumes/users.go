@@ -15,8 +15,8 @@ import (
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/host/containerd/cgroups"
-	"warren.io/warren/runtime/host/freezer"
+	"warren.io/warren/runtime/host/machine/cgroups"
+	"warren.io/warren/runtime/host/machine/freezer"
 )
 
 // mountUsers finds tasks by what they have mounted. That includes tasks that nobody wants any more. It implements volumes.Tasks.

@@ -15,10 +15,10 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/compose/upload"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/cgroups"
-	"warren.io/warren/runtime/host/internal/gauge"
 	"warren.io/warren/runtime/host/internal/tasklist"
 	"warren.io/warren/runtime/host/leases"
+	"warren.io/warren/runtime/host/machine/cgroups"
+	"warren.io/warren/runtime/host/machine/gauge"
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/internal/volume/blocks"
 )

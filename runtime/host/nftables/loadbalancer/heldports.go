@@ -11,7 +11,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/machine/listeners"
+	"warren.io/warren/runtime/host/machine/listeners"
 )
 
 // heldPort is the first port of a service that another program has. One stands for all, since they may be thousands.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/daemon"
+	"warren.io/warren/runtime/host/machine/daemon"
 	"warren.io/warren/runtime/internal/delay"
 )
 

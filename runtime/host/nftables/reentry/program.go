@@ -10,9 +10,9 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"warren.io/warren/runtime/host/machine/memlock"
 	"warren.io/warren/runtime/host/netif"
 	"warren.io/warren/runtime/host/nftables/nft"
-	"warren.io/warren/runtime/internal/machine/memlock"
 )
 
 const programName = "warren_reentry"

@@ -1,6 +1,6 @@
 package target
 
-import "warren.io/warren/runtime/internal/machine/datadisk"
+import "warren.io/warren/runtime/host/machine/datadisk"
 
 func checkDisk(dir string) error { return datadisk.CheckBackupDisk(dir) }
 

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"warren.io/warren/runtime/internal/machine/stall"
+	"warren.io/warren/runtime/internal/stall"
 	"warren.io/warren/runtime/internal/upgrade"
 	"warren.io/warren/runtime/internal/upgrade/release"
 	"warren.io/warren/runtime/store/durable"

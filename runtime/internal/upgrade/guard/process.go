@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"warren.io/warren/runtime/internal/machine/stall"
+	"warren.io/warren/runtime/internal/stall"
 	"warren.io/warren/runtime/internal/upgrade"
 	"warren.io/warren/runtime/internal/upgrade/release"
 )

@@ -6,7 +6,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/machine/diskhealth"
+	"warren.io/warren/runtime/host/machine/diskhealth"
 )
 
 // checkRoom returns an error if a program would fill the disk of a directory, which the node and its tasks need more.

@@ -11,10 +11,10 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host/containerd"
-	"warren.io/warren/runtime/host/daemon"
 	"warren.io/warren/runtime/host/floating"
-	"warren.io/warren/runtime/internal/machine/datadisk"
-	"warren.io/warren/runtime/internal/machine/diskhealth"
+	"warren.io/warren/runtime/host/machine/daemon"
+	"warren.io/warren/runtime/host/machine/datadisk"
+	"warren.io/warren/runtime/host/machine/diskhealth"
 	"warren.io/warren/runtime/membership"
 )
 

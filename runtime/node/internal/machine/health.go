@@ -9,7 +9,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/machine/diskhealth"
+	"warren.io/warren/runtime/host/machine/diskhealth"
 	"warren.io/warren/runtime/node/diskspace"
 	"warren.io/warren/runtime/node/hosts"
 	"warren.io/warren/runtime/node/internal/part"

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/host/daemon"
+	"warren.io/warren/runtime/host/machine/daemon"
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/internal/volume/pool"

@@ -10,7 +10,7 @@ import (
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/backups"
-	"warren.io/warren/runtime/internal/machine/hostpaths"
+	"warren.io/warren/runtime/host/machine/hostpaths"
 	"warren.io/warren/runtime/node/hosts"
 	"warren.io/warren/runtime/node/internal/api"
 	"warren.io/warren/runtime/node/internal/cluster"

@@ -14,7 +14,7 @@ import (
 
 	"github.com/go-logr/logr/testr"
 
-	"warren.io/warren/runtime/host/daemon"
+	"warren.io/warren/runtime/host/machine/daemon"
 )
 
 // TestMain also runs as the keeper, which is this test program.

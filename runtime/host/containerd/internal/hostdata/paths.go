@@ -18,9 +18,9 @@ import (
 
 	"warren.io/warren/runtime/host/containerd/ociarchive"
 	"warren.io/warren/runtime/host/internal/layout"
-	"warren.io/warren/runtime/internal/machine/hostpaths"
+	"warren.io/warren/runtime/host/machine/hostpaths"
 	"warren.io/warren/runtime/internal/osfile"
-	"warren.io/warren/runtime/nodesettings"
+	"warren.io/warren/runtime/policy/nodesettings"
 )
 
 // Paths are the files and directories of this machine that tasks may mount.

@@ -14,8 +14,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/runtimespec"
-	"warren.io/warren/runtime/host/internal/disklimit"
 	"warren.io/warren/runtime/host/internal/layout"
+	"warren.io/warren/runtime/host/machine/disklimit"
 )
 
 // An emptyDir is the directory emptydirs/TASK/UID/NAME in DATA_DIR, with these entries.

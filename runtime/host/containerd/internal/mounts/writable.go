@@ -12,7 +12,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/internal/overlays"
-	"warren.io/warren/runtime/host/internal/fulldisk"
+	"warren.io/warren/runtime/host/machine/fulldisk"
 )
 
 // Reasons of the events about writable mounts.

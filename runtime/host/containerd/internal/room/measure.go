@@ -8,7 +8,7 @@ import (
 	"github.com/containerd/containerd/v2/pkg/archive/compression"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"warren.io/warren/runtime/host/internal/gauge"
+	"warren.io/warren/runtime/host/machine/gauge"
 )
 
 // blockSize is the unit in which file systems commonly give out space.

@@ -9,9 +9,9 @@ import (
 	"syscall"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/host/internal/gauge"
+	"warren.io/warren/runtime/host/machine/gauge"
+	"warren.io/warren/runtime/host/machine/shortage"
 	"warren.io/warren/runtime/host/volumes"
-	"warren.io/warren/runtime/internal/machine/shortage"
 )
 
 // Size is what something takes of a disk.

@@ -18,7 +18,7 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/internal/sharedshim"
-	"warren.io/warren/runtime/host/internal/proc"
+	"warren.io/warren/runtime/host/machine/proc"
 	"warren.io/warren/runtime/internal/nilmap"
 )
 

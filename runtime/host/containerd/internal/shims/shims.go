@@ -25,11 +25,11 @@ import (
 	"github.com/prometheus/procfs"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/cgroups"
 	"warren.io/warren/runtime/host/containerd/embedded"
 	"warren.io/warren/runtime/host/internal/layout"
-	"warren.io/warren/runtime/host/internal/proc"
-	"warren.io/warren/runtime/host/systemd"
+	"warren.io/warren/runtime/host/machine/cgroups"
+	"warren.io/warren/runtime/host/machine/proc"
+	"warren.io/warren/runtime/host/machine/systemd"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/osfile"
 )

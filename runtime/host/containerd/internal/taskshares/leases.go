@@ -13,8 +13,8 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/internal/leaseguard"
 	"warren.io/warren/runtime/host/internal/arp"
-	"warren.io/warren/runtime/host/internal/proc"
 	"warren.io/warren/runtime/host/leases"
+	"warren.io/warren/runtime/host/machine/proc"
 )
 
 // LeasesDir returns the directory of the leases.

@@ -13,10 +13,10 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/machine/datadisk"
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/internal/backup/target"
-	"warren.io/warren/runtime/internal/machine/datadisk"
-	"warren.io/warren/runtime/nodesettings"
+	"warren.io/warren/runtime/policy/nodesettings"
 )
 
 // directory is a target on this machine. It leaves the reserve of its disk to tasks.

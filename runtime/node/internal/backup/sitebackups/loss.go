@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"path"
 
+	"warren.io/warren/runtime/host/machine/datadisk"
 	"warren.io/warren/runtime/internal/backup/repository"
 	"warren.io/warren/runtime/internal/backup/target"
-	"warren.io/warren/runtime/internal/machine/datadisk"
 )
 
 // diskObject is in the folder of each series on a node, and identifies the disk. It is neither stored nor listed,

@@ -15,9 +15,9 @@ import (
 	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/machine/hostpaths"
 	"warren.io/warren/runtime/internal/backup/target"
 	"warren.io/warren/runtime/internal/chans"
-	"warren.io/warren/runtime/internal/machine/hostpaths"
 	"warren.io/warren/runtime/internal/volume/blocks"
 	"warren.io/warren/runtime/store"
 )

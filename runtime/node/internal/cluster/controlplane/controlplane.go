@@ -19,7 +19,7 @@ import (
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/gitops"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/machine/idle"
+	"warren.io/warren/runtime/internal/idle"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/agent"
 	"warren.io/warren/runtime/node/auditlog"

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"warren.io/warren/runtime/internal/machine/stall"
+	"warren.io/warren/runtime/internal/stall"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/access"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/systemd"
+	"warren.io/warren/runtime/host/machine/systemd"
 	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"

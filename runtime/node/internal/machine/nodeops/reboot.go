@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"warren.io/warren/runtime/host/systemd"
-	"warren.io/warren/runtime/internal/machine/stall"
+	"warren.io/warren/runtime/host/machine/systemd"
+	"warren.io/warren/runtime/internal/stall"
 	"warren.io/warren/runtime/node/internal/machine/ospackages"
 )
 

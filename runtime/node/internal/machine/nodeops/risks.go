@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/machine/diskhealth"
+	"warren.io/warren/runtime/host/machine/diskhealth"
 )
 
 // LockedRisk speaks against the reboot of a manager that needs the unlock key.

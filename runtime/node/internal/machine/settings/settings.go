@@ -17,12 +17,12 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/machine/hostpaths"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/machine/hostpaths"
 	"warren.io/warren/runtime/internal/network/proxy"
 	"warren.io/warren/runtime/membership"
-	"warren.io/warren/runtime/nodesettings"
+	"warren.io/warren/runtime/policy/nodesettings"
 	"warren.io/warren/runtime/store/durable"
 )
 

@@ -19,8 +19,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/daemon"
 	"warren.io/warren/runtime/host/ingress"
+	"warren.io/warren/runtime/host/machine/daemon"
 	"warren.io/warren/runtime/internal/network/proxy"
 	"warren.io/warren/runtime/internal/osfile"
 )
