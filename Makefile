@@ -117,4 +117,4 @@ bench-peers: build hello ## measure Warren, Docker Swarm and Nomad in turn (as r
 	@$(GO_HERE) run ./hack/bench -only peers $(ARGS)
 
 clean: ## remove all build output
-	@rm -rf bin .build runtime/host/containerd/assets/*.zst runtime/host/containerd/assets/manifest.json
+	@rm -rf bin .build runtime/host/containers/assets/*.zst runtime/host/containers/assets/manifest.json

@@ -5,7 +5,7 @@ import (
 	"os"
 	"runtime"
 
-	"warren.io/warren/runtime/host/containerd"
+	containerd "warren.io/warren/runtime/host/containers"
 	"warren.io/warren/runtime/host/dns"
 	"warren.io/warren/runtime/host/floating"
 	"warren.io/warren/runtime/host/ingress"

@@ -15,7 +15,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/ctltest"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/treetar"
+	"warren.io/warren/runtime/host/containers/treetar"
 )
 
 // someInside are tasks that know a few commands. Their files lie in a folder of the script.

@@ -268,7 +268,7 @@ var provenElsewhere = map[string]string{
 	"preStop": "TestContainers", "initContainers": "TestContainers", "sidecars": "TestContainers", "dependsOn": "TestDependsOn",
 	"replicas":                    "TestFieldsOfNumbers",
 	"affinity":                    "TestServiceIsReached",
-	"deviceCgroupRules":           "TestDevicePathsAndRules in runtime/host/containerd",
+	"deviceCgroupRules":           "TestDevicePathsAndRules in runtime/host/containers",
 	"devices":                     "TestDevices",
 	"logging.disabled":            "TestLogLimits",
 	"logging.maxFiles":            "TestLogLimits",

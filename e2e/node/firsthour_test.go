@@ -19,7 +19,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/runtime/host/containerd/attach"
+	"warren.io/warren/runtime/host/containers/attach"
 )
 
 const hello1 = "warren.io/hello:1"

@@ -47,7 +47,7 @@ var committers = struct {
 		"unapplied-files":    {"runtime/node/internal/sites/enrollment/unapplied.go"},
 		"manager-conditions": {"runtime/node/internal/cluster/controlplane/conditions.go"},
 	},
-	others: []string{"runtime/host/containerd", "runtime/server/distribution", "runtime/server/blobs.go", "runtime/access/project_registry.go",
+	others: []string{"runtime/host/containers", "runtime/server/distribution", "runtime/server/blobs.go", "runtime/access/project_registry.go",
 		"runtime/uplink/recovered.go", // its commit is empty
 		"runtime/sim", "cmd/warrenctl", "e2e", "hack"},
 }

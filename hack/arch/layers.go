@@ -98,7 +98,7 @@ var bans = []struct {
 	},
 	{
 		importers: "cmd/warrenctl/...",
-		banned: `runtime/store/etcd/... runtime/store/etcdstore runtime/host/containerd runtime/membership/...
+		banned: `runtime/store/etcd/... runtime/store/etcdstore runtime/host/containers runtime/membership/...
 			runtime/node/...`,
 		reason: "warrenctl does not contain a node",
 	},

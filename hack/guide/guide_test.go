@@ -54,7 +54,7 @@ func TestGuide(t *testing.T) {
 	const aboutAllKinds = "^Test(Cases|Every.*Kind.*|HelpHasTheRolesOfKinds|FieldsNameTheirRelease|ReadmeListsEveryExample|ExamplesAreAdmitted)$"
 	run(t, dir, "test", "-trimpath", unoptimized, "-vet=off", "-run", aboutAllKinds, "./controllers/teams", "./apis/v1", "./runtime/access",
 		"./runtime/policy/health", "./runtime/why", "./cmd/warrenctl/internal/get", "./hack/examples")
-	run(t, dir, "vet", "-trimpath", unoptimized, "-tags", "e2e,grpcnotrace,no_rdt,urfave_cli_no_docs", "./controllers/registry", "./runtime/host/containerd", "./e2e/node")
+	run(t, dir, "vet", "-trimpath", unoptimized, "-tags", "e2e,grpcnotrace,no_rdt,urfave_cli_no_docs", "./controllers/registry", "./runtime/host/containers", "./e2e/node")
 }
 
 // TestKindEditsFewFiles counts the existing files of the product in the example that TestGuide proves complete.

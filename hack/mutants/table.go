@@ -43,7 +43,7 @@ const (
 
 const choice, targetImages = "runtime/policy/imagechoice/", "controllers/reconciler/target_images.go"
 
-const lifecycle = "runtime/host/internal/lifecycle/"
+const lifecycle = "runtime/host/containers/lifecycle/"
 
 var mutants = []mutant{
 	// the ground

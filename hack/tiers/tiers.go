@@ -31,8 +31,8 @@ const quickSimulation = "^Test(Seeds|SameSeedSameHistory|EveryFieldIsDrawn|Verbs
 var racePackages = []string{
 	"./runtime/store", "./runtime/store/cachestore", "./runtime/store/memstore", "./runtime/control", "./runtime/server", "./runtime/uplink",
 	"./runtime/membership", "./runtime/apistore", "./runtime/gitops", "./runtime/node", "./runtime/host/dns", "./runtime/host/volumes",
-	"./runtime/host/containerd", "./runtime/host/containerd/tasklog", "./runtime/host/containerd/readiness",
-	"./runtime/host/machine/eviction", "./runtime/host/containerd/internal/shims", "./runtime/host/containerd/internal/taskshares",
+	"./runtime/host/containers", "./runtime/host/containers/tasklog", "./runtime/host/containers/readiness",
+	"./runtime/host/machine/eviction", "./runtime/host/containers/shims", "./runtime/host/volumes/taskshares",
 	"./runtime/node/agent", "./runtime/node/bundles", "./runtime/node/clusterbackup", "./runtime/node/debuginfo",
 	"./runtime/node/hosts", "./runtime/node/imagecopies", "./runtime/node/imagedir", "./runtime/node/imagepeers",
 	"./runtime/node/kiosk", "./runtime/node/metrics", "./runtime/node/nodeaddr",

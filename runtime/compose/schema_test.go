@@ -112,7 +112,7 @@ var observers = map[string]string{
 	"e2e/cluster TestNodesGo":                "deploy.placement.constraints",
 	"runtime/sim TestPlacementFollowsLabels": "deploy.placement.preferences",
 	"runtime/sim TestMaxPerNode":             "deploy.placement.max_replicas_per_node",
-	"runtime/host/containerd TestShares":     "volumes.x.driver_opts",
+	"runtime/host/containers TestShares":     "volumes.x.driver_opts",
 }
 
 // schemaNode is a part of a JSON schema.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/host/containerd"
+	containerd "warren.io/warren/runtime/host/containers"
 	"warren.io/warren/runtime/host/machine/datadisk"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/upgrade/guard"

@@ -15,7 +15,7 @@ import (
 	"warren.io/warren/runtime/apistore"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd"
+	containerd "warren.io/warren/runtime/host/containers"
 	"warren.io/warren/runtime/host/firewall"
 	"warren.io/warren/runtime/internal/volume/pool"
 	"warren.io/warren/runtime/membership"

@@ -101,10 +101,10 @@ var enforcedBy = map[string]string{
 	"Command of a check":                      "apis/v1.MaxCheckCommand",
 	"Path of an HTTP check":                   "apis/v1.MaxCheckPath",
 	"Retries of a check":                      "apis/v1.MaxRetries",
-	"Log of a task":                           "runtime/host/containerd/tasklog.DefaultMax * runtime/host/containerd/tasklog.DefaultKeep",
+	"Log of a task":                           "runtime/host/containers/tasklog.DefaultMax * runtime/host/containers/tasklog.DefaultKeep",
 
 	"Logs of removed tasks on a node":          "", // the defaults of two flags
-	"Such logs of one service, job or CronJob": "runtime/host/containerd/internal/logstore.maxPerOwner",
+	"Such logs of one service, job or CronJob": "runtime/host/containers/logstore.maxPerOwner",
 	"Logs that one name selects":               "runtime/node/internal/logs/finder.maxLogs",
 
 	"Entries of ports":                            "apis/v1.MaxPorts",

@@ -17,7 +17,7 @@ var shipped = sync.OnceValues(func() (modules, error) {
 	all := modules{}
 	for _, p := range []program{
 		{name: "warren", path: "warren.io/warren/cmd/warren", tags: "grpcnotrace,no_rdt,urfave_cli_no_docs", cgo: "0"},
-		{name: "shim", path: "warren.io/warren/runtime/host/containerd/shim", tags: "grpcnotrace,no_grpc", cgo: "0"},
+		{name: "shim", path: "warren.io/warren/runtime/host/containers/shim", tags: "grpcnotrace,no_grpc", cgo: "0"},
 		{name: "runc", path: "github.com/opencontainers/runc", tags: "seccomp,netgo,osusergo,urfave_cli_no_template,godbus_no_tcp,runc_nocriu", cgo: "1"},
 	} {
 		p.arch, p.goVersion = runtime.GOARCH, runtime.Version()

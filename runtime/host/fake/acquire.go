@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/internal/lifecycle"
+	"warren.io/warren/runtime/host/containers/lifecycle"
 )
 
 // taskResources are those that have an effect on this machine. It only keeps account of the others.

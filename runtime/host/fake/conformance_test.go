@@ -7,7 +7,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/internal/hosttest"
+	"warren.io/warren/runtime/host/hosttest"
 )
 
 func TestConformance(t *testing.T) {

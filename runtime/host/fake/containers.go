@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/internal/lifecycle"
+	"warren.io/warren/runtime/host/containers/lifecycle"
 )
 
 // container is all that a machine has under one name. It is the driver of the real lifecycle.

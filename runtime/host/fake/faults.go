@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"warren.io/warren/runtime/host/internal/lifecycle"
+	"warren.io/warren/runtime/host/containers/lifecycle"
 )
 
 // Fault is what goes wrong at an action of the lifecycle.

@@ -6,7 +6,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/internal/lifecycle"
+	"warren.io/warren/runtime/host/containers/lifecycle"
 )
 
 const leaseRetry = time.Second

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/internal/lifecycle"
+	"warren.io/warren/runtime/host/containers/lifecycle"
 )
 
 // Program is an application that reacts to its surroundings.

@@ -20,7 +20,7 @@ const (
 	alarmingRate = 1 << 20
 )
 
-// watch drives the real policy of shortages as runtime/host/containerd does. It is lost when warren ends. Unlike the
+// watch drives the real policy of shortages as runtime/host/containers does. It is lost when warren ends. Unlike the
 // real one it stops looking while nothing changes.
 type watch struct {
 	memory, disk shortage.Tracker

@@ -14,9 +14,9 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/containers/etcfiles"
+	"warren.io/warren/runtime/host/containers/layout"
 	"warren.io/warren/runtime/host/dns"
-	"warren.io/warren/runtime/host/internal/etcfiles"
-	"warren.io/warren/runtime/host/internal/layout"
 	"warren.io/warren/runtime/policy/fence"
 )
 

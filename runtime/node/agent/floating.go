@@ -4,7 +4,7 @@ import (
 	"context"
 
 	agentfloating "warren.io/warren/controllers/agent/floating"
-	"warren.io/warren/runtime/host/containerd"
+	containerd "warren.io/warren/runtime/host/containers"
 	"warren.io/warren/runtime/host/floating"
 	"warren.io/warren/runtime/host/machine/systemd"
 	"warren.io/warren/runtime/node/metrics"

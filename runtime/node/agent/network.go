@@ -13,7 +13,7 @@ import (
 	"warren.io/warren/controllers/agent/serviceproxy"
 	"warren.io/warren/controllers/agent/tasks"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd"
+	containerd "warren.io/warren/runtime/host/containers"
 	"warren.io/warren/runtime/host/dns"
 	"warren.io/warren/runtime/host/firewall"
 	"warren.io/warren/runtime/host/machine/systemd"

@@ -6,7 +6,7 @@ import (
 
 	"warren.io/warren/controllers/agent/serviceproxy"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd"
+	containerd "warren.io/warren/runtime/host/containers"
 	"warren.io/warren/runtime/host/machine/ledger"
 	"warren.io/warren/runtime/internal/network/ipam"
 	"warren.io/warren/runtime/node/internal/network/echo"

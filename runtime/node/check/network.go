@@ -14,7 +14,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd"
+	containerd "warren.io/warren/runtime/host/containers"
 	"warren.io/warren/runtime/host/dns"
 	"warren.io/warren/runtime/host/firewall"
 	"warren.io/warren/runtime/host/netif"

@@ -14,7 +14,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd"
+	containerd "warren.io/warren/runtime/host/containers"
 	"warren.io/warren/runtime/node/imagecopies"
 	"warren.io/warren/runtime/node/imagepeers"
 	"warren.io/warren/runtime/policy/fence"

@@ -15,7 +15,7 @@ import (
 	"github.com/go-logr/logr"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/treetar"
+	"warren.io/warren/runtime/host/containers/treetar"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/store/durable"

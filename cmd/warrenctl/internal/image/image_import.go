@@ -17,7 +17,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/treetar"
+	"warren.io/warren/runtime/host/containers/treetar"
 )
 
 func importImages(p *ctl.Program, c *cli.Context, s *client.Store) error {

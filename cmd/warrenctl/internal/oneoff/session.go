@@ -14,7 +14,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/cmd/warrenctl/internal/tasks"
 	"warren.io/warren/cmd/warrenctl/internal/write"
-	"warren.io/warren/runtime/host/containerd/attach"
+	"warren.io/warren/runtime/host/containers/attach"
 	"warren.io/warren/runtime/policy/health"
 	"warren.io/warren/runtime/store"
 )

@@ -5,7 +5,7 @@ import (
 
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/attach"
+	"warren.io/warren/runtime/host/containers/attach"
 )
 
 // Attach starts the program of a task that waits for a client, connected as exec connects a command, and returns its exit code.

@@ -18,7 +18,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/treetar"
+	"warren.io/warren/runtime/host/containers/treetar"
 )
 
 // CopyCommand returns the verb cp.

@@ -21,7 +21,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/cmd/warrenctl/system"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/attach"
+	"warren.io/warren/runtime/host/containers/attach"
 )
 
 // ExecCommand returns the verb exec.

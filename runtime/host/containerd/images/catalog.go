@@ -22,8 +22,8 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/internal/standin"
 	"warren.io/warren/runtime/host/containerd/ociarchive"
+	"warren.io/warren/runtime/host/images/standin"
 	"warren.io/warren/runtime/internal/machine/processor"
 )
 

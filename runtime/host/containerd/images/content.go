@@ -13,7 +13,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/internal/standin"
+	"warren.io/warren/runtime/host/images/standin"
 	"warren.io/warren/runtime/internal/chans"
 )
 

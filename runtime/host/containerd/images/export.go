@@ -16,8 +16,8 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/internal/standin"
 	"warren.io/warren/runtime/host/containerd/ociarchive"
+	"warren.io/warren/runtime/host/images/standin"
 )
 
 // ExportImages implements host.ContentStore. The archive has variants for other platforms, too, if they are here.

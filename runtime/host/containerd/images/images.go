@@ -21,9 +21,9 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/internal/room"
 	"warren.io/warren/runtime/host/containerd/ociarchive"
 	"warren.io/warren/runtime/host/containerd/registry"
+	"warren.io/warren/runtime/host/images/room"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/machine/processor"
 )

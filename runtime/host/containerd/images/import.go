@@ -24,9 +24,9 @@ import (
 
 	dirupload "warren.io/warren/runtime/compose/upload"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/internal/room"
-	"warren.io/warren/runtime/host/containerd/internal/standin"
 	"warren.io/warren/runtime/host/containerd/ociarchive"
+	"warren.io/warren/runtime/host/images/room"
+	"warren.io/warren/runtime/host/images/standin"
 	"warren.io/warren/runtime/internal/imageguard"
 	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/policy/imagechoice"

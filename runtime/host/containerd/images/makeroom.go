@@ -11,8 +11,8 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/internal/room"
 	"warren.io/warren/runtime/host/containerd/ociarchive"
+	"warren.io/warren/runtime/host/images/room"
 	"warren.io/warren/runtime/internal/delay"
 )
 

@@ -17,10 +17,10 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/internal/retries"
-	"warren.io/warren/runtime/host/containerd/internal/room"
 	"warren.io/warren/runtime/host/containerd/ociarchive"
 	"warren.io/warren/runtime/host/containerd/registry"
+	"warren.io/warren/runtime/host/images/retries"
+	"warren.io/warren/runtime/host/images/room"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/upgrade/release"
 )

@@ -21,8 +21,8 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/internal/standin"
 	"warren.io/warren/runtime/host/containerd/ociarchive"
+	"warren.io/warren/runtime/host/images/standin"
 )
 
 // pushes takes images from clients of registries. What belongs to no image yet is held by a lease for each repository, like the content of an

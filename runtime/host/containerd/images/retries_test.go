@@ -23,8 +23,8 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/internal/retries"
 	"warren.io/warren/runtime/host/containerd/registry"
+	"warren.io/warren/runtime/host/images/retries"
 )
 
 // link serves one image with a faulty layer, and counts the bytes that it carries.

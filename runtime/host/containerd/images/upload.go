@@ -15,7 +15,7 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/internal/room"
+	"warren.io/warren/runtime/host/images/room"
 	"warren.io/warren/runtime/internal/chans"
 )
 

@@ -21,7 +21,7 @@ import (
 	"github.com/opencontainers/image-spec/specs-go"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"warren.io/warren/runtime/host/containerd/internal/standin"
+	"warren.io/warren/runtime/host/images/standin"
 	"warren.io/warren/runtime/internal/nilmap"
 )
 

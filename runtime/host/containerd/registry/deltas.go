@@ -13,8 +13,8 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"warren.io/warren/runtime/host/containerd/internal/metered"
-	"warren.io/warren/runtime/host/containerd/internal/standin"
+	"warren.io/warren/runtime/host/images/metered"
+	"warren.io/warren/runtime/host/images/standin"
 	"warren.io/warren/runtime/internal/layerdelta"
 	"warren.io/warren/runtime/internal/nilmap"
 )

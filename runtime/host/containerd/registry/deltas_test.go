@@ -33,8 +33,8 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/internal/metered"
 	"warren.io/warren/runtime/host/containerd/registry/registrytest"
+	"warren.io/warren/runtime/host/images/metered"
 	"warren.io/warren/runtime/internal/layerdelta"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"warren.io/warren/runtime/host/containerd/internal/metered"
+	"warren.io/warren/runtime/host/images/metered"
 )
 
 // Link is the way to registries. The nodes of a cluster share it: those that download at the same time divide its rate.

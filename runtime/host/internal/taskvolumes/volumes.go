@@ -15,7 +15,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/compose/upload"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/internal/tasklist"
+	"warren.io/warren/runtime/host/containers/tasklist"
 	"warren.io/warren/runtime/host/leases"
 	"warren.io/warren/runtime/host/machine/cgroups"
 	"warren.io/warren/runtime/host/machine/gauge"

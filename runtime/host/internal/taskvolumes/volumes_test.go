@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/internal/tasklist"
+	"warren.io/warren/runtime/host/containers/tasklist"
 )
 
 // The sidecar of a job's task outlasts the task, and a move must not take the data for still meanwhile.

@@ -8,7 +8,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/internal/tasklist"
+	"warren.io/warren/runtime/host/containers/tasklist"
 	"warren.io/warren/runtime/host/machine/cgroups"
 	"warren.io/warren/runtime/host/machine/gauge"
 	"warren.io/warren/runtime/host/machine/shortage"

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/host/internal/layout"
-	"warren.io/warren/runtime/host/internal/tasklist"
+	"warren.io/warren/runtime/host/containers/layout"
+	"warren.io/warren/runtime/host/containers/tasklist"
 	"warren.io/warren/runtime/host/machine/cgroups"
 	"warren.io/warren/runtime/host/machine/gauge"
 	"warren.io/warren/runtime/host/machine/shortage"

@@ -19,8 +19,8 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/internal/layout"
-	"warren.io/warren/runtime/host/internal/tasklist"
+	"warren.io/warren/runtime/host/containers/layout"
+	"warren.io/warren/runtime/host/containers/tasklist"
 	"warren.io/warren/runtime/host/machine/cgroups"
 	"warren.io/warren/runtime/host/machine/gauge"
 	"warren.io/warren/runtime/host/machine/shortage"

@@ -13,7 +13,7 @@ import (
 	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/backups"
-	"warren.io/warren/runtime/host/containerd"
+	containerd "warren.io/warren/runtime/host/containers"
 	"warren.io/warren/runtime/internal/backup/restore"
 	"warren.io/warren/runtime/internal/backup/restore/staging"
 	"warren.io/warren/runtime/internal/chans"

@@ -14,7 +14,7 @@ import (
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd"
+	containerd "warren.io/warren/runtime/host/containers"
 	"warren.io/warren/runtime/node/diskspace"
 	"warren.io/warren/runtime/node/hosts"
 	"warren.io/warren/runtime/node/imagecopies"

@@ -10,7 +10,7 @@ import (
 	"github.com/go-logr/logr"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/host/containerd"
+	containerd "warren.io/warren/runtime/host/containers"
 	"warren.io/warren/runtime/host/floating"
 	"warren.io/warren/runtime/host/machine/daemon"
 	"warren.io/warren/runtime/host/machine/datadisk"

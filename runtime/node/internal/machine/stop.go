@@ -13,7 +13,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/client"
-	"warren.io/warren/runtime/host/containerd"
+	containerd "warren.io/warren/runtime/host/containers"
 	"warren.io/warren/runtime/host/floating"
 	"warren.io/warren/runtime/host/machine/daemon"
 	"warren.io/warren/runtime/host/machine/datadisk"
