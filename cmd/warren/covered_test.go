@@ -26,7 +26,7 @@ var proven = map[string]string{
 	"run --pull-parallel":            "e2e/node/pull_test.go:TestPullLimits",
 	"run --pull-rate":                "e2e/node/pull_test.go:TestPullLimits",
 	"run --pull-window":              "e2e/node/pull_test.go:TestPullWindow",
-	// What it does with the file: TestAuthoritiesAndMirrors in runtime/host/containerd/registry.
+	// What it does with the file: TestAuthoritiesAndMirrors in runtime/host/images/registry.
 	"run --registry-ca":            "e2e/node/pull_test.go:TestRegistryFlagsAreChecked",
 	"run --metrics-listen":         "e2e/node/api_test.go:TestHTTP",
 	"run --release-keys":           "e2e/cluster/releases_e2e_test.go:TestReleasesWithoutLink",

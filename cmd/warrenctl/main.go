@@ -26,7 +26,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/edit"
 	"warren.io/warren/cmd/warrenctl/internal/get"
 	"warren.io/warren/cmd/warrenctl/internal/gitops"
-	"warren.io/warren/cmd/warrenctl/internal/image"
+	image "warren.io/warren/cmd/warrenctl/internal/images"
 	"warren.io/warren/cmd/warrenctl/internal/network"
 	"warren.io/warren/cmd/warrenctl/internal/notification"
 	"warren.io/warren/cmd/warrenctl/internal/oneoff"

@@ -13,7 +13,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/static"
 
-	"warren.io/warren/runtime/host/containerd/registry/registrytest"
+	"warren.io/warren/runtime/host/images/registry/registrytest"
 )
 
 // chunkedLayer is a layer of the form zstd:chunked.

@@ -18,7 +18,7 @@ import (
 
 	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/runtime/host/containerd/registry/registrytest"
+	"warren.io/warren/runtime/host/images/registry/registrytest"
 )
 
 // TestOnlyWhatChangedCrossesTheLink has two nodes run an image whose layer is zstd:chunked, and then a version of it with one changed file of hundreds.

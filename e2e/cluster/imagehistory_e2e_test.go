@@ -19,7 +19,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/runtime/host/containerd/registry/registrytest"
+	"warren.io/warren/runtime/host/images/registry/registrytest"
 )
 
 // distribution is the CNCF's registry, on a socket.

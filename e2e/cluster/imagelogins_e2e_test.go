@@ -20,7 +20,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/runtime/host/containerd/registry/registrytest"
+	"warren.io/warren/runtime/host/images/registry/registrytest"
 )
 
 // TestLoginFromTheCluster runs a Compose project from a private registry on a worker that has no file with a login.

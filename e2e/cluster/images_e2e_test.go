@@ -23,7 +23,7 @@ import (
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/registry/registrytest"
+	"warren.io/warren/runtime/host/images/registry/registrytest"
 )
 
 // TestImageOnOneNode: there is no registry, and an image that was imported on one node runs on all. It outlives that node.

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/runtime/host/containerd/registry/registrytest"
+	"warren.io/warren/runtime/host/images/registry/registrytest"
 )
 
 // TestKioskDownloadsFirst changes no service while the image of another one is on its way, also across a kill.

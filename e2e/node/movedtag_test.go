@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/runtime/host/containerd/registry/registrytest"
+	"warren.io/warren/runtime/host/images/registry/registrytest"
 )
 
 // A registry that keeps only what its tags mean may lose an image while a thin link still fetches it. The service then runs what came in its place.

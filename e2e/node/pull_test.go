@@ -24,7 +24,7 @@ import (
 	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/registry/registrytest"
+	"warren.io/warren/runtime/host/images/registry/registrytest"
 )
 
 // slack is how many bytes of a layer may be fetched twice after a kill: those read but not written yet.

@@ -26,7 +26,7 @@ var committers = struct {
 	},
 	handlers: []string{
 		"runtime/server/writer.go", "runtime/gitops/webhook.go", "runtime/pki/issuer.go", "runtime/pki/login.go",
-		"runtime/node/imagecopies/records.go", "runtime/pki/keylogin.go", "runtime/internal/sites/fleet/revocation.go",
+		"runtime/node/images/imagecopies/records.go", "runtime/pki/keylogin.go", "runtime/internal/sites/fleet/revocation.go",
 		"runtime/internal/trust/former/store.go", "runtime/manifest/override.go", "runtime/server/http_write.go",
 		"runtime/pki/invite.go", "runtime/pki/signon.go", "runtime/pki/browser.go",
 		"runtime/server/http_apply.go", "runtime/server/http_restart.go",

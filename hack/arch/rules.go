@@ -49,7 +49,7 @@ var externalImports = []struct {
 	only   []string
 }{
 	{"go.etcd.io/", []string{"runtime/store/etcdstore", "runtime/store/etcd", "runtime/store/boltfile", "runtime/host/containers"}},
-	{"github.com/containerd/", []string{"runtime/host/containers", "runtime/internal/machine/processor"}},
+	{"github.com/containerd/", []string{"runtime/host/containers", "runtime/host/images/processor"}},
 	{"github.com/opencontainers/runc", nil},
 	{"golang.zx2c4.com/", []string{"runtime/node/check", "runtime/host/wireguard"}},
 	{"github.com/google/nftables", []string{"runtime/node/check", "runtime/host/firewall", "runtime/host/nftables", "runtime/host/network",

@@ -326,8 +326,8 @@ var mutants = []mutant{
 	// copies of images
 	{"image copies: every manager gets what one node has", "controllers/agent/imagecopies/imagecopies.go", "SecondNode(nodes, image) == c.Node {", `SecondNode(nodes, image) != "" {`, second},
 	{"image copies: a lost node still has its images", "controllers/agent/imagecopies/imagecopies.go", "if n.Status.State != v1.NodeReady {", `if n.Status.State == "" {`, second},
-	{"image copies: a removed image stays recorded", "runtime/node/imagecopies/records.go", "if _, err = s.Commit(ctx, store.Op{Verb: store.Delete, Key: i.Key(), Guard: store.Any}); err == nil {", "if err == nil {", copies},
-	{"image copies: what no node could send is not tried again", "runtime/node/imagecopies/imagecopies.go", "\t\tclear(failed)\n", "", "ImageCopyIsTriedAgain$"},
+	{"image copies: a removed image stays recorded", "runtime/node/images/imagecopies/records.go", "if _, err = s.Commit(ctx, store.Op{Verb: store.Delete, Key: i.Key(), Guard: store.Any}); err == nil {", "if err == nil {", copies},
+	{"image copies: what no node could send is not tried again", "runtime/node/images/imagecopies/imagecopies.go", "\t\tclear(failed)\n", "", "ImageCopyIsTriedAgain$"},
 
 	// upgrades of Warren
 	{"upgrade: nodes restart together", "controllers/upgrades/nodes.go",

@@ -34,7 +34,7 @@ var racePackages = []string{
 	"./runtime/host/containers", "./runtime/host/containers/tasklog", "./runtime/host/containers/readiness",
 	"./runtime/host/machine/eviction", "./runtime/host/containers/shims", "./runtime/host/volumes/taskshares",
 	"./runtime/node/agent", "./runtime/node/bundles", "./runtime/node/clusterbackup", "./runtime/node/debuginfo",
-	"./runtime/node/hosts", "./runtime/node/imagecopies", "./runtime/node/imagedir", "./runtime/node/imagepeers",
+	"./runtime/node/hosts", "./runtime/node/images/imagecopies", "./runtime/node/images/imagedir", "./runtime/node/images/imagepeers",
 	"./runtime/node/kiosk", "./runtime/node/metrics", "./runtime/node/nodeaddr",
 	"./runtime/node/internal/part", "./runtime/node/internal/cluster/...", "./runtime/node/internal/volume",
 }

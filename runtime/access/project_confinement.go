@@ -13,7 +13,7 @@ import (
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/imageguard"
+	"warren.io/warren/runtime/host/images/imageguard"
 	"warren.io/warren/runtime/policy/projects"
 	"warren.io/warren/runtime/store"
 )

@@ -21,8 +21,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/ociarchive"
 	"warren.io/warren/runtime/host/fake"
+	"warren.io/warren/runtime/host/images/ociarchive"
 	"warren.io/warren/runtime/internal/layerdelta"
 )
 

@@ -20,7 +20,7 @@ import (
 	agentnode "warren.io/warren/controllers/agent/node"
 	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/node/imagecopies"
+	"warren.io/warren/runtime/node/images/imagecopies"
 	"warren.io/warren/runtime/store"
 )
 

@@ -8,10 +8,10 @@ import (
 	"github.com/containerd/containerd/v2/core/containers"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/host/containers/lifecycle"
 	"warren.io/warren/runtime/host/containers/mounts"
 	"warren.io/warren/runtime/host/containers/shims"
+	"warren.io/warren/runtime/host/images"
 	"warren.io/warren/runtime/host/machine/proc"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/osfile"

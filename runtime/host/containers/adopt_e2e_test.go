@@ -19,10 +19,10 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/host/containers/layout"
 	"warren.io/warren/runtime/host/containers/programs"
 	"warren.io/warren/runtime/host/containers/shims"
+	"warren.io/warren/runtime/host/images"
 	"warren.io/warren/runtime/host/machine/cgroups"
 )
 

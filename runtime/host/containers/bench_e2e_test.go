@@ -17,7 +17,7 @@ import (
 	"github.com/containerd/containerd/v2/pkg/oci"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/images"
+	"warren.io/warren/runtime/host/images"
 )
 
 // TestStartLatency compares a start, from Set to the running process, with the same image through containerd's own client

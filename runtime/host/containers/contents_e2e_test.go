@@ -16,8 +16,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/ociarchive"
 	"warren.io/warren/runtime/host/containers/treetar"
+	"warren.io/warren/runtime/host/images/ociarchive"
 )
 
 // variantsOf is an archive of one image with these variants.

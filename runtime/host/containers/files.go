@@ -9,8 +9,8 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/host/containers/lifecycle"
+	"warren.io/warren/runtime/host/images"
 	"warren.io/warren/runtime/host/machine/fulldisk"
 	"warren.io/warren/runtime/internal/osfile"
 )

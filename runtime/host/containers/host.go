@@ -23,8 +23,6 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/images"
-	"warren.io/warren/runtime/host/containerd/registry"
 	"warren.io/warren/runtime/host/containers/embedded"
 	"warren.io/warren/runtime/host/containers/etcfiles"
 	"warren.io/warren/runtime/host/containers/hostdata"
@@ -37,7 +35,9 @@ import (
 	"warren.io/warren/runtime/host/containers/shims"
 	"warren.io/warren/runtime/host/containers/sources"
 	"warren.io/warren/runtime/host/containers/taskexec"
+	"warren.io/warren/runtime/host/images"
 	"warren.io/warren/runtime/host/images/pulls"
+	"warren.io/warren/runtime/host/images/registry"
 	"warren.io/warren/runtime/host/internal/taskvolumes"
 	"warren.io/warren/runtime/host/machine/cgroups"
 	"warren.io/warren/runtime/host/machine/devices"

@@ -30,7 +30,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/registry"
+	"warren.io/warren/runtime/host/images/registry"
 )
 
 // registryAt serves the same content for as long as it is not stopped, at an address that does not change.

@@ -16,8 +16,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/images"
-	"warren.io/warren/runtime/host/containerd/registry/registrytest"
+	"warren.io/warren/runtime/host/images"
+	"warren.io/warren/runtime/host/images/registry/registrytest"
 )
 
 // counted puts a registry that counts, with one image of one layer of so many bytes that cannot be compressed.

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/images"
+	"warren.io/warren/runtime/host/images"
 )
 
 func digestOf(data []byte) string {

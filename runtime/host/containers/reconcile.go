@@ -10,9 +10,9 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/ociarchive"
 	"warren.io/warren/runtime/host/containers/lifecycle"
 	"warren.io/warren/runtime/host/containers/tasklist"
+	"warren.io/warren/runtime/host/images/ociarchive"
 )
 
 // table has the workers of all tasks.

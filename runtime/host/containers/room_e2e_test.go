@@ -25,8 +25,8 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/images"
-	"warren.io/warren/runtime/host/containerd/registry/registrytest"
+	"warren.io/warren/runtime/host/images"
+	"warren.io/warren/runtime/host/images/registry/registrytest"
 )
 
 // tightDisk is a host on a disk of 1 GiB, of which images may take 40 MiB more, and a registry.

@@ -12,7 +12,7 @@ import (
 	"github.com/containerd/containerd/v2/core/snapshots"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/images"
+	"warren.io/warren/runtime/host/images"
 	"warren.io/warren/runtime/internal/osfile"
 )
 

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/host/containers/lifecycle"
 	"warren.io/warren/runtime/host/containers/readiness"
 	"warren.io/warren/runtime/host/containers/updatelock"
+	"warren.io/warren/runtime/host/images"
 	"warren.io/warren/runtime/host/machine/devices"
 	"warren.io/warren/runtime/host/machine/gauge"
 	"warren.io/warren/runtime/internal/chans"

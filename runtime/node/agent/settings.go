@@ -11,7 +11,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	imageregistry "warren.io/warren/runtime/host/containerd/registry"
+	imageregistry "warren.io/warren/runtime/host/images/registry"
 )
 
 // currentOptions returns the options with the settings that are in force.

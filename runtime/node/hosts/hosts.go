@@ -15,8 +15,8 @@ import (
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/host"
 	containerd "warren.io/warren/runtime/host/containers"
-	"warren.io/warren/runtime/node/imagecopies"
-	"warren.io/warren/runtime/node/imagepeers"
+	"warren.io/warren/runtime/node/images/imagecopies"
+	"warren.io/warren/runtime/node/images/imagepeers"
 	"warren.io/warren/runtime/policy/fence"
 	"warren.io/warren/runtime/store"
 )

@@ -10,7 +10,7 @@ import (
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/node/imagepeers"
+	"warren.io/warren/runtime/node/images/imagepeers"
 	"warren.io/warren/runtime/store/listwatch"
 )
 

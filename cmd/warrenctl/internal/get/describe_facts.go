@@ -10,7 +10,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/certificate"
 	"warren.io/warren/cmd/warrenctl/internal/cronjob"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/cmd/warrenctl/internal/image"
+	image "warren.io/warren/cmd/warrenctl/internal/images"
 	"warren.io/warren/cmd/warrenctl/internal/job"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/cmd/warrenctl/internal/upgrade"

@@ -28,7 +28,7 @@ import (
 	"github.com/containerd/plugin/registry"
 	"github.com/go-logr/logr"
 
-	"warren.io/warren/runtime/host/containerd/images"
+	"warren.io/warren/runtime/host/images"
 )
 
 // Config says where containerd keeps its files.

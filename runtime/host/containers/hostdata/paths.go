@@ -16,8 +16,8 @@ import (
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/host/containerd/ociarchive"
 	"warren.io/warren/runtime/host/containers/layout"
+	"warren.io/warren/runtime/host/images/ociarchive"
 	"warren.io/warren/runtime/host/machine/hostpaths"
 	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/policy/nodesettings"

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"warren.io/warren/runtime/host/containerd/ociarchive"
+	"warren.io/warren/runtime/host/images/ociarchive"
 )
 
 // TestCreateHostPath creates directories below an allowed path, but not through a link out of it, nor where a disk is missing.

@@ -11,9 +11,9 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/host/containerd/images"
-	"warren.io/warren/runtime/host/containerd/ociarchive"
 	"warren.io/warren/runtime/host/containers/readiness"
+	"warren.io/warren/runtime/host/images"
+	"warren.io/warren/runtime/host/images/ociarchive"
 )
 
 // Resolve returns a probe that can be run. One that refers to the image's HEALTHCHECK gets its command from there, and what the service leaves

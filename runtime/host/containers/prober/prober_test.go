@@ -6,7 +6,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/host/containerd/images"
+	"warren.io/warren/runtime/host/images"
 )
 
 func TestOfImage(t *testing.T) {

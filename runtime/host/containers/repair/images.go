@@ -18,9 +18,9 @@ import (
 	"github.com/opencontainers/image-spec/identity"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	warrenimages "warren.io/warren/runtime/host/containerd/images"
+	warrenimages "warren.io/warren/runtime/host/images"
+	"warren.io/warren/runtime/host/images/processor"
 	"warren.io/warren/runtime/host/images/standin"
-	"warren.io/warren/runtime/internal/machine/processor"
 	"warren.io/warren/runtime/store/boltfile"
 )
 

@@ -20,7 +20,7 @@ import (
 	"github.com/containerd/containerd/v2/plugins/snapshots/overlay"
 	bolt "go.etcd.io/bbolt"
 
-	"warren.io/warren/runtime/host/containerd/images"
+	"warren.io/warren/runtime/host/images"
 	"warren.io/warren/runtime/store/boltfile"
 )
 

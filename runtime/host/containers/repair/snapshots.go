@@ -8,7 +8,7 @@ import (
 	"github.com/containerd/containerd/v2/core/snapshots"
 	bolt "go.etcd.io/bbolt"
 
-	"warren.io/warren/runtime/host/containerd/images"
+	"warren.io/warren/runtime/host/images"
 )
 
 // writeSnapshots writes records of snapshots in containerd's own format, which the comment of its package metadata describes: it has no function to

@@ -17,9 +17,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/host/containerd/images"
-	"warren.io/warren/runtime/host/containerd/ociarchive"
 	"warren.io/warren/runtime/host/containers/runtimespec"
+	"warren.io/warren/runtime/host/images"
+	"warren.io/warren/runtime/host/images/ociarchive"
 )
 
 // User is what the files of an image say about a user.

@@ -10,8 +10,8 @@ import (
 	"github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/containers"
 
-	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/host/containers/lifecycle"
+	"warren.io/warren/runtime/host/images"
 	"warren.io/warren/runtime/internal/nilmap"
 )
 

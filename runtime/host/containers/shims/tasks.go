@@ -16,8 +16,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/containerd/errdefs/pkg/errgrpc"
 
-	"warren.io/warren/runtime/host/containerd/ociarchive"
 	"warren.io/warren/runtime/host/containers/runtimespec"
+	"warren.io/warren/runtime/host/images/ociarchive"
 	"warren.io/warren/runtime/internal/delay"
 )
 

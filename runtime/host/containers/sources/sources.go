@@ -16,8 +16,8 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/ociarchive"
 	"warren.io/warren/runtime/host/containers/runtimespec"
+	"warren.io/warren/runtime/host/images/ociarchive"
 )
 
 // errInvalid marks a task that cannot run as it is written, on any node.

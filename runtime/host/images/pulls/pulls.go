@@ -11,9 +11,9 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/images"
-	"warren.io/warren/runtime/host/containerd/registry"
 	"warren.io/warren/runtime/host/containers/sources"
+	"warren.io/warren/runtime/host/images"
+	"warren.io/warren/runtime/host/images/registry"
 	"warren.io/warren/runtime/host/images/retries"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/images"
+	"warren.io/warren/runtime/host/images"
 )
 
 // A pull that breaks on a slow link and has brought something is no failure, for which the task would be sent to another node.

@@ -12,10 +12,10 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/images"
-	"warren.io/warren/runtime/host/containerd/ociarchive"
-	"warren.io/warren/runtime/host/containerd/registry"
 	"warren.io/warren/runtime/host/containers/tasklist"
+	"warren.io/warren/runtime/host/images"
+	"warren.io/warren/runtime/host/images/ociarchive"
+	"warren.io/warren/runtime/host/images/registry"
 	"warren.io/warren/runtime/internal/delay"
 )
 
