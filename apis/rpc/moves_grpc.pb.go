@@ -31,7 +31,7 @@ const (
 //
 // Moves is for nodes only.
 type MovesClient interface {
-	// Fetch connects the node that a volume moves to with the one that has its data. They speak the protocol of runtime/mirror.
+	// Fetch connects the node that a volume moves to with the one that has its data. They speak the protocol of runtime/host/volumes/mirror.
 	Fetch(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[FetchRequest, FetchResponse], error)
 	// Bring makes a worker open an HTTP connection to the manager that calls, with the word that it is given. The rest is as in Fetch.
 	Bring(ctx context.Context, in *BringRequest, opts ...grpc.CallOption) (*BringResponse, error)
@@ -74,7 +74,7 @@ func (c *movesClient) Bring(ctx context.Context, in *BringRequest, opts ...grpc.
 //
 // Moves is for nodes only.
 type MovesServer interface {
-	// Fetch connects the node that a volume moves to with the one that has its data. They speak the protocol of runtime/mirror.
+	// Fetch connects the node that a volume moves to with the one that has its data. They speak the protocol of runtime/host/volumes/mirror.
 	Fetch(grpc.BidiStreamingServer[FetchRequest, FetchResponse]) error
 	// Bring makes a worker open an HTTP connection to the manager that calls, with the word that it is given. The rest is as in Fetch.
 	Bring(context.Context, *BringRequest) (*BringResponse, error)

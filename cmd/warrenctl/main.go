@@ -35,7 +35,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/sites"
 	"warren.io/warren/cmd/warrenctl/internal/tasks"
 	"warren.io/warren/cmd/warrenctl/internal/ui"
-	"warren.io/warren/cmd/warrenctl/internal/volume"
+	volume "warren.io/warren/cmd/warrenctl/internal/volumes"
 	"warren.io/warren/runtime/store"
 )
 

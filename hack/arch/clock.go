@@ -9,7 +9,7 @@ import (
 
 // mayNameDates are the packages that may have a fixed date: the one that judges clocks, and those that set up tests.
 const mayNameDates packages = `runtime/policy/clock runtime/sim/... runtime/control/controltest runtime/store/storetest
-	cmd/warrenctl/internal/ctltest runtime/internal/volume/custody/custodytest`
+	cmd/warrenctl/internal/ctltest runtime/host/volumes/custody/custodytest`
 
 // scheduleFile has a date from which it looks for the first run of a schedule. It compares no clock with it.
 const scheduleFile = "apis/v1/schedule.go"

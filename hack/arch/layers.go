@@ -18,8 +18,8 @@ var layers = []struct {
 }{
 	{"resources", `apis/...`},
 	{"libraries", `runtime/internal/... apis/rpc runtime/store runtime/policy/nodesettings runtime/audit runtime/store/boltfile
-		runtime/store/durable runtime/encryption runtime/mirror runtime/signature runtime/textfile runtime/volumebackup
-		runtime/volumetar runtime/host runtime/host/machine/freezer runtime/host/leases runtime/host/netif
+		runtime/store/durable runtime/encryption runtime/host/volumes/mirror runtime/signature runtime/textfile runtime/volumebackup
+		runtime/volumebackup/volumetar runtime/host runtime/host/machine/freezer runtime/host/volumes/leases runtime/host/netif
 		runtime/host/volumes runtime/policy/clock runtime/store/records runtime/policy/imported runtime/policy/ties
 		runtime/policy/checkpoint runtime/policy/provenance runtime/policy/composename runtime/policy/routing
 		runtime/policy/skew runtime/compose/upload`},

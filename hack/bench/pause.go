@@ -12,7 +12,7 @@ import (
 // The benchmark is in the package that it measures, which is internal to runtime.
 func measurePause(ctx context.Context, b *bench) {
 	size, rounds := b.rounds(5120, 320), b.rounds(7, 3)
-	out := must(output(exec.CommandContext(ctx, "go", "test", "-tags=e2e", "./runtime/internal/volume/blocks", "-run=^$",
+	out := must(output(exec.CommandContext(ctx, "go", "test", "-tags=e2e", "./runtime/host/volumes/blocks", "-run=^$",
 		"-bench=^BenchmarkPause$", fmt.Sprintf("-benchtime=%dx", rounds), fmt.Sprint("-busy-mib=", size))))
 	line := regexp.MustCompile(`BenchmarkPause/(\w+).*\s(\S+) cpu-ms\s+(\S+) median-ms\s+(\S+) worst-ms`)
 	results := line.FindAllStringSubmatch(out, -1)

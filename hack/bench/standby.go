@@ -28,7 +28,7 @@ const roundsPerCheckpoint = 3
 var gatewayTwin = testbed.Limits{Memory: 1 << 30, Processes: 600, Disk: "32G", Bandwidth: 40e6, IOPS: 1000}
 
 // measureStandby measures what it costs to keep a standby of PostgreSQL on two gateways with ext4, at two sizes.
-// 5,000 rounds would take nodes 14 hours, so BenchmarkAgeing in runtime/internal/volume/blocks makes those.
+// 5,000 rounds would take nodes 14 hours, so BenchmarkAgeing in runtime/host/volumes/blocks makes those.
 func measureStandby(ctx context.Context, b *bench) {
 	must(output(exec.CommandContext(ctx, "hack/notes-image")))
 	var times [][]time.Duration // by size and stage

@@ -5,7 +5,7 @@ import "slices"
 const (
 	conformance = "DiskConformance$"
 	powerCuts   = "CustodyPowerCuts$"
-	custody     = "runtime/internal/volume/custody/"
+	custody     = "runtime/host/volumes/custody/"
 )
 
 func allMutants() []mutant { return slices.Concat(mutants, custodyMutants) }

@@ -36,7 +36,7 @@ var racePackages = []string{
 	"./runtime/node/agent", "./runtime/node/bundles", "./runtime/node/clusterbackup", "./runtime/node/debuginfo",
 	"./runtime/node/hosts", "./runtime/node/images/imagecopies", "./runtime/node/images/imagedir", "./runtime/node/images/imagepeers",
 	"./runtime/node/kiosk", "./runtime/node/metrics", "./runtime/node/nodeaddr",
-	"./runtime/node/internal/part", "./runtime/node/internal/cluster/...", "./runtime/node/internal/volume",
+	"./runtime/node/internal/part", "./runtime/node/internal/cluster/...", "./runtime/node/volumes",
 }
 
 // raceEtcdTests restore a store and replace etcd's transport. The whole package is too slow under the detector.

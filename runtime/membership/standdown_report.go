@@ -13,9 +13,9 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host/volumes"
+	"warren.io/warren/runtime/host/volumes/pool"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/sites/relay"
-	"warren.io/warren/runtime/internal/volume/pool"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store/etcd"
 )

@@ -16,7 +16,7 @@ import (
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/internal/api"
 	"warren.io/warren/runtime/node/internal/logs"
-	"warren.io/warren/runtime/node/internal/volume"
+	volume "warren.io/warren/runtime/node/volumes"
 	"warren.io/warren/runtime/server"
 )
 

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/encryption"
-	"warren.io/warren/runtime/mirror"
+	"warren.io/warren/runtime/host/volumes/mirror"
 )
 
 const secret = "correct horse"

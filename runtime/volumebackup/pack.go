@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/mirror"
+	"warren.io/warren/runtime/host/volumes/mirror"
 )
 
 // Write writes a backup, or the rest of one.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"warren.io/warren/runtime/mirror"
+	"warren.io/warren/runtime/host/volumes/mirror"
 )
 
 // The types of records. Numbers are varints, strings are prefixed with their length. A path is relative; that of the volume itself is empty.

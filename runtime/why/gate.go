@@ -3,7 +3,7 @@ package why
 import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/volume/restores"
+	"warren.io/warren/runtime/host/volumes/restores"
 	"warren.io/warren/runtime/policy/health"
 )
 

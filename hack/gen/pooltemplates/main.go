@@ -1,4 +1,4 @@
-// Command pooltemplates writes the empty file systems of runtime/internal/volume/xfsimage to the current directory.
+// Command pooltemplates writes the empty file systems of runtime/host/volumes/xfsimage to the current directory.
 // It needs mkfs.xfs of xfsprogs 6.1, as in Debian 12. Later versions turn on features that Linux 5.10 cannot mount,
 // which a test of that package detects.
 package main

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"warren.io/warren/runtime/host/leases"
+	"warren.io/warren/runtime/host/volumes/leases"
 )
 
 // uptime is a reading of the one clock that cannot be set.

@@ -18,7 +18,7 @@ import (
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/volumes"
-	"warren.io/warren/runtime/internal/volume/unfinished"
+	"warren.io/warren/runtime/host/volumes/unfinished"
 	"warren.io/warren/runtime/volumebackup"
 )
 

@@ -13,8 +13,8 @@ import (
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/volumes"
+	"warren.io/warren/runtime/host/volumes/unfinished"
 	"warren.io/warren/runtime/internal/backup/restore/partial"
-	"warren.io/warren/runtime/internal/volume/unfinished"
 )
 
 // restore restores data from a backup. Until it is complete it stays in a directory of its own, where an interrupted restore can be continued.

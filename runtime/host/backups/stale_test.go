@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"warren.io/warren/runtime/host/volumes/unfinished"
 	"warren.io/warren/runtime/internal/backup/restore/partial"
 	"warren.io/warren/runtime/internal/osfile"
-	"warren.io/warren/runtime/internal/volume/unfinished"
 	"warren.io/warren/runtime/volumebackup"
 )
 

@@ -8,10 +8,10 @@ import (
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host/containers/lifecycle"
-	"warren.io/warren/runtime/host/leases"
 	"warren.io/warren/runtime/host/machine/cgroups"
 	"warren.io/warren/runtime/host/machine/gauge"
 	"warren.io/warren/runtime/host/machine/history"
+	"warren.io/warren/runtime/host/volumes/leases"
 	"warren.io/warren/runtime/internal/idle"
 	"warren.io/warren/runtime/policy/usage"
 )

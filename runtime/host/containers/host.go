@@ -38,7 +38,6 @@ import (
 	"warren.io/warren/runtime/host/images"
 	"warren.io/warren/runtime/host/images/pulls"
 	"warren.io/warren/runtime/host/images/registry"
-	"warren.io/warren/runtime/host/internal/taskvolumes"
 	"warren.io/warren/runtime/host/machine/cgroups"
 	"warren.io/warren/runtime/host/machine/devices"
 	"warren.io/warren/runtime/host/machine/eviction"
@@ -49,6 +48,7 @@ import (
 	"warren.io/warren/runtime/host/machine/systemd"
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/host/volumes/taskshares"
+	"warren.io/warren/runtime/host/volumes/taskvolumes"
 	"warren.io/warren/runtime/internal/upgrade/release"
 )
 

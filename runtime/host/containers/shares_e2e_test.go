@@ -18,8 +18,8 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/leases"
-	"warren.io/warren/runtime/host/shares"
+	"warren.io/warren/runtime/host/volumes/leases"
+	"warren.io/warren/runtime/host/volumes/shares"
 	"warren.io/warren/runtime/internal/osfile"
 )
 

@@ -17,8 +17,8 @@ import (
 	"warren.io/warren/runtime/host/containers/lifecycle"
 	"warren.io/warren/runtime/host/containers/roots"
 	"warren.io/warren/runtime/host/containers/shims"
-	"warren.io/warren/runtime/host/leases"
 	"warren.io/warren/runtime/host/machine/cgroups"
+	"warren.io/warren/runtime/host/volumes/leases"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/osfile"
 )

@@ -8,9 +8,9 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/volumes/custody"
+	"warren.io/warren/runtime/host/volumes/standby"
 	"warren.io/warren/runtime/internal/nilmap"
-	"warren.io/warren/runtime/internal/volume/custody"
-	"warren.io/warren/runtime/internal/volume/standby"
 )
 
 // directory has a number instead of files.

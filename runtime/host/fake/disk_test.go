@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/volume/custody"
-	"warren.io/warren/runtime/internal/volume/custody/custodytest"
+	"warren.io/warren/runtime/host/volumes/custody"
+	"warren.io/warren/runtime/host/volumes/custody/custodytest"
 )
 
 func TestDiskConformance(t *testing.T) {

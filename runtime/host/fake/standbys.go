@@ -9,8 +9,8 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/volume/custody"
-	"warren.io/warren/runtime/internal/volume/standby"
+	"warren.io/warren/runtime/host/volumes/custody"
+	"warren.io/warren/runtime/host/volumes/standby"
 )
 
 // replication is the part of a machine in the standby of a volume. It follows the rules of a real node.

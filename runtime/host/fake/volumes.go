@@ -9,7 +9,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/volume/custody"
+	"warren.io/warren/runtime/host/volumes/custody"
 )
 
 // disks implements host.Volumes. Package custody decides what happens to the data, as on a real node.

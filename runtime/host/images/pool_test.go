@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/host/volumes"
-	"warren.io/warren/runtime/internal/volume/xfsimage"
+	"warren.io/warren/runtime/host/volumes/xfsimage"
 )
 
 func TestIdlePoolCostsNoImage(t *testing.T) {

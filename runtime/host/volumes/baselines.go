@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"warren.io/warren/runtime/host/volumes/blocks"
 	"warren.io/warren/runtime/internal/nilmap"
-	"warren.io/warren/runtime/internal/volume/blocks"
 )
 
 // baselinesDir has a directory for the blocks.Tracker of each volume. Despite its prefix, it outlasts a restart.

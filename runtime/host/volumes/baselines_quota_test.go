@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/volume/blocks"
+	"warren.io/warren/runtime/host/volumes/blocks"
 )
 
 // TestBaselinesAtQuota overwrites a file whose blocks are shared, which takes quota. See hack/vm/test-quota.

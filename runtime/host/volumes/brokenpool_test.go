@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/volume/standby"
+	"warren.io/warren/runtime/host/volumes/standby"
 )
 
 // breakPool restarts the machine with a pool that cannot be mounted, in which some entries are.

@@ -11,8 +11,8 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/machine/freezer"
-	"warren.io/warren/runtime/internal/volume/blocks"
-	"warren.io/warren/runtime/internal/volume/fshealth"
+	"warren.io/warren/runtime/host/volumes/blocks"
+	"warren.io/warren/runtime/host/volumes/fshealth"
 )
 
 // capturer finds what has changed in volumes, for standbys, backups and moves.

@@ -17,8 +17,8 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/volumes/mirror"
 	"warren.io/warren/runtime/internal/osfile"
-	"warren.io/warren/runtime/mirror"
 	"warren.io/warren/runtime/policy/checkpoint"
 	"warren.io/warren/runtime/store/durable"
 )

@@ -13,10 +13,10 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/volumes/blocks"
+	"warren.io/warren/runtime/host/volumes/custody"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/nilmap"
-	"warren.io/warren/runtime/internal/volume/blocks"
-	"warren.io/warren/runtime/internal/volume/custody"
 )
 
 // converter runs the conversions of a node.

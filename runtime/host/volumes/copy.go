@@ -14,8 +14,8 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/volume/blocks"
-	"warren.io/warren/runtime/mirror"
+	"warren.io/warren/runtime/host/volumes/blocks"
+	"warren.io/warren/runtime/host/volumes/mirror"
 )
 
 // checkRoomForCopy returns an error if a copy of a directory would fill its disk. It counts the files only if the disk is more than half

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/mirror"
+	"warren.io/warren/runtime/host/volumes/mirror"
 )
 
 // CopyAll copies the folder with all volumes to another file system, and syncs the copy. Nothing may use either.

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/volume/custody"
+	"warren.io/warren/runtime/host/volumes/custody"
 )
 
 const tightData, tightFiles = 48 << 20, 768

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/volume/blocks"
-	"warren.io/warren/runtime/internal/volume/custody"
+	"warren.io/warren/runtime/host/volumes/blocks"
+	"warren.io/warren/runtime/host/volumes/custody"
 )
 
 // custodian runs package custody on the real disk. It adds the locks, and decides what happens in the background.

@@ -16,10 +16,10 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/volumes/blocks"
+	"warren.io/warren/runtime/host/volumes/fshealth"
+	"warren.io/warren/runtime/host/volumes/xfsimage"
 	"warren.io/warren/runtime/internal/osfile"
-	"warren.io/warren/runtime/internal/volume/blocks"
-	"warren.io/warren/runtime/internal/volume/fshealth"
-	"warren.io/warren/runtime/internal/volume/xfsimage"
 	"warren.io/warren/runtime/store/durable"
 )
 

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/volume/custody"
+	"warren.io/warren/runtime/host/volumes/custody"
 )
 
 // put writes a file like a task, which may not exceed quotas, and syncs it.

@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/leases"
+	"warren.io/warren/runtime/host/volumes/blocks"
+	"warren.io/warren/runtime/host/volumes/custody"
+	"warren.io/warren/runtime/host/volumes/leases"
+	"warren.io/warren/runtime/host/volumes/standby"
 	"warren.io/warren/runtime/internal/osfile"
-	"warren.io/warren/runtime/internal/volume/blocks"
-	"warren.io/warren/runtime/internal/volume/custody"
-	"warren.io/warren/runtime/internal/volume/standby"
 	"warren.io/warren/runtime/store/durable"
 )
 

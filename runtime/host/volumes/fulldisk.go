@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/internal/volume/blocks"
-	"warren.io/warren/runtime/mirror"
+	"warren.io/warren/runtime/host/volumes/blocks"
+	"warren.io/warren/runtime/host/volumes/mirror"
 )
 
 // A move that finds no room for the journal or the index of package blocks goes on with the protocol of package mirror.

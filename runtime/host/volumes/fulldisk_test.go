@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"warren.io/warren/runtime/internal/volume/blocks"
+	"warren.io/warren/runtime/host/volumes/blocks"
 )
 
 // TestMoveWithoutRoomForTheIndex runs out of memory in the second pass, and does not try blocks again.

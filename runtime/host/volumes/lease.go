@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/leases"
+	"warren.io/warren/runtime/host/volumes/leases"
+	"warren.io/warren/runtime/host/volumes/standby"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/volume/standby"
 )
 
 // maxLeaseIdle is how long a connection is kept for the next renewal, which saves a TLS handshake each time.

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/host/leases"
-	"warren.io/warren/runtime/internal/volume/standby"
+	"warren.io/warren/runtime/host/volumes/leases"
+	"warren.io/warren/runtime/host/volumes/standby"
 )
 
 func TestShortLeaseOfTheStandby(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"sync"
 
+	"warren.io/warren/runtime/host/volumes/blocks"
 	"warren.io/warren/runtime/internal/nilmap"
-	"warren.io/warren/runtime/internal/volume/blocks"
 )
 
 // meetings brings the connections together on which a standby asks for the volumes of a set. Each has been checked for

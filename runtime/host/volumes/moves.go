@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/volumes/blocks"
+	"warren.io/warren/runtime/host/volumes/custody"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/nilmap"
-	"warren.io/warren/runtime/internal/volume/blocks"
-	"warren.io/warren/runtime/internal/volume/custody"
 )
 
 // Source connects to Send on the node that has the data of a volume.

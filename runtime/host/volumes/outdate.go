@@ -6,9 +6,9 @@ import (
 	"fmt"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/leases"
+	"warren.io/warren/runtime/host/volumes/leases"
+	"warren.io/warren/runtime/host/volumes/standby"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/volume/standby"
 )
 
 // Whatever replaces the data of a volume first outdates the standby's copy, since a failover to that would undo it.

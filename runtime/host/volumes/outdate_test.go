@@ -10,7 +10,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/volume/standby"
+	"warren.io/warren/runtime/host/volumes/standby"
 )
 
 // reachManagers gives the machine managers that grant what it has reported.

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/host/volumes/xfsimage"
 	"warren.io/warren/runtime/internal/osfile"
-	"warren.io/warren/runtime/internal/volume/xfsimage"
 	"warren.io/warren/runtime/store/durable"
 )
 

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/internal/volume/xfsimage"
+	"warren.io/warren/runtime/host/volumes/xfsimage"
 )
 
 // poolSpace is the space in a pool and on its disk.

@@ -15,10 +15,10 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/leases"
+	"warren.io/warren/runtime/host/volumes/blocks"
+	"warren.io/warren/runtime/host/volumes/leases"
+	"warren.io/warren/runtime/host/volumes/standby"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/volume/blocks"
-	"warren.io/warren/runtime/internal/volume/standby"
 	"warren.io/warren/runtime/store/durable"
 )
 

@@ -16,8 +16,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"warren.io/warren/runtime/host/volumes/fsxattr"
 	"warren.io/warren/runtime/internal/osfile"
-	"warren.io/warren/runtime/internal/volume/fsxattr"
 )
 
 // Project quotas of ext4 and XFS, in the form of the kernel (linux/fs.h, quota.h, dqblk_xfs.h). Every file has the number of a project, which new

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"unsafe"
 
-	"warren.io/warren/runtime/internal/volume/fsxattr"
+	"warren.io/warren/runtime/host/volumes/fsxattr"
 )
 
 // TestSizesOfKernel: the structures have the sizes that the kernel uses.

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/volume/custody"
+	"warren.io/warren/runtime/host/volumes/custody"
 )
 
 // AddRecovered makes restored data that of a volume, on a node that does not run. The data is in the folder "data" of

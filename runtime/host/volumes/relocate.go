@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/host/volumes/mirror"
 	"warren.io/warren/runtime/internal/osfile"
-	"warren.io/warren/runtime/mirror"
 )
 
 // An entry goes from one root to the other in four steps, of which the second commits:

@@ -8,7 +8,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/mirror"
+	"warren.io/warren/runtime/host/volumes/mirror"
 	"warren.io/warren/runtime/store/durable"
 )
 

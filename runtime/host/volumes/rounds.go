@@ -10,10 +10,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/leases"
-	"warren.io/warren/runtime/internal/volume/blocks"
-	"warren.io/warren/runtime/internal/volume/custody"
-	"warren.io/warren/runtime/internal/volume/standby"
+	"warren.io/warren/runtime/host/volumes/blocks"
+	"warren.io/warren/runtime/host/volumes/custody"
+	"warren.io/warren/runtime/host/volumes/leases"
+	"warren.io/warren/runtime/host/volumes/standby"
 )
 
 // round is the work of a standby on the copies of a set, sorted by their IDs. Most sets have one volume.

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"warren.io/warren/runtime/host/volumes/custody"
 	"warren.io/warren/runtime/internal/osfile"
-	"warren.io/warren/runtime/internal/volume/custody"
 )
 
 // The entries of the folder with the volumes. Each prefix is followed by an ID, like db-17.

@@ -10,7 +10,7 @@ import (
 	"github.com/go-logr/logr"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/volume/custody"
+	"warren.io/warren/runtime/host/volumes/custody"
 )
 
 // After a move, the agent and the first task both install the copy. Neither may take the data for lost meanwhile.

@@ -18,9 +18,9 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/volumes/custody"
+	"warren.io/warren/runtime/host/volumes/mirror"
 	"warren.io/warren/runtime/internal/osfile"
-	"warren.io/warren/runtime/internal/volume/custody"
-	"warren.io/warren/runtime/mirror"
 	"warren.io/warren/runtime/store/durable"
 )
 

@@ -16,8 +16,8 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/volume/custody"
-	"warren.io/warren/runtime/internal/volume/standby"
+	"warren.io/warren/runtime/host/volumes/custody"
+	"warren.io/warren/runtime/host/volumes/standby"
 )
 
 // machine is a node that reaches the others in its mesh, and no manager.

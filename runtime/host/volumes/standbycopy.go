@@ -12,11 +12,11 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/volume/blocks"
-	"warren.io/warren/runtime/internal/volume/custody"
-	"warren.io/warren/runtime/internal/volume/fsxattr"
-	"warren.io/warren/runtime/internal/volume/standby"
-	"warren.io/warren/runtime/mirror"
+	"warren.io/warren/runtime/host/volumes/blocks"
+	"warren.io/warren/runtime/host/volumes/custody"
+	"warren.io/warren/runtime/host/volumes/fsxattr"
+	"warren.io/warren/runtime/host/volumes/mirror"
+	"warren.io/warren/runtime/host/volumes/standby"
 )
 
 // The copy of a standby lies where that of a move does, in volumes/.coming-db-17, and takes the place of the data in

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/volume/standby"
+	"warren.io/warren/runtime/host/volumes/standby"
 )
 
 // A primary and its standby exchange messages, each a length and JSON. A lease takes one request and its reply. A copy

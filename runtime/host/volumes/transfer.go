@@ -5,7 +5,7 @@ import (
 	"io"
 	"path/filepath"
 
-	"warren.io/warren/runtime/internal/volume/blocks"
+	"warren.io/warren/runtime/host/volumes/blocks"
 )
 
 // movePass is one pass of a move, on the node that receives it.

@@ -7,7 +7,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/volume/unfinished"
+	"warren.io/warren/runtime/host/volumes/unfinished"
 )
 
 // What an interrupted restore has left can be fetched again. So it gives way to whatever the node is asked to hold,

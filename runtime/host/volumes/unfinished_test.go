@@ -9,7 +9,7 @@ import (
 	"github.com/go-logr/logr"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/volume/unfinished"
+	"warren.io/warren/runtime/host/volumes/unfinished"
 )
 
 // interruptedRestore leaves the directory of a restore in a root.

@@ -4,7 +4,7 @@
 //	DATA_DIR/volumes/db-17/data          what tasks mount
 //	DATA_DIR/volumes/kept/db-17          of a volume that was deleted, until another one takes it over
 //
-// Package runtime/internal/volume/custody decides what happens to these directories. Here are its disk (scan.go,
+// Package runtime/host/volumes/custody decides what happens to these directories. Here are its disk (scan.go,
 // disk.go) and the parts around it, each with its own state and lock, which a Store wires together.
 package volumes
 
@@ -20,7 +20,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/volume/custody"
+	"warren.io/warren/runtime/host/volumes/custody"
 )
 
 // ErrLost is returned for a volume whose data has disappeared.

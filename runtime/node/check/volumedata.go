@@ -4,7 +4,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host/volumes"
-	"warren.io/warren/runtime/internal/volume/pool"
+	"warren.io/warren/runtime/host/volumes/pool"
 )
 
 // volumeData finds data that is damaged, or that only takes space.

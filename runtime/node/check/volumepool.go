@@ -3,7 +3,7 @@ package check
 import (
 	"errors"
 
-	"warren.io/warren/runtime/internal/volume/pool"
+	"warren.io/warren/runtime/host/volumes/pool"
 )
 
 // volumePool examines the pool that the node has or is to get. It finds nothing if there is neither.

@@ -17,7 +17,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
-	"warren.io/warren/cmd/warrenctl/internal/volume"
+	volume "warren.io/warren/cmd/warrenctl/internal/volumes"
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/encryption"
 )

@@ -18,7 +18,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
-	"warren.io/warren/cmd/warrenctl/internal/volume"
+	volume "warren.io/warren/cmd/warrenctl/internal/volumes"
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy/health"

@@ -14,7 +14,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
-	"warren.io/warren/cmd/warrenctl/internal/volume"
+	volume "warren.io/warren/cmd/warrenctl/internal/volumes"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/policy/health"

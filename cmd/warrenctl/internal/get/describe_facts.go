@@ -14,7 +14,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/job"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/cmd/warrenctl/internal/upgrade"
-	"warren.io/warren/cmd/warrenctl/internal/volume"
+	volume "warren.io/warren/cmd/warrenctl/internal/volumes"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy/health"
 	"warren.io/warren/runtime/why"

@@ -11,7 +11,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ingress"
 	"warren.io/warren/cmd/warrenctl/internal/notification"
 	"warren.io/warren/cmd/warrenctl/internal/upgrade"
-	"warren.io/warren/cmd/warrenctl/internal/volume"
+	volume "warren.io/warren/cmd/warrenctl/internal/volumes"
 )
 
 // Descriptor says how warrenctl shows a kind. Its twin in runtime/internal/kinds says how the cluster treats it.

@@ -26,8 +26,8 @@ import (
 	"warren.io/warren/runtime/host/containers/runtimespec"
 	"warren.io/warren/runtime/host/containers/sources"
 	"warren.io/warren/runtime/host/containers/taskexec"
-	"warren.io/warren/runtime/host/shares"
 	"warren.io/warren/runtime/host/volumes"
+	"warren.io/warren/runtime/host/volumes/shares"
 	"warren.io/warren/runtime/host/volumes/taskshares"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/containerd/errdefs/pkg/errgrpc"
 	"github.com/containerd/ttrpc"
 
-	"warren.io/warren/runtime/host/leases"
+	"warren.io/warren/runtime/host/volumes/leases"
 )
 
 // service is the task service for runc, but it writes the task's output itself, and reports the end of the task only when its last line is in the

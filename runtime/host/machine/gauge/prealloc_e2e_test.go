@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"warren.io/warren/runtime/internal/volume/xfsimage"
+	"warren.io/warren/runtime/host/volumes/xfsimage"
 )
 
 func TestPreallocationCountsAsFree(t *testing.T) {

@@ -22,7 +22,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/host/leases"
+	"warren.io/warren/runtime/host/volumes/leases"
 )
 
 // Command is the first argument with which a program has to call Main.

@@ -12,9 +12,9 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/internal/arp"
-	"warren.io/warren/runtime/host/leases"
 	"warren.io/warren/runtime/host/machine/proc"
 	"warren.io/warren/runtime/host/volumes/leaseguard"
+	"warren.io/warren/runtime/host/volumes/leases"
 )
 
 // LeasesDir returns the directory of the leases.

@@ -24,8 +24,8 @@ import (
 	"warren.io/warren/runtime/host/images/ociarchive"
 	"warren.io/warren/runtime/host/machine/cgroups"
 	"warren.io/warren/runtime/host/machine/systemd"
-	"warren.io/warren/runtime/host/shares"
 	"warren.io/warren/runtime/host/volumes"
+	"warren.io/warren/runtime/host/volumes/shares"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/nilmap"
 )

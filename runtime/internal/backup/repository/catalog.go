@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"warren.io/warren/runtime/internal/volume/blocks"
+	"warren.io/warren/runtime/host/volumes/blocks"
 )
 
 const (

@@ -17,9 +17,9 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/encryption"
+	"warren.io/warren/runtime/host/volumes/blocks"
 	"warren.io/warren/runtime/internal/backup/target"
 	"warren.io/warren/runtime/internal/backup/target/targettest"
-	"warren.io/warren/runtime/internal/volume/blocks"
 	"warren.io/warren/runtime/volumebackup"
 )
 

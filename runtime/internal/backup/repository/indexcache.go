@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"sync"
 
-	"warren.io/warren/runtime/internal/volume/blocks"
+	"warren.io/warren/runtime/host/volumes/blocks"
 )
 
 // indexBudget is the memory for the indexes of packs in a round.

@@ -11,8 +11,8 @@ import (
 	"fmt"
 
 	"warren.io/warren/runtime/encryption"
+	"warren.io/warren/runtime/host/volumes/blocks"
 	"warren.io/warren/runtime/internal/kdf"
-	"warren.io/warren/runtime/internal/volume/blocks"
 )
 
 // rounds is the cost of PBKDF2 that runtime/encryption uses. Here it is part of the format, which has no header.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"warren.io/warren/runtime/internal/volume/blocks"
+	"warren.io/warren/runtime/host/volumes/blocks"
 	"warren.io/warren/runtime/store/durable"
 )
 

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"warren.io/warren/runtime/host/volumes/blocks"
 	"warren.io/warren/runtime/internal/backup/target/targettest"
-	"warren.io/warren/runtime/internal/volume/blocks"
 )
 
 func TestCatalogCountsTowardsMemoryLimit(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 
 	"warren.io/warren/runtime/encryption"
+	"warren.io/warren/runtime/host/volumes/blocks"
 	"warren.io/warren/runtime/internal/backup/target"
-	"warren.io/warren/runtime/internal/volume/blocks"
 )
 
 // markerContent is the content of objects that count by their names. Some servers take an empty one for a folder.

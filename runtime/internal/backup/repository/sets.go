@@ -10,8 +10,8 @@ import (
 	"slices"
 	"sync"
 
+	"warren.io/warren/runtime/host/volumes/blocks"
 	"warren.io/warren/runtime/internal/backup/target"
-	"warren.io/warren/runtime/internal/volume/blocks"
 )
 
 // A set is backups in several series whose contents were there at one moment. Its name is a digest of these contents, so

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"warren.io/warren/runtime/host/volumes/blocks"
 	"warren.io/warren/runtime/internal/backup/target"
 	"warren.io/warren/runtime/internal/backup/target/targettest"
-	"warren.io/warren/runtime/internal/volume/blocks"
 )
 
 // pair is two volumes that belong together.

@@ -7,7 +7,7 @@ import (
 	"io"
 	"time"
 
-	"warren.io/warren/runtime/internal/volume/blocks"
+	"warren.io/warren/runtime/host/volumes/blocks"
 )
 
 const blockSize = blocks.Size

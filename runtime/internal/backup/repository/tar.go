@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"io"
 
-	"warren.io/warren/runtime/internal/volume/blocks"
+	"warren.io/warren/runtime/host/volumes/blocks"
 )
 
 var tarTypes = map[uint32]byte{

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"warren.io/warren/runtime/internal/volume/blocks"
-	"warren.io/warren/runtime/mirror"
+	"warren.io/warren/runtime/host/volumes/blocks"
+	"warren.io/warren/runtime/host/volumes/mirror"
 	"warren.io/warren/runtime/volumebackup"
 )
 

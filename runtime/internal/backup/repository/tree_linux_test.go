@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"warren.io/warren/runtime/host/volumes/blocks"
 	"warren.io/warren/runtime/internal/backup/target/targettest"
-	"warren.io/warren/runtime/internal/volume/blocks"
 )
 
 func TestDirectory(t *testing.T) {

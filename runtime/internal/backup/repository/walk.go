@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"warren.io/warren/runtime/internal/volume/blocks"
+	"warren.io/warren/runtime/host/volumes/blocks"
 	"warren.io/warren/runtime/volumebackup"
 )
 

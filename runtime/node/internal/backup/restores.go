@@ -22,7 +22,7 @@ import (
 	"warren.io/warren/runtime/node/hosts"
 	"warren.io/warren/runtime/node/internal/backup/sitebackups"
 	"warren.io/warren/runtime/node/internal/cluster"
-	"warren.io/warren/runtime/node/internal/volume"
+	volume "warren.io/warren/runtime/node/volumes"
 	"warren.io/warren/runtime/server"
 )
 

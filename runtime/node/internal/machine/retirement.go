@@ -13,8 +13,8 @@ import (
 
 	"warren.io/warren/runtime/host/machine/daemon"
 	"warren.io/warren/runtime/host/volumes"
+	"warren.io/warren/runtime/host/volumes/pool"
 	"warren.io/warren/runtime/internal/osfile"
-	"warren.io/warren/runtime/internal/volume/pool"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/internal/machine/nodeops"
 	"warren.io/warren/runtime/server"

@@ -13,9 +13,9 @@ import (
 	"fmt"
 	"os"
 
+	"warren.io/warren/runtime/host/volumes/blocks"
 	"warren.io/warren/runtime/internal/backup/repository"
 	"warren.io/warren/runtime/internal/backup/target"
-	"warren.io/warren/runtime/internal/volume/blocks"
 )
 
 func main() {

@@ -11,8 +11,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"warren.io/warren/runtime/host/volumes/unfinished"
 	"warren.io/warren/runtime/internal/osfile"
-	"warren.io/warren/runtime/internal/volume/unfinished"
 	"warren.io/warren/runtime/volumebackup"
 )
 

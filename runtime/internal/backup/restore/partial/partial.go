@@ -19,7 +19,7 @@ import (
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/volumes"
-	"warren.io/warren/runtime/internal/volume/unfinished"
+	"warren.io/warren/runtime/host/volumes/unfinished"
 )
 
 // A checkpoint syncs the file system. Between these bounds, checkpoints take a tenth of the time.

@@ -16,11 +16,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/encryption"
+	"warren.io/warren/runtime/host/volumes/blocks"
+	"warren.io/warren/runtime/host/volumes/unfinished"
 	"warren.io/warren/runtime/internal/backup/repository"
 	"warren.io/warren/runtime/internal/backup/target/targettest"
 	"warren.io/warren/runtime/internal/osfile"
-	"warren.io/warren/runtime/internal/volume/blocks"
-	"warren.io/warren/runtime/internal/volume/unfinished"
 	"warren.io/warren/runtime/volumebackup"
 )
 

@@ -25,11 +25,11 @@ import (
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/volumes"
+	"warren.io/warren/runtime/host/volumes/unfinished"
 	"warren.io/warren/runtime/internal/backup/restore"
 	"warren.io/warren/runtime/internal/backup/restore/partial"
 	"warren.io/warren/runtime/internal/backup/site"
 	"warren.io/warren/runtime/internal/osfile"
-	"warren.io/warren/runtime/internal/volume/unfinished"
 	"warren.io/warren/runtime/store/durable"
 	"warren.io/warren/runtime/volumebackup"
 )

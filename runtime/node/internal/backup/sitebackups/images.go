@@ -11,10 +11,10 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/volumes/blocks"
 	"warren.io/warren/runtime/internal/backup/repository"
 	"warren.io/warren/runtime/internal/backup/site"
 	"warren.io/warren/runtime/internal/chans"
-	"warren.io/warren/runtime/internal/volume/blocks"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/policy/imported"
 )

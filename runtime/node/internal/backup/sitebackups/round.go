@@ -20,10 +20,10 @@ import (
 	"warren.io/warren/controllers/agent/backupseries"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/volumes"
+	"warren.io/warren/runtime/host/volumes/blocks"
 	"warren.io/warren/runtime/internal/backup/repository"
 	"warren.io/warren/runtime/internal/backup/site"
 	"warren.io/warren/runtime/internal/backup/target"
-	"warren.io/warren/runtime/internal/volume/blocks"
 	"warren.io/warren/runtime/policy"
 )
 

@@ -14,8 +14,8 @@ import (
 	"warren.io/warren/controllers/agent/backupseries"
 	"warren.io/warren/controllers/backuptargets"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/volumes/blocks"
 	"warren.io/warren/runtime/internal/backup/repository"
-	"warren.io/warren/runtime/internal/volume/blocks"
 )
 
 // busyVolume has other data at each capture.

@@ -16,9 +16,9 @@ import (
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/machine/hostpaths"
+	"warren.io/warren/runtime/host/volumes/blocks"
 	"warren.io/warren/runtime/internal/backup/target"
 	"warren.io/warren/runtime/internal/chans"
-	"warren.io/warren/runtime/internal/volume/blocks"
 	"warren.io/warren/runtime/store"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/agent/backupseries"
+	"warren.io/warren/runtime/host/volumes/blocks"
 	"warren.io/warren/runtime/internal/backup/repository"
-	"warren.io/warren/runtime/internal/volume/blocks"
 )
 
 // rounds are those of one series, or of the series of volumes that belong together.

@@ -12,7 +12,7 @@ import (
 	"warren.io/warren/controllers/agent/backupseries"
 	"warren.io/warren/controllers/backuptargets"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/volume/blocks"
+	"warren.io/warren/runtime/host/volumes/blocks"
 )
 
 // busyVolumes have other data at each capture, which ends with a call of captured.

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/host/leases"
+	"warren.io/warren/runtime/host/volumes/leases"
 )
 
 // locks are the files by which package managers exclude each other. Frontends come first, since they last through all
