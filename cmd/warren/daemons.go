@@ -6,13 +6,13 @@ import (
 	"runtime"
 
 	containerd "warren.io/warren/runtime/host/containers"
-	"warren.io/warren/runtime/host/dns"
-	"warren.io/warren/runtime/host/floating"
 	"warren.io/warren/runtime/host/ingress"
 	"warren.io/warren/runtime/host/machine/daemon"
 	"warren.io/warren/runtime/host/machine/freezer"
-	"warren.io/warren/runtime/host/nftables/loadbalancer"
-	"warren.io/warren/runtime/host/wireguard"
+	"warren.io/warren/runtime/host/network/dns"
+	"warren.io/warren/runtime/host/network/floating"
+	"warren.io/warren/runtime/host/network/loadbalancer"
+	"warren.io/warren/runtime/host/network/wireguard"
 )
 
 // daemons are the small processes that run beside warren run, by name.

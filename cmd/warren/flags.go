@@ -22,7 +22,7 @@ import (
 	"warren.io/warren/runtime/host/images"
 	"warren.io/warren/runtime/host/images/registry"
 	"warren.io/warren/runtime/host/machine/devices"
-	"warren.io/warren/runtime/host/wireguard"
+	"warren.io/warren/runtime/host/network/wireguard"
 	"warren.io/warren/runtime/node"
 	"warren.io/warren/runtime/node/agent"
 	"warren.io/warren/runtime/node/check"

@@ -17,7 +17,7 @@ import (
 	"github.com/containerd/containerd/v2/core/snapshots"
 
 	"warren.io/warren/e2e/testbed"
-	"warren.io/warren/runtime/host/dns"
+	"warren.io/warren/runtime/host/network/dns"
 )
 
 // checkMachine checks that exactly what the tasks need is on the machine.

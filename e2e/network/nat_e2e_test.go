@@ -12,7 +12,7 @@ import (
 )
 
 // TestNAT checks that workers behind symmetric routers reach each other through the manager, and directly as soon as the routers allow it.
-// All four combinations are tested in runtime/host/wireguard.
+// All four combinations are tested in runtime/host/network/wireguard.
 func TestNAT(t *testing.T) {
 	c := harness.New(t)
 	m := c.Start("m")[0]

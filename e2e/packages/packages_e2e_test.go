@@ -13,7 +13,7 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/runtime/host/netif"
+	"warren.io/warren/runtime/host/network/netif"
 )
 
 // running succeeds when the demo stack runs and answers on its published port.

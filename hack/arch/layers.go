@@ -19,7 +19,7 @@ var layers = []struct {
 	{"resources", `apis/...`},
 	{"libraries", `runtime/internal/... apis/rpc runtime/store runtime/policy/nodesettings runtime/audit runtime/store/boltfile
 		runtime/store/durable runtime/encryption runtime/host/volumes/mirror runtime/signature runtime/textfile runtime/volumebackup
-		runtime/volumebackup/volumetar runtime/host runtime/host/machine/freezer runtime/host/volumes/leases runtime/host/netif
+		runtime/volumebackup/volumetar runtime/host runtime/host/machine/freezer runtime/host/volumes/leases runtime/host/network/netif
 		runtime/host/volumes runtime/policy/clock runtime/store/records runtime/policy/imported runtime/policy/ties
 		runtime/policy/checkpoint runtime/policy/provenance runtime/policy/composename runtime/policy/routing
 		runtime/policy/skew runtime/compose/upload`},
@@ -81,7 +81,7 @@ var bans = []struct {
 		importers: "runtime/...",
 		exempt:    "runtime/host/... runtime/node/... runtime/node/check/...",
 		banned:    "runtime/host/...",
-		allowed:   "runtime/host runtime/host/fake runtime/host/netif runtime/host/volumes",
+		allowed:   "runtime/host runtime/host/fake runtime/host/network/netif runtime/host/volumes",
 		reason:    "only the node runs containers and networks",
 	},
 	{

@@ -12,7 +12,7 @@ import (
 	"github.com/miekg/dns"
 
 	"warren.io/warren/e2e/testbed"
-	warrendns "warren.io/warren/runtime/host/dns"
+	warrendns "warren.io/warren/runtime/host/network/dns"
 )
 
 // measureDNS measures the process that answers names, with 1000 services of 10 tasks.

@@ -14,7 +14,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/testbed"
 	"warren.io/warren/runtime/host/network/netns"
-	"warren.io/warren/runtime/host/wireguard"
+	"warren.io/warren/runtime/host/network/wireguard"
 )
 
 // measureMesh measures traffic between tasks on one node and on two, the time until a new task is reachable, and the cost of many nodes.

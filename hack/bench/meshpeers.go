@@ -14,7 +14,7 @@ import (
 	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/testbed"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/wireguard"
+	"warren.io/warren/runtime/host/network/wireguard"
 )
 
 const manyPeers = 100

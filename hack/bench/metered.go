@@ -15,7 +15,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/testbed"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/wireguard"
+	"warren.io/warren/runtime/host/network/wireguard"
 )
 
 const (

@@ -14,8 +14,8 @@ import (
 	"warren.io/warren/e2e/testbed"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/network"
+	"warren.io/warren/runtime/host/network/loadbalancer"
 	"warren.io/warren/runtime/host/network/netns"
-	"warren.io/warren/runtime/host/nftables/loadbalancer"
 )
 
 // vipHost is a host with the network of a node, a task that answers and a task that asks, without containers.

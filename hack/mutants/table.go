@@ -314,7 +314,7 @@ var mutants = []mutant{
 
 	// floating addresses
 	{"floating: a drained node keeps the address", "controllers/agent/floating/floating.go", `case n.Spec.Drain != "":`, `case n.Spec.Drain == "never":`, "FloatingAddressMoves$"},
-	{"floating: a standby ignores the holder", "runtime/host/floating/election/election.go", "case p.Kind == Reply && s.misses > 0:",
+	{"floating: a standby ignores the holder", "runtime/host/network/floating/election/election.go", "case p.Kind == Reply && s.misses > 0:",
 		"case p.Kind == Reply && s.misses < 0:", "FloatingAddressMoves$"},
 
 	// certificates

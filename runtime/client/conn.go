@@ -24,7 +24,7 @@ import (
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/chans"
-	"warren.io/warren/runtime/internal/network/proxy"
+	"warren.io/warren/runtime/internal/proxy"
 )
 
 // Options of a connection. The zero value is right for the node's own socket.

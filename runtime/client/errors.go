@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"warren.io/warren/apis/rpc"
-	"warren.io/warren/runtime/internal/network/proxy"
+	"warren.io/warren/runtime/internal/proxy"
 	"warren.io/warren/runtime/store"
 )
 

@@ -17,8 +17,8 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/network/dialcheck"
-	"warren.io/warren/runtime/internal/network/proxy"
+	"warren.io/warren/runtime/internal/dialcheck"
+	"warren.io/warren/runtime/internal/proxy"
 	"warren.io/warren/runtime/internal/trust"
 )
 

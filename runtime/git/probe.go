@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/network/proxy"
+	"warren.io/warren/runtime/internal/proxy"
 )
 
 // Probe returns nil if the HTTP server of a repository answers with some proxies. It logs in only if it is unclear who answers.

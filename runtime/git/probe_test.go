@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/network/proxy"
+	"warren.io/warren/runtime/internal/proxy"
 )
 
 func TestProbeTellsAGitServerFromAProxy(t *testing.T) {

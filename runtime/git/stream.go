@@ -12,7 +12,7 @@ import (
 	"golang.org/x/net/proxy"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/network/dialcheck"
+	"warren.io/warren/runtime/internal/dialcheck"
 )
 
 // stream is a transport that is connected to the input and output of git upload-pack.

@@ -5,7 +5,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/network/dialcheck"
+	"warren.io/warren/runtime/internal/dialcheck"
 	"warren.io/warren/runtime/internal/trust/boundary"
 )
 

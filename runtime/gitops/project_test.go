@@ -13,7 +13,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/network/proxy"
+	"warren.io/warren/runtime/internal/proxy"
 	"warren.io/warren/runtime/internal/trust/boundary"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/store"

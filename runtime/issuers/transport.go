@@ -15,7 +15,7 @@ import (
 	"golang.org/x/crypto/acme"
 
 	"warren.io/warren/controllers/certificates"
-	"warren.io/warren/runtime/internal/network/proxy"
+	"warren.io/warren/runtime/internal/proxy"
 	"warren.io/warren/runtime/internal/trust"
 )
 

@@ -11,12 +11,12 @@ import (
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/agent"
 	"warren.io/warren/runtime/node/internal/machine"
-	"warren.io/warren/runtime/node/internal/network"
 	"warren.io/warren/runtime/node/internal/part"
 	"warren.io/warren/runtime/node/internal/sites"
 	"warren.io/warren/runtime/node/internal/sites/enrollment"
 	"warren.io/warren/runtime/node/internal/upgrade/runner"
 	"warren.io/warren/runtime/node/kiosk"
+	"warren.io/warren/runtime/node/network"
 	"warren.io/warren/runtime/store/etcd"
 	"warren.io/warren/runtime/store/migrations"
 )

@@ -15,8 +15,8 @@ import (
 	"warren.io/warren/controllers/agent/serviceproxy"
 	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/network/ipam"
-	"warren.io/warren/runtime/internal/network/neighbours"
+	"warren.io/warren/runtime/host/network/ipam"
+	"warren.io/warren/runtime/host/network/neighbours"
 )
 
 // routingSite is a cluster whose nodes reserve addresses, and exchange reports over metered links.

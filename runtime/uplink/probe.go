@@ -3,7 +3,7 @@ package uplink
 import (
 	"context"
 
-	"warren.io/warren/runtime/internal/network/proxy"
+	"warren.io/warren/runtime/internal/proxy"
 )
 
 // Probe returns nil if a manager answers a new connection with some proxies.

@@ -17,7 +17,7 @@ import (
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/network/proxy"
+	"warren.io/warren/runtime/internal/proxy"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/delta"

@@ -23,7 +23,7 @@ import (
 	"warren.io/warren/controllers/notifications"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/network/proxy"
+	"warren.io/warren/runtime/internal/proxy"
 	"warren.io/warren/runtime/internal/trust"
 )
 

@@ -82,7 +82,7 @@ var enforcedBy = map[string]string{
 
 	"Priority":                                "apis/v1.MaxPriority",
 	"Replicas":                                "apis/v1.MaxReplicas",
-	"IPv6 clients of published ports":         "runtime/host/nftables/loadbalancer.maxIPv6Clients",
+	"IPv6 clients of published ports":         "runtime/host/network/loadbalancer.maxIPv6Clients",
 	"Tasks behind one virtual IP":             "apis/v1.MaxBackends",
 	"Revisions of a service":                  "apis/v1.MaxRevisions",
 	"Init containers, and sidecars":           "apis/v1.MaxContainers",
@@ -273,7 +273,7 @@ func TestRequirements(t *testing.T) {
 		`\| \d+ to (\d+) \| TCP`:               "apis/v1.LastChosenPort",
 		`room keeps ([\d,]+) or more`:          "runtime/store/etcd.defaultHistory",
 		`warn from (\d+) %`:                    "runtime/store/etcd.quotaWarnPercent",
-		`\| (\d+) and the next port`:           "runtime/host/wireguard.DefaultPort",
+		`\| (\d+) and the next port`:           "runtime/host/network/wireguard.DefaultPort",
 		`\| (\d+) \| TCP \| all nodes, inside`: "runtime/host.ImagePort",
 	} {
 		if m := regexp.MustCompile(pattern).FindStringSubmatch(text); m == nil || figure(m[1]) != value(t, name) {
@@ -296,7 +296,7 @@ func TestRequirements(t *testing.T) {
 }
 
 func TestKernelModules(t *testing.T) {
-	source, err := os.ReadFile("../../../runtime/host/nftables/loadbalancer/kernelcheck.go")
+	source, err := os.ReadFile("../../../runtime/host/network/loadbalancer/kernelcheck.go")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/floating/election"
+	"warren.io/warren/runtime/host/network/floating/election"
 )
 
 // LAN is a local network in memory on which machines run the real elections for floating addresses. It is for one goroutine.

@@ -16,8 +16,8 @@ import (
 	"github.com/vishvananda/netlink/nl"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/netif"
-	"warren.io/warren/runtime/host/network/internal/lan"
+	"warren.io/warren/runtime/host/network/lan"
+	"warren.io/warren/runtime/host/network/netif"
 	"warren.io/warren/runtime/host/network/netns"
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/netif"
-	"warren.io/warren/runtime/host/nftables"
+	"warren.io/warren/runtime/host/network/netif"
+	"warren.io/warren/runtime/host/network/nftables"
 )
 
 // ErrSubnetInUse is returned by Configure while attachments have addresses of another subnet.

@@ -13,7 +13,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/nftables/isolation"
+	"warren.io/warren/runtime/host/network/isolation"
 )
 
 func (w *town) wantSource(from, family, address, want string) {

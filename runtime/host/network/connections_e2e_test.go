@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/host/netif"
+	"warren.io/warren/runtime/host/network/netif"
 	"warren.io/warren/runtime/host/network/netns"
 )
 

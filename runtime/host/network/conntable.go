@@ -10,7 +10,7 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/host/internal/conntrack"
+	"warren.io/warren/runtime/host/network/conntrack"
 )
 
 // ConnectionTable returns how many connections the kernel tracks, and how many it can. 0 is unknown or unlimited.

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"sync"
 
-	"warren.io/warren/runtime/host/network/internal/lan"
+	"warren.io/warren/runtime/host/network/lan"
 	"warren.io/warren/runtime/host/network/netns"
-	"warren.io/warren/runtime/host/nftables"
+	"warren.io/warren/runtime/host/network/nftables"
 	"warren.io/warren/runtime/internal/osfile"
 )
 

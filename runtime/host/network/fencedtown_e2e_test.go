@@ -18,8 +18,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/host/dns"
-	"warren.io/warren/runtime/host/internal/fencerules"
+	"warren.io/warren/runtime/host/network/dns"
+	"warren.io/warren/runtime/host/network/fencerules"
 	"warren.io/warren/runtime/policy/fence"
 )
 

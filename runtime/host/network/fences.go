@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/internal/fencerules"
-	"warren.io/warren/runtime/host/netif"
-	"warren.io/warren/runtime/host/network/internal/lan"
+	"warren.io/warren/runtime/host/network/fencerules"
+	"warren.io/warren/runtime/host/network/lan"
+	"warren.io/warren/runtime/host/network/netif"
 	"warren.io/warren/runtime/host/network/netns"
 	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/policy/fence"

@@ -21,8 +21,8 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/internal/fencerules"
-	"warren.io/warren/runtime/host/nftables"
+	"warren.io/warren/runtime/host/network/fencerules"
+	"warren.io/warren/runtime/host/network/nftables"
 	"warren.io/warren/runtime/policy/fence"
 )
 

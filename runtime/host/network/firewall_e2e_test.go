@@ -16,8 +16,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/testbed"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/firewall"
-	"warren.io/warren/runtime/host/nftables/nft"
+	"warren.io/warren/runtime/host/network/firewall"
+	"warren.io/warren/runtime/host/network/nftables/nft"
 )
 
 // The clients of these tests. Nothing of Warren runs while the rules change.

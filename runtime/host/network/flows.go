@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"net/netip"
 
-	"warren.io/warren/runtime/host/internal/conntrack"
-	"warren.io/warren/runtime/host/nftables"
+	"warren.io/warren/runtime/host/network/conntrack"
+	"warren.io/warren/runtime/host/network/nftables"
 )
 
 // forgetFlows deletes what the kernel tracks for a task. A peer that keeps sending would keep such a flow alive, and

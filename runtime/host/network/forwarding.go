@@ -8,9 +8,9 @@ import (
 	"sync"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/netif"
-	"warren.io/warren/runtime/host/nftables"
-	"warren.io/warren/runtime/host/nftables/reentry"
+	"warren.io/warren/runtime/host/network/netif"
+	"warren.io/warren/runtime/host/network/nftables"
+	"warren.io/warren/runtime/host/network/nftables/reentry"
 )
 
 // The kernel forwards an IPv4 packet if the link by which it has arrived has the setting "forwarding". Warren sets it

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"warren.io/warren/runtime/host/netif"
+	"warren.io/warren/runtime/host/network/netif"
 	"warren.io/warren/runtime/host/network/netns"
 	"warren.io/warren/runtime/internal/chans"
 )

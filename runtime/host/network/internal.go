@@ -9,8 +9,8 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/netif"
-	"warren.io/warren/runtime/host/nftables/isolation"
+	"warren.io/warren/runtime/host/network/isolation"
+	"warren.io/warren/runtime/host/network/netif"
 )
 
 // AttachInternal implements host.Network. The task has no default route, so that its programs fail at once. A packet rule stops those

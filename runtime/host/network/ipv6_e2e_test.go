@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/network/isolation"
 	"warren.io/warren/runtime/host/network/netns"
-	"warren.io/warren/runtime/host/nftables/isolation"
 )
 
 const farIPv6 = "[2001:db8:f::1]:80"

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"warren.io/warren/runtime/host/netif"
+	"warren.io/warren/runtime/host/network/netif"
 	"warren.io/warren/runtime/internal/osfile"
 )
 

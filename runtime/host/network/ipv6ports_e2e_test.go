@@ -19,7 +19,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/machine/daemon"
-	"warren.io/warren/runtime/host/nftables/loadbalancer"
+	"warren.io/warren/runtime/host/network/loadbalancer"
 )
 
 // TestMain also runs as the proxy of published ports.

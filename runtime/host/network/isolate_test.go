@@ -19,7 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/netif"
+	"warren.io/warren/runtime/host/network/netif"
 	"warren.io/warren/runtime/host/network/netns"
 )
 

@@ -16,7 +16,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/nftables/isolation"
+	"warren.io/warren/runtime/host/network/isolation"
 )
 
 // TestNetworksAreApart: tasks on one bridge reach each other if they share a network, and are refused at once if they do not.

@@ -11,7 +11,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/nftables/isolation"
+	"warren.io/warren/runtime/host/network/isolation"
 )
 
 // TestNetworksChangeUnderLoad: while other tasks and networks come and go, no connection within a network is refused, and none across

@@ -7,7 +7,7 @@ import (
 	"net/netip"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/netif"
+	"warren.io/warren/runtime/host/network/netif"
 	"warren.io/warren/runtime/host/network/netns"
 )
 

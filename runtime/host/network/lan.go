@@ -5,7 +5,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/network/internal/lan"
+	"warren.io/warren/runtime/host/network/lan"
 	"warren.io/warren/runtime/internal/nilmap"
 )
 

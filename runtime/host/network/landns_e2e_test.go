@@ -16,7 +16,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containers/etcfiles"
 	"warren.io/warren/runtime/host/containers/layout"
-	"warren.io/warren/runtime/host/dns"
+	"warren.io/warren/runtime/host/network/dns"
 	"warren.io/warren/runtime/policy/fence"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/host/nftables"
+	"warren.io/warren/runtime/host/network/nftables"
 	"warren.io/warren/runtime/internal/noinotify"
 )
 

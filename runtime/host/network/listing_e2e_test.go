@@ -14,8 +14,8 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	nft "warren.io/warren/runtime/host/nftables"
-	"warren.io/warren/runtime/host/nftables/isolation"
+	"warren.io/warren/runtime/host/network/isolation"
+	nft "warren.io/warren/runtime/host/network/nftables"
 )
 
 // runNft runs the machine's nft, which must succeed without a complaint.

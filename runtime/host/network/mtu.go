@@ -11,9 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/netif"
+	"warren.io/warren/runtime/host/network/netif"
 	"warren.io/warren/runtime/host/network/netns"
-	"warren.io/warren/runtime/host/nftables"
+	"warren.io/warren/runtime/host/network/nftables"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	nft "warren.io/warren/runtime/host/nftables"
+	nft "warren.io/warren/runtime/host/network/nftables"
 )
 
 // The ports at which the node serves what serveSizes does.

@@ -6,8 +6,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"warren.io/warren/runtime/host/netif"
-	"warren.io/warren/runtime/host/nftables/nft"
+	"warren.io/warren/runtime/host/network/netif"
+	"warren.io/warren/runtime/host/network/nftables/nft"
 )
 
 // Links returns the port of the bridge that leads to each task. It reads memory only.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"warren.io/warren/runtime/host/nftables/nft"
+	"warren.io/warren/runtime/host/network/nftables/nft"
 )
 
 // Bridge is the name of the bridge that connects the tasks of a node.

@@ -23,8 +23,8 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/netif"
-	"warren.io/warren/runtime/host/network/internal/lan"
+	"warren.io/warren/runtime/host/network/lan"
+	"warren.io/warren/runtime/host/network/netif"
 	"warren.io/warren/runtime/host/network/netns"
 	"warren.io/warren/runtime/internal/chans"
 )

@@ -21,9 +21,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/netif"
+	"warren.io/warren/runtime/host/network/netif"
 	"warren.io/warren/runtime/host/network/netns"
-	rules "warren.io/warren/runtime/host/nftables"
+	rules "warren.io/warren/runtime/host/network/nftables"
 )
 
 func TestTasksReachEachOtherAndTheGateway(t *testing.T) {

@@ -19,7 +19,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/nftables/isolation"
+	"warren.io/warren/runtime/host/network/isolation"
 )
 
 // outsiders have the addresses of nothing, a virtual IP, two tasks of this node, and a task of another one.

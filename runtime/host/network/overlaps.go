@@ -13,8 +13,8 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/netif"
-	"warren.io/warren/runtime/host/nftables"
+	"warren.io/warren/runtime/host/network/netif"
+	"warren.io/warren/runtime/host/network/nftables"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/idle"

@@ -14,8 +14,8 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/netif"
-	"warren.io/warren/runtime/host/nftables/isolation"
+	"warren.io/warren/runtime/host/network/isolation"
+	"warren.io/warren/runtime/host/network/netif"
 )
 
 // addRemoteTask adds a task of another node, behind a link that stands for the tunnel, and returns its address.

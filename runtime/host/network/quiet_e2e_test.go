@@ -9,7 +9,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"warren.io/warren/runtime/host/netif"
+	"warren.io/warren/runtime/host/network/netif"
 )
 
 // TestAttachCausesNoRepairs checks that the node does not take a new task for a change of the machine's network.

@@ -11,7 +11,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/netif"
+	"warren.io/warren/runtime/host/network/netif"
 )
 
 // bridgeAlias records the cluster's networks on the bridge, where they last as long as the tasks that rely on them.

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/netif"
-	"warren.io/warren/runtime/host/nftables"
+	"warren.io/warren/runtime/host/network/netif"
+	"warren.io/warren/runtime/host/network/nftables"
 )
 
 // The priorities of the rules for answers to outsiders. The machine's own rules come first.

@@ -21,8 +21,8 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	nft "warren.io/warren/runtime/host/nftables"
-	"warren.io/warren/runtime/host/nftables/loadbalancer"
+	"warren.io/warren/runtime/host/network/loadbalancer"
+	nft "warren.io/warren/runtime/host/network/nftables"
 )
 
 // town is a node with tasks that report who they are and who asks, and a machine outside.

@@ -10,8 +10,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/host/netif"
-	"warren.io/warren/runtime/host/nftables"
+	"warren.io/warren/runtime/host/network/netif"
+	"warren.io/warren/runtime/host/network/nftables"
 )
 
 // rule is one of our routing rules, as a comparable value.

@@ -4,8 +4,8 @@ import (
 	"net"
 	"slices"
 
-	"warren.io/warren/runtime/host/netif"
-	"warren.io/warren/runtime/host/nftables"
+	"warren.io/warren/runtime/host/network/netif"
+	"warren.io/warren/runtime/host/network/nftables"
 )
 
 // sharedAddresses returns the addresses that do not belong to a single card.

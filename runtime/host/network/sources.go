@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/netif"
-	"warren.io/warren/runtime/host/nftables"
+	"warren.io/warren/runtime/host/network/netif"
+	"warren.io/warren/runtime/host/network/nftables"
 )
 
 // A machine with several uplinks has rules like "from 203.0.113.2 lookup 100", so that it answers by the uplink on

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"warren.io/warren/runtime/host/netif"
+	"warren.io/warren/runtime/host/network/netif"
 )
 
 const linkSysctls = "/proc/sys/net/ipv4/conf/"

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/netif"
+	"warren.io/warren/runtime/host/network/netif"
 )
 
 var _ host.WideNetwork = (*Network)(nil)

@@ -13,7 +13,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/nftables/isolation"
+	"warren.io/warren/runtime/host/network/isolation"
 )
 
 // newProject has a task with the node's prefix, two wide ones, and a wide internal one. Task i has the VIP 10.1.0.i.

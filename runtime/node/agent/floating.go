@@ -5,8 +5,8 @@ import (
 
 	agentfloating "warren.io/warren/controllers/agent/floating"
 	containerd "warren.io/warren/runtime/host/containers"
-	"warren.io/warren/runtime/host/floating"
 	"warren.io/warren/runtime/host/machine/systemd"
+	"warren.io/warren/runtime/host/network/floating"
 	"warren.io/warren/runtime/node/metrics"
 )
 

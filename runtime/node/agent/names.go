@@ -7,8 +7,8 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/agent/blockages"
-	"warren.io/warren/runtime/host/dns"
 	"warren.io/warren/runtime/host/network"
+	"warren.io/warren/runtime/host/network/dns"
 )
 
 // namesHealth is what keeps the tasks of this node from resolving services.

@@ -8,8 +8,8 @@ import (
 	"warren.io/warren/runtime/host"
 	containerd "warren.io/warren/runtime/host/containers"
 	"warren.io/warren/runtime/host/machine/ledger"
-	"warren.io/warren/runtime/internal/network/ipam"
-	"warren.io/warren/runtime/node/internal/network/echo"
+	"warren.io/warren/runtime/host/network/echo"
+	"warren.io/warren/runtime/host/network/ipam"
 )
 
 // openAddresses makes the network give tasks the addresses that are reserved for them.

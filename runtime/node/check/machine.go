@@ -19,8 +19,8 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/machine/cgroups"
 	"warren.io/warren/runtime/host/machine/diskhealth"
+	"warren.io/warren/runtime/host/network/loadbalancer"
 	"warren.io/warren/runtime/host/network/netns"
-	"warren.io/warren/runtime/host/nftables/loadbalancer"
 )
 
 const otherKernel = "install the kernel modules of your distribution, and reboot if the kernel was upgraded since the machine started"

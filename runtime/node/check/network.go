@@ -15,11 +15,11 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	containerd "warren.io/warren/runtime/host/containers"
-	"warren.io/warren/runtime/host/dns"
-	"warren.io/warren/runtime/host/firewall"
-	"warren.io/warren/runtime/host/netif"
 	"warren.io/warren/runtime/host/network"
-	"warren.io/warren/runtime/host/wireguard"
+	"warren.io/warren/runtime/host/network/dns"
+	"warren.io/warren/runtime/host/network/firewall"
+	"warren.io/warren/runtime/host/network/netif"
+	"warren.io/warren/runtime/host/network/wireguard"
 	"warren.io/warren/runtime/node/nodeaddr"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"warren.io/warren/hack/machine"
-	"warren.io/warren/runtime/host/netif"
+	"warren.io/warren/runtime/host/network/netif"
 	"warren.io/warren/runtime/host/network/netns"
 )
 

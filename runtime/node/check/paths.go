@@ -19,8 +19,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/netif"
-	"warren.io/warren/runtime/internal/network/proxy"
+	"warren.io/warren/runtime/host/network/netif"
+	"warren.io/warren/runtime/internal/proxy"
 	"warren.io/warren/runtime/server"
 )
 

@@ -21,7 +21,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/dns"
+	"warren.io/warren/runtime/host/network/dns"
 	"warren.io/warren/runtime/server"
 )
 

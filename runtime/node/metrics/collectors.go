@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/dns"
+	"warren.io/warren/runtime/host/network/dns"
 )
 
 var (

@@ -12,7 +12,7 @@ import (
 
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/nftables/loadbalancer"
+	"warren.io/warren/runtime/host/network/loadbalancer"
 	"warren.io/warren/runtime/store"
 )
 

@@ -17,7 +17,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/nftables/loadbalancer"
+	"warren.io/warren/runtime/host/network/loadbalancer"
 	"warren.io/warren/runtime/store"
 )
 

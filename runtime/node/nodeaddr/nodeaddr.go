@@ -14,7 +14,7 @@ import (
 
 	"github.com/go-logr/logr"
 
-	"warren.io/warren/runtime/host/netif"
+	"warren.io/warren/runtime/host/network/netif"
 )
 
 // Parse checks --listen and --advertise, and returns where a node listens and where others reach it. A wildcard is no address to be reached at.

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"warren.io/warren/runtime/internal/network/proxy"
+	"warren.io/warren/runtime/internal/proxy"
 )
 
 // Limits of a credential helper.

@@ -22,7 +22,7 @@ import (
 	"github.com/containerd/containerd/v2/core/remotes/docker"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/network/proxy"
+	"warren.io/warren/runtime/internal/proxy"
 	"warren.io/warren/runtime/internal/trust"
 	"warren.io/warren/runtime/textfile"
 )

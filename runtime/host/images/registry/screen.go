@@ -14,7 +14,7 @@ import (
 
 	"github.com/containerd/callscreen"
 
-	"warren.io/warren/runtime/internal/network/proxy"
+	"warren.io/warren/runtime/internal/proxy"
 )
 
 // screen is a transport that keeps a registry from making this machine call any address, by a redirect or as its token

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"warren.io/warren/runtime/internal/network/proxy"
+	"warren.io/warren/runtime/internal/proxy"
 )
 
 // waysToSend are the answers by which a registry names another server.

@@ -11,8 +11,8 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/internal/arp"
 	"warren.io/warren/runtime/host/machine/proc"
+	"warren.io/warren/runtime/host/network/arp"
 	"warren.io/warren/runtime/host/volumes/leaseguard"
 	"warren.io/warren/runtime/host/volumes/leases"
 )

@@ -18,7 +18,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"warren.io/warren/runtime/internal/chans"
-	"warren.io/warren/runtime/internal/network/proxy"
+	"warren.io/warren/runtime/internal/proxy"
 )
 
 // sftpServer is a tree on an SFTP server. All calls share one connection, which is made when one needs it.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/internal/network/proxy"
+	"warren.io/warren/runtime/internal/proxy"
 )
 
 // Config says where lines go, and where they come from.

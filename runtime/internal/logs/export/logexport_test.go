@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"warren.io/warren/runtime/internal/network/proxy"
+	"warren.io/warren/runtime/internal/proxy"
 )
 
 func TestErrorsAreStableAndComplete(t *testing.T) {

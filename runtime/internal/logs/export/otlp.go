@@ -20,7 +20,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/network/proxy"
+	"warren.io/warren/runtime/internal/proxy"
 )
 
 const (

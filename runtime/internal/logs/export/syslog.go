@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/network/proxy"
+	"warren.io/warren/runtime/internal/proxy"
 )
 
 const (

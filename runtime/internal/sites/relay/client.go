@@ -9,7 +9,7 @@ import (
 	"net/url"
 	"slices"
 
-	"warren.io/warren/runtime/internal/network/proxy"
+	"warren.io/warren/runtime/internal/proxy"
 )
 
 // Client is a user's access to a relay. It keeps no connection open. Its errors are of the type *Error.

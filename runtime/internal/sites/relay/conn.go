@@ -21,7 +21,7 @@ import (
 	"unicode"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/network/proxy"
+	"warren.io/warren/runtime/internal/proxy"
 )
 
 const (

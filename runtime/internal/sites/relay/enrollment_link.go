@@ -14,7 +14,7 @@ import (
 
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/network/proxy"
+	"warren.io/warren/runtime/internal/proxy"
 )
 
 // BoxTimeout is the silence after which either end gives up the connection of a box.

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/network/proxy"
+	"warren.io/warren/runtime/internal/proxy"
 	"warren.io/warren/runtime/internal/sites/batches"
 	"warren.io/warren/runtime/internal/sites/succession"
 )

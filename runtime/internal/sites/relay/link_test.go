@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"warren.io/warren/runtime/internal/network/proxy"
+	"warren.io/warren/runtime/internal/proxy"
 )
 
 // stickyDeadline never clears a deadline, like the HTTP server of Go 1.26.6.

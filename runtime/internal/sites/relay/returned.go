@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"warren.io/warren/runtime/internal/network/proxy"
+	"warren.io/warren/runtime/internal/proxy"
 )
 
 // MaxUnsaved is how many volumes a replaced machine names.

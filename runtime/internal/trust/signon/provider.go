@@ -15,7 +15,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/network/proxy"
+	"warren.io/warren/runtime/internal/proxy"
 	"warren.io/warren/runtime/internal/trust"
 	"warren.io/warren/runtime/store"
 )

@@ -17,8 +17,8 @@ import (
 	"github.com/go-logr/logr"
 
 	"warren.io/warren/runtime/client"
-	"warren.io/warren/runtime/host/floating"
 	"warren.io/warren/runtime/host/machine/daemon"
+	"warren.io/warren/runtime/host/network/floating"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/hosts"

@@ -9,7 +9,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/git"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/network/proxy"
+	"warren.io/warren/runtime/internal/proxy"
 	"warren.io/warren/runtime/internal/sites/relay"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/node/internal/machine/settings"

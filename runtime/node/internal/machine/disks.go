@@ -11,10 +11,10 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	containerd "warren.io/warren/runtime/host/containers"
-	"warren.io/warren/runtime/host/floating"
 	"warren.io/warren/runtime/host/machine/daemon"
 	"warren.io/warren/runtime/host/machine/datadisk"
 	"warren.io/warren/runtime/host/machine/diskhealth"
+	"warren.io/warren/runtime/host/network/floating"
 	"warren.io/warren/runtime/membership"
 )
 

@@ -10,9 +10,9 @@ import (
 	"github.com/go-logr/logr"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/host/netif"
 	"warren.io/warren/runtime/host/network"
-	"warren.io/warren/runtime/host/wireguard"
+	"warren.io/warren/runtime/host/network/netif"
+	"warren.io/warren/runtime/host/network/wireguard"
 )
 
 // Networks are those of a new cluster. An empty one is chosen.

@@ -20,7 +20,7 @@ import (
 	"warren.io/warren/runtime/host/machine/hostpaths"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/network/proxy"
+	"warren.io/warren/runtime/internal/proxy"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/policy/nodesettings"
 	"warren.io/warren/runtime/store/durable"

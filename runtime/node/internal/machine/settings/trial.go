@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"warren.io/warren/runtime/internal/network/proxy"
+	"warren.io/warren/runtime/internal/proxy"
 )
 
 // Upstream is a server through which a node is managed: its managers, its relay or a git repository.

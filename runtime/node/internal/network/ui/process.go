@@ -21,8 +21,8 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/ingress"
 	"warren.io/warren/runtime/host/machine/daemon"
-	"warren.io/warren/runtime/internal/network/proxy"
 	"warren.io/warren/runtime/internal/osfile"
+	"warren.io/warren/runtime/internal/proxy"
 )
 
 const (
