@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"warren.io/warren/cmd/warrenctl/internal/ctltest"
-	"warren.io/warren/runtime/server"
+	"warren.io/warren/runtime/api/server"
 )
 
 // someAudit is what three people did.

@@ -23,11 +23,11 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	bundleverb "warren.io/warren/cmd/warrenctl/internal/bundle"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/pki"
-	"warren.io/warren/runtime/server"
-	"warren.io/warren/runtime/signature"
+	"warren.io/warren/runtime/pki/signature"
 	"warren.io/warren/runtime/store"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"warren.io/warren/cmd/warrenctl/internal/ctltest"
-	"warren.io/warren/runtime/server"
+	"warren.io/warren/runtime/api/server"
 )
 
 // asMain tells the test's own program to be warrenctl, for shells that call it.

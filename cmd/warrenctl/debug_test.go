@@ -9,7 +9,7 @@ import (
 
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/ctltest"
-	"warren.io/warren/runtime/server"
+	"warren.io/warren/runtime/api/server"
 )
 
 // someReports are those of a node whose disk is gone.

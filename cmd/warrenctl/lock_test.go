@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"strings"
 
+	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/encryption"
-	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
 )
 

@@ -22,7 +22,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/compose"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/debug"
-	"warren.io/warren/cmd/warrenctl/internal/docker"
+	docker "warren.io/warren/cmd/warrenctl/internal/dockerapi"
 	"warren.io/warren/cmd/warrenctl/internal/edit"
 	"warren.io/warren/cmd/warrenctl/internal/get"
 	"warren.io/warren/cmd/warrenctl/internal/gitops"

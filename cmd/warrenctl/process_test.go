@@ -13,7 +13,7 @@ import (
 
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/ctltest"
-	"warren.io/warren/runtime/server"
+	"warren.io/warren/runtime/api/server"
 )
 
 // process is warrenctl as a process of its own, as people start it.

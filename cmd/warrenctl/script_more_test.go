@@ -17,8 +17,8 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/ctltest"
+	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/pki"
-	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store/memstore"
 )
 

@@ -25,11 +25,11 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/auth"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/ctltest"
+	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/fake"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
 )

@@ -7,9 +7,9 @@ import (
 
 	"warren.io/warren/apis/rpc"
 	"warren.io/warren/cmd/warrenctl/internal/ctltest"
+	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/volumebackup"
 )
 

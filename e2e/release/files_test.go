@@ -20,7 +20,7 @@ import (
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/pki"
-	"warren.io/warren/runtime/signature"
+	"warren.io/warren/runtime/pki/signature"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/etcd"
 	"warren.io/warren/runtime/volumebackup"

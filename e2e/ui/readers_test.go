@@ -96,7 +96,7 @@ func (r reader) fetch(seconds int, paths []string) string {
 	return all.String()
 }
 
-// readRoutes takes the routes from the reference, which a test of runtime/server keeps complete.
+// readRoutes takes the routes from the reference, which a test of runtime/api/server keeps complete.
 func (r reader) readRoutes() {
 	reference, err := os.ReadFile("../../cmd/warrenctl/help/api.md")
 	if err != nil {

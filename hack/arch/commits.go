@@ -17,19 +17,19 @@ var committers = struct {
 	// others have no store of a cluster, or play its users.
 	others []string
 }{
-	wrappers: []string{"runtime/access/reports.go", "runtime/internal/customkinds/guard.go",
-		"runtime/control/engine.go", "runtime/store", "runtime/client/store.go", "runtime/apistore/guard.go", "runtime/access/kinds.go",
-		"runtime/access/policy.go", "runtime/why/recorder.go", "runtime/manifest/plan.go", "runtime/uplink/uplink.go",
-		"runtime/client/deltas.go", "runtime/access/technician.go", "runtime/access/serviceview.go", "runtime/manifest/cleanup.go",
-		"runtime/internal/trust/removal/store.go", "runtime/internal/unfilled/guard.go", "runtime/internal/trust/boundary",
-		"runtime/internal/trust/browsers",
+	wrappers: []string{"runtime/api/access/reports.go", "runtime/api/customkinds/guard.go",
+		"runtime/control/engine.go", "runtime/store", "runtime/client/store.go", "runtime/api/admission/guard.go", "runtime/api/access/kinds.go",
+		"runtime/api/access/policy.go", "runtime/why/recorder.go", "runtime/manifest/plan.go", "runtime/uplink/uplink.go",
+		"runtime/client/deltas.go", "runtime/api/access/technician.go", "runtime/api/access/serviceview.go", "runtime/manifest/cleanup.go",
+		"runtime/internal/trust/removal/store.go", "runtime/internal/unfilled/guard.go", "runtime/api/boundary",
+		"runtime/api/browsers",
 	},
 	handlers: []string{
-		"runtime/server/writer.go", "runtime/gitops/webhook.go", "runtime/pki/issuer.go", "runtime/pki/login.go",
+		"runtime/api/server/writer.go", "runtime/gitops/webhook.go", "runtime/pki/issuer.go", "runtime/pki/login.go",
 		"runtime/node/images/imagecopies/records.go", "runtime/pki/keylogin.go", "runtime/internal/sites/fleet/revocation.go",
-		"runtime/internal/trust/former/store.go", "runtime/manifest/override.go", "runtime/server/http_write.go",
+		"runtime/internal/trust/former/store.go", "runtime/manifest/override.go", "runtime/api/server/http_write.go",
 		"runtime/pki/invite.go", "runtime/pki/signon.go", "runtime/pki/browser.go",
-		"runtime/server/http_apply.go", "runtime/server/http_restart.go",
+		"runtime/api/server/http_apply.go", "runtime/api/server/http_restart.go",
 		"runtime/node/internal/sites/enrollment/finish.go", // the one apply of site approve, which follows it from afar
 	},
 	declared: map[string][]string{
@@ -47,7 +47,7 @@ var committers = struct {
 		"unapplied-files":    {"runtime/node/internal/sites/enrollment/unapplied.go"},
 		"manager-conditions": {"runtime/node/internal/cluster/controlplane/conditions.go"},
 	},
-	others: []string{"runtime/host/containers", "runtime/server/distribution", "runtime/server/blobs.go", "runtime/access/project_registry.go",
+	others: []string{"runtime/host/containers", "runtime/api/server/distribution", "runtime/api/server/blobs.go", "runtime/api/access/project_registry.go",
 		"runtime/uplink/recovered.go", // its commit is empty
 		"runtime/sim", "cmd/warrenctl", "e2e", "hack"},
 }

@@ -17,8 +17,8 @@ var layers = []struct {
 	members packages
 }{
 	{"resources", `apis/...`},
-	{"libraries", `runtime/internal/... apis/rpc runtime/store runtime/policy/nodesettings runtime/audit runtime/store/boltfile
-		runtime/store/durable runtime/encryption runtime/host/volumes/mirror runtime/signature runtime/textfile runtime/volumebackup
+	{"libraries", `runtime/internal/... apis/rpc runtime/store runtime/policy/nodesettings runtime/api/audit runtime/store/boltfile
+		runtime/store/durable runtime/encryption runtime/host/volumes/mirror runtime/pki/signature runtime/textfile runtime/volumebackup
 		runtime/volumebackup/volumetar runtime/host runtime/host/machine/freezer runtime/host/volumes/leases runtime/host/network/netif
 		runtime/host/volumes runtime/policy/clock runtime/store/records runtime/policy/imported runtime/policy/ties
 		runtime/policy/checkpoint runtime/policy/provenance runtime/policy/composename runtime/policy/routing
@@ -26,8 +26,8 @@ var layers = []struct {
 	{"core", `runtime/control/... runtime/store/... runtime/store/etcd/... runtime/pki/... runtime/backup/...
 		runtime/manifest/... runtime/compose/... runtime/kubernetes/... runtime/loader/... runtime/sops/...
 		runtime/bundle/... runtime/git/... runtime/why/... runtime/policy/... runtime/internal/trust/former
-		runtime/internal/trust/boundary runtime/internal/trust/browsers`},
-	{"API", `runtime/access/... runtime/apistore/... runtime/client/... runtime/server/... runtime/uplink/...`},
+		runtime/api/boundary runtime/api/browsers`},
+	{"API", `runtime/api/access/... runtime/api/admission/... runtime/client/... runtime/api/server/... runtime/uplink/...`},
 	{"controllers", `controllers/...`},
 	// What the controllers decide, these carry out.
 	{"effects", `runtime/host/... runtime/gitops/... runtime/issuers/... runtime/membership/... runtime/sets/...
@@ -73,7 +73,7 @@ var bans = []struct {
 	},
 	{
 		importers: "runtime/host/...",
-		banned: `controllers/... runtime/control/... runtime/store/... runtime/client/... runtime/server/...
+		banned: `controllers/... runtime/control/... runtime/store/... runtime/client/... runtime/api/server/...
 			runtime/uplink/... runtime/membership/... runtime/store/listwatch runtime/internal/retry`,
 		reason: "the host is told what is wanted, and has no way to the store",
 	},

@@ -50,9 +50,9 @@ func TestGuide(t *testing.T) {
 	// The examples change apis/v1, so nearly all of our packages are compiled anew, to run for a moment.
 	const unoptimized = "-gcflags=warren.io/warren/...=-N -l -dwarf=false"
 	run(t, dir, "generate", "./apis/v1")
-	run(t, dir, "test", "-trimpath", unoptimized, "-vet=off", "./runtime/internal/kinds", "-update")
+	run(t, dir, "test", "-trimpath", unoptimized, "-vet=off", "./runtime/policy/kinds", "-update")
 	const aboutAllKinds = "^Test(Cases|Every.*Kind.*|HelpHasTheRolesOfKinds|FieldsNameTheirRelease|ReadmeListsEveryExample|ExamplesAreAdmitted)$"
-	run(t, dir, "test", "-trimpath", unoptimized, "-vet=off", "-run", aboutAllKinds, "./controllers/teams", "./apis/v1", "./runtime/access",
+	run(t, dir, "test", "-trimpath", unoptimized, "-vet=off", "-run", aboutAllKinds, "./controllers/teams", "./apis/v1", "./runtime/api/access",
 		"./runtime/policy/health", "./runtime/why", "./cmd/warrenctl/internal/get", "./hack/examples")
 	run(t, dir, "vet", "-trimpath", unoptimized, "-tags", "e2e,grpcnotrace,no_rdt,urfave_cli_no_docs", "./controllers/registry", "./runtime/host/containers", "./e2e/node")
 }

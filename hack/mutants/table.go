@@ -67,9 +67,9 @@ var mutants = []mutant{
 		"if policy.IsMigration(t) && o.losesVolume(t) {", "if false {", "PromotionStopsAMigrationOnAReadyNode$"},
 
 	// the limits of projects
-	{"limits of projects: a write that was overtaken is stored", "runtime/internal/trust/boundary/turn.go",
+	{"limits of projects: a write that was overtaken is stored", "runtime/api/boundary/turn.go",
 		"store.TurnOp(rev)", "store.TurnOp(rev + 1<<40)", "Projects$"},
-	{"limits of projects: an admin's write takes no turn", "runtime/internal/trust/boundary/turn.go",
+	{"limits of projects: an admin's write takes no turn", "runtime/api/boundary/turn.go",
 		"if slices.ContainsFunc(ops, mayNarrow) {", "if slices.ContainsFunc(ops, mayNarrow) && false {", "Projects$"},
 	{"limits of projects: a service gets tasks beyond the ceiling", "controllers/reconciler/slots_fill.go",
 		"if !ok || !rs.fitsCeiling(s) {", "if !ok {", "Projects$"},

@@ -12,7 +12,7 @@ import (
 	"io"
 	"strings"
 
-	"warren.io/warren/runtime/signature"
+	"warren.io/warren/runtime/pki/signature"
 )
 
 // Reader reads a bundle with a valid signature.

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"warren.io/warren/runtime/signature"
+	"warren.io/warren/runtime/pki/signature"
 	"warren.io/warren/runtime/store/durable"
 )
 

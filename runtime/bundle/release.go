@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/internal/upgrade/release"
-	"warren.io/warren/runtime/signature"
+	"warren.io/warren/runtime/pki/signature"
 )
 
 // Release is the other kind of signed file: Warren's own programs, as an image archive.

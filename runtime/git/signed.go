@@ -11,7 +11,7 @@ import (
 	"github.com/go-git/go-git/v5/plumbing"
 	"github.com/go-git/go-git/v5/plumbing/object"
 
-	"warren.io/warren/runtime/signature"
+	"warren.io/warren/runtime/pki/signature"
 )
 
 // ErrUnsigned means that neither the commit nor its tag was signed by an accepted key. Use errors.Is.

@@ -5,8 +5,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/api/boundary"
 	"warren.io/warren/runtime/internal/dialcheck"
-	"warren.io/warren/runtime/internal/trust/boundary"
 )
 
 // checkLimit refuses a spec for a limited source that an operator of its project could not write now, since the leader

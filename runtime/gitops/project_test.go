@@ -13,8 +13,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/api/boundary"
 	"warren.io/warren/runtime/internal/proxy"
-	"warren.io/warren/runtime/internal/trust/boundary"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/store"
 )

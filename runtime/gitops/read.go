@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/api/boundary"
 	"warren.io/warren/runtime/git"
-	"warren.io/warren/runtime/internal/trust/boundary"
 	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/sets"
 	"warren.io/warren/runtime/sops"

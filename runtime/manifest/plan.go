@@ -12,10 +12,10 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/customkinds"
+	"warren.io/warren/runtime/api/customkinds"
 	"warren.io/warren/runtime/internal/nilmap"
-	"warren.io/warren/runtime/internal/trust/rights"
 	"warren.io/warren/runtime/policy/projects"
+	"warren.io/warren/runtime/policy/rights"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/records"
 )

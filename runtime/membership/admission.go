@@ -6,11 +6,11 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/access"
-	"warren.io/warren/runtime/apistore"
+	"warren.io/warren/runtime/api/access"
+	apistore "warren.io/warren/runtime/api/admission"
+	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/internal/trust/signon"
 	"warren.io/warren/runtime/pki"
-	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
 )
 

@@ -5,10 +5,10 @@ import (
 	"sync"
 
 	"warren.io/warren/controllers/nodes"
-	"warren.io/warren/runtime/access"
+	"warren.io/warren/runtime/api/access"
+	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/pki"
-	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
 )
 

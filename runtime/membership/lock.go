@@ -9,11 +9,11 @@ import (
 	"sync"
 	"time"
 
+	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/internal/retry"
 	"warren.io/warren/runtime/pki"
-	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/why"
 )

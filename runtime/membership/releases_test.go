@@ -17,7 +17,7 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/access"
+	"warren.io/warren/runtime/api/access"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/policy/skew"

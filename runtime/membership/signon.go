@@ -8,10 +8,10 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/access"
+	"warren.io/warren/runtime/api/access"
+	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/internal/trust/signon"
 	"warren.io/warren/runtime/pki"
-	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
 )
 

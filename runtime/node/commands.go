@@ -18,7 +18,7 @@ import (
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/upgrade/guard"
 	"warren.io/warren/runtime/membership"
-	"warren.io/warren/runtime/node/internal/api"
+	"warren.io/warren/runtime/node/api"
 	"warren.io/warren/runtime/node/internal/logs"
 	"warren.io/warren/runtime/node/internal/machine"
 	"warren.io/warren/runtime/node/internal/part"

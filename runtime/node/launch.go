@@ -10,14 +10,14 @@ import (
 	"sync"
 	"time"
 
+	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/host/machine/diskhealth"
 	"warren.io/warren/runtime/internal/upgrade/guard"
 	"warren.io/warren/runtime/internal/upgrade/release"
 	"warren.io/warren/runtime/membership"
-	"warren.io/warren/runtime/node/internal/api"
+	"warren.io/warren/runtime/node/api"
 	"warren.io/warren/runtime/node/internal/logs"
 	volume "warren.io/warren/runtime/node/volumes"
-	"warren.io/warren/runtime/server"
 )
 
 // Built is the time of the newest change in this program. It orders the builds of one release.

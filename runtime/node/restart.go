@@ -12,7 +12,7 @@ import (
 
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/membership"
-	"warren.io/warren/runtime/node/internal/api"
+	"warren.io/warren/runtime/node/api"
 	"warren.io/warren/runtime/node/internal/machine/nodeops"
 	"warren.io/warren/runtime/textfile"
 )

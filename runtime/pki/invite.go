@@ -7,8 +7,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/trust/rights"
 	"warren.io/warren/runtime/policy/projects"
+	"warren.io/warren/runtime/policy/rights"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/listwatch"
 )

@@ -9,7 +9,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/retry"
-	"warren.io/warren/runtime/internal/trust/rights"
+	"warren.io/warren/runtime/policy/rights"
 	"warren.io/warren/runtime/store"
 )
 

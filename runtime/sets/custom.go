@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"warren.io/warren/runtime/internal/customkinds"
+	"warren.io/warren/runtime/api/customkinds"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/store"
 )

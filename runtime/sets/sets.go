@@ -11,7 +11,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/apistore"
+	apistore "warren.io/warren/runtime/api/admission"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/internal/retry"
 	"warren.io/warren/runtime/manifest"

@@ -9,7 +9,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/sets"
-	"warren.io/warren/runtime/apistore"
+	apistore "warren.io/warren/runtime/api/admission"
 	"warren.io/warren/runtime/kubernetes"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/store"

@@ -15,8 +15,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/customkinds"
-	"warren.io/warren/runtime/internal/trust/boundary"
+	"warren.io/warren/runtime/api/boundary"
+	"warren.io/warren/runtime/api/customkinds"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
 )

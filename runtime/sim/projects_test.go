@@ -10,9 +10,9 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/api/boundary"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/fake"
-	"warren.io/warren/runtime/internal/trust/boundary"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/store"
 )

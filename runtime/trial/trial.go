@@ -13,7 +13,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/sets"
-	"warren.io/warren/runtime/internal/customkinds"
+	"warren.io/warren/runtime/api/customkinds"
 	"warren.io/warren/runtime/internal/undo"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/policy/fence"

@@ -16,13 +16,13 @@ import (
 	"github.com/go-logr/logr"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/access"
+	"warren.io/warren/runtime/api/access"
+	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/sites/succession"
 	"warren.io/warren/runtime/membership"
 	keys "warren.io/warren/runtime/pki"
-	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
 )

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/audit"
+	"warren.io/warren/runtime/api/audit"
 	"warren.io/warren/runtime/host/containers/tasklog"
 	"warren.io/warren/runtime/internal/logs/export"
 )

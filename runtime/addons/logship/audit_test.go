@@ -10,7 +10,7 @@ import (
 	"github.com/go-logr/logr"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/audit"
+	"warren.io/warren/runtime/api/audit"
 )
 
 func TestAuditLog(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/kinds"
+	"warren.io/warren/runtime/policy/kinds"
 	"warren.io/warren/runtime/policy/routing"
 )
 

@@ -27,6 +27,7 @@ import (
 	"warren.io/warren/controllers/agent/upgrade"
 	imagerecords "warren.io/warren/controllers/images"
 	"warren.io/warren/controllers/registry"
+	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/host"
@@ -48,7 +49,6 @@ import (
 	"warren.io/warren/runtime/node/internal/machine/settings"
 	"warren.io/warren/runtime/node/internal/network/ui"
 	"warren.io/warren/runtime/node/metrics"
-	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
 )
 

@@ -13,9 +13,9 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
 )
 

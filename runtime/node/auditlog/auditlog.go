@@ -9,10 +9,10 @@ import (
 
 	"github.com/go-logr/logr"
 
-	"warren.io/warren/runtime/audit"
+	"warren.io/warren/runtime/api/audit"
+	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/internal/chans"
-	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/why"
 )

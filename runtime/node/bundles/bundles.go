@@ -15,14 +15,14 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/server"
+	"warren.io/warren/runtime/pki/signature"
 	"warren.io/warren/runtime/sets"
-	"warren.io/warren/runtime/signature"
 	"warren.io/warren/runtime/store"
 )
 

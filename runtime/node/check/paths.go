@@ -17,11 +17,11 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/network/netif"
 	"warren.io/warren/runtime/internal/proxy"
-	"warren.io/warren/runtime/server"
 )
 
 // timeout limits each wait for an answer. A mesh changes to the relay in less.

@@ -19,13 +19,13 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/agent/backupseries"
+	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/host/machine/datadisk"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/pki"
-	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
 )
 

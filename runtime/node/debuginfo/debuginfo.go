@@ -20,9 +20,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/network/dns"
-	"warren.io/warren/runtime/server"
 )
 
 // maxReport is the size at which a part is cut off.

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"testing"
 
+	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/node/metrics"
-	"warren.io/warren/runtime/server"
 )
 
 func TestLogBuffer(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/backups"
 	"warren.io/warren/runtime/host/machine/hostpaths"
+	"warren.io/warren/runtime/node/api"
 	"warren.io/warren/runtime/node/hosts"
-	"warren.io/warren/runtime/node/internal/api"
 	"warren.io/warren/runtime/node/internal/cluster"
 	"warren.io/warren/runtime/store"
 )

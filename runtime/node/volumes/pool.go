@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/volumes/pool"
 	"warren.io/warren/runtime/internal/delay"
@@ -19,7 +20,6 @@ import (
 	"warren.io/warren/runtime/node/hosts"
 	"warren.io/warren/runtime/node/internal/cluster"
 	"warren.io/warren/runtime/node/internal/part"
-	"warren.io/warren/runtime/server"
 )
 
 // poolInterval is how soon a pool is repaired that was unmounted or trimmed.

@@ -5,7 +5,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/kinds"
+	"warren.io/warren/runtime/policy/kinds"
 )
 
 // Finding is an object that is not Healthy.

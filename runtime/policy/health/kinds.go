@@ -6,7 +6,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
-	"warren.io/warren/runtime/internal/kinds"
+	"warren.io/warren/runtime/policy/kinds"
 )
 
 // descriptor says how the objects of a kind are assessed.

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/kinds"
+	"warren.io/warren/runtime/policy/kinds"
 )
 
 func TestEveryKindHasADescriptor(t *testing.T) {

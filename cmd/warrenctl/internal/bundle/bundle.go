@@ -20,7 +20,7 @@ import (
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/signature"
+	"warren.io/warren/runtime/pki/signature"
 	"warren.io/warren/runtime/sops"
 	"warren.io/warren/runtime/textfile"
 )

@@ -28,7 +28,7 @@ import (
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/host/images/ociarchive"
-	"warren.io/warren/runtime/signature"
+	"warren.io/warren/runtime/pki/signature"
 	"warren.io/warren/runtime/store/durable"
 )
 

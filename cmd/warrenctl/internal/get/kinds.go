@@ -14,7 +14,7 @@ import (
 	volume "warren.io/warren/cmd/warrenctl/internal/volumes"
 )
 
-// Descriptor says how warrenctl shows a kind. Its twin in runtime/internal/kinds says how the cluster treats it.
+// Descriptor says how warrenctl shows a kind. Its twin in runtime/policy/kinds says how the cluster treats it.
 type Descriptor struct {
 	*meta.Kind          // its names and columns
 	Tab, Title string   // the tab of the web page that lists it, if any, and its heading there

@@ -25,8 +25,8 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/edit"
 	"warren.io/warren/cmd/warrenctl/internal/ui/site"
 	"warren.io/warren/cmd/warrenctl/internal/ui/sitetest"
+	api "warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/host/fake"
-	api "warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
 )

@@ -25,10 +25,10 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/ctltest"
 	"warren.io/warren/cmd/warrenctl/internal/ui/sitetest"
-	"warren.io/warren/runtime/access"
+	"warren.io/warren/runtime/api/access"
+	api "warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/pki"
-	api "warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
 )

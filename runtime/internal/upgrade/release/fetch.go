@@ -13,7 +13,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/signature"
+	"warren.io/warren/runtime/pki/signature"
 	"warren.io/warren/runtime/store/durable"
 )
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 
-	"warren.io/warren/runtime/signature"
+	"warren.io/warren/runtime/pki/signature"
 	"warren.io/warren/runtime/textfile"
 )
 

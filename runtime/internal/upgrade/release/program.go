@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"warren.io/warren/runtime/signature"
+	"warren.io/warren/runtime/pki/signature"
 	"warren.io/warren/runtime/store/durable"
 )
 

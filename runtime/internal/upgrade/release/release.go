@@ -12,7 +12,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/signature"
+	"warren.io/warren/runtime/pki/signature"
 )
 
 // Release is a whole release in memory. Nodes need only a part of one, and use a Fetcher.

@@ -15,8 +15,8 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/pki/signature"
 	"warren.io/warren/runtime/policy/skew"
-	"warren.io/warren/runtime/signature"
 )
 
 // namespace keeps the signature of a bundle or of a commit from passing for that of a release.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/apistore"
+	apistore "warren.io/warren/runtime/api/admission"
 	"warren.io/warren/runtime/host"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/apistore"
+	apistore "warren.io/warren/runtime/api/admission"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/listwatch"

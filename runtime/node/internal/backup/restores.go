@@ -11,6 +11,7 @@ import (
 	"github.com/go-logr/logr"
 
 	"warren.io/warren/apis/rpc"
+	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/backups"
 	containerd "warren.io/warren/runtime/host/containers"
@@ -23,7 +24,6 @@ import (
 	"warren.io/warren/runtime/node/internal/backup/sitebackups"
 	"warren.io/warren/runtime/node/internal/cluster"
 	volume "warren.io/warren/runtime/node/volumes"
-	"warren.io/warren/runtime/server"
 )
 
 // Restores prepares the restores of volumes, and finishes the recovery of a site.

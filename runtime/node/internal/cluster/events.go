@@ -10,7 +10,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/events"
-	"warren.io/warren/runtime/access"
+	"warren.io/warren/runtime/api/access"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/delay"

@@ -8,12 +8,12 @@ import (
 	"errors"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/machine/diskhealth"
 	"warren.io/warren/runtime/node/diskspace"
 	"warren.io/warren/runtime/node/hosts"
 	"warren.io/warren/runtime/node/internal/part"
-	"warren.io/warren/runtime/server"
 )
 
 // Health says how the disks and the containers of this machine are, before the agent has started, too.

@@ -14,6 +14,7 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/ingress"
 	"warren.io/warren/runtime/host/machine/systemd"
@@ -29,7 +30,6 @@ import (
 	"warren.io/warren/runtime/node/internal/machine/nodeops"
 	"warren.io/warren/runtime/node/internal/part"
 	"warren.io/warren/runtime/pki"
-	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/why"
 )

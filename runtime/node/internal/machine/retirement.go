@@ -11,13 +11,13 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/host/machine/daemon"
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/host/volumes/pool"
 	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/internal/machine/nodeops"
-	"warren.io/warren/runtime/server"
 )
 
 // Retirement returns the service that wipes nodes. fallback returns the release to which this node can go back, or "".

@@ -12,6 +12,7 @@ import (
 	"github.com/go-logr/logr"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/client"
 	containerd "warren.io/warren/runtime/host/containers"
 	"warren.io/warren/runtime/host/machine/daemon"
@@ -24,7 +25,6 @@ import (
 	"warren.io/warren/runtime/host/volumes/pool"
 	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/membership"
-	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"github.com/go-logr/logr"
 
+	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store/etcd"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/go-logr/logr"
 
-	"warren.io/warren/runtime/server"
+	"warren.io/warren/runtime/api/server"
 )
 
 // Parts start in their order, are drained and stopped in reverse order, and one that does not start is stopped, too.

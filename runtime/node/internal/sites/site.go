@@ -9,6 +9,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/internal/sites/fleet"
 	"warren.io/warren/runtime/internal/sites/relay"
 	"warren.io/warren/runtime/membership"
@@ -16,7 +17,6 @@ import (
 	"warren.io/warren/runtime/node/internal/sites/link"
 	"warren.io/warren/runtime/node/internal/sites/summary"
 	"warren.io/warren/runtime/policy/health"
-	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/etcd"
 )

@@ -13,7 +13,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctltest"
 	"warren.io/warren/cmd/warrenctl/internal/ui/site"
 	"warren.io/warren/cmd/warrenctl/internal/ui/sitetest"
-	"warren.io/warren/runtime/server"
+	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
 )

@@ -8,8 +8,8 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/cmd/warrenctl/internal/ctltest"
 	"warren.io/warren/cmd/warrenctl/internal/ui/sitetest"
+	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/policy/health"
-	"warren.io/warren/runtime/server"
 )
 
 func TestHealthyServiceTellsOfKillsForMemory(t *testing.T) {

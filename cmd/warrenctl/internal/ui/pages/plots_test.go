@@ -16,9 +16,9 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/ui/site"
 	"warren.io/warren/cmd/warrenctl/internal/ui/sitetest"
+	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/host/fake"
 	"warren.io/warren/runtime/policy/usage"
-	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
 )

@@ -9,7 +9,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/runtime/access"
+	"warren.io/warren/runtime/api/access"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy/health"

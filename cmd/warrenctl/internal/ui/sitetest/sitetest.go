@@ -13,7 +13,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/ctltest"
-	"warren.io/warren/runtime/server"
+	"warren.io/warren/runtime/api/server"
 )
 
 // Serve serves the API until the end of the test, and returns the flags that lead there.

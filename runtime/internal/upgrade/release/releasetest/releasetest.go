@@ -13,7 +13,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"warren.io/warren/runtime/internal/upgrade/release"
-	"warren.io/warren/runtime/signature"
+	"warren.io/warren/runtime/pki/signature"
 )
 
 // Store puts a program into a directory. The statement needs only its Build. With a nil key, it is not signed.

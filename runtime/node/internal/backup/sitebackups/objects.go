@@ -12,7 +12,7 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/access"
+	"warren.io/warren/runtime/api/access"
 	"warren.io/warren/runtime/internal/backup/target"
 	"warren.io/warren/runtime/store"
 )

@@ -19,7 +19,7 @@ import (
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/backuptargets"
-	"warren.io/warren/runtime/access"
+	"warren.io/warren/runtime/api/access"
 	"warren.io/warren/runtime/internal/backup/target"
 	"warren.io/warren/runtime/internal/backup/target/targettest"
 	"warren.io/warren/runtime/store"

@@ -12,7 +12,7 @@ import (
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/internal/backup/repository"
 	"warren.io/warren/runtime/internal/backup/site"
-	"warren.io/warren/runtime/internal/kinds"
+	"warren.io/warren/runtime/policy/kinds"
 	"warren.io/warren/runtime/store"
 )
 

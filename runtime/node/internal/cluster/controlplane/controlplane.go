@@ -14,6 +14,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/control"
@@ -34,7 +35,6 @@ import (
 	"warren.io/warren/runtime/node/kiosk"
 	"warren.io/warren/runtime/node/leader"
 	"warren.io/warren/runtime/node/metrics"
-	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/sets"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/etcd"

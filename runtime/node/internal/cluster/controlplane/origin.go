@@ -3,8 +3,8 @@ package controlplane
 import (
 	"context"
 
+	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/node/internal/part"
-	"warren.io/warren/runtime/server"
 )
 
 // CheckOrigin has a line in /readyz only while a restored manager is not simply the site.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"warren.io/warren/apis/rpc"
-	"warren.io/warren/runtime/access"
+	"warren.io/warren/runtime/api/access"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/store"
 )

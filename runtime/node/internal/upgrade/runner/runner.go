@@ -15,9 +15,9 @@ import (
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/agent"
+	"warren.io/warren/runtime/node/api"
 	"warren.io/warren/runtime/node/diskspace"
 	"warren.io/warren/runtime/node/hosts"
-	"warren.io/warren/runtime/node/internal/api"
 	"warren.io/warren/runtime/node/internal/cluster"
 	"warren.io/warren/runtime/node/internal/part"
 )

@@ -1,0 +1,94 @@
+package server
+
+import (
+	"context"
+	"net"
+	"net/http"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+
+	"warren.io/warren/apis/rpc"
+	"warren.io/warren/runtime/addons/dockerapi"
+	"warren.io/warren/runtime/api/access"
+	"warren.io/warren/runtime/host"
+)
+
+// dockerServer implements the Docker service.
+type dockerServer struct {
+	rpc.UnimplementedDockerServer
+	*Server
+}
+
+// Connect implements the API.
+func (s dockerServer) Connect(stream grpc.BidiStreamingServer[rpc.ReachPiece, rpc.ReachPiece]) error {
+	if check := s.config.CheckManager; check != nil && check() != nil { // a worker knows only its own tasks
+		return check()
+	}
+	ctx, cancel := context.WithCancel(stream.Context())
+	defer cancel()
+	if err := stream.SendHeader(nil); err != nil {
+		return err
+	}
+	c := access.CallerOf(ctx)
+	conn := rpc.NewStreamConn(c.Name, stream.Recv, stream.Send, cancel)
+	if !c.IsNode() {
+		s.serveDocker(ctx, conn)
+		return nil
+	}
+	task, err := forwardedTask(ctx) // a node calls only for its tasks
+	if err == nil {
+		s.ServeDockerTask(ctx, c.Name, task, conn)
+	}
+	return err
+}
+
+// serveDocker serves Docker's API on a connection, with the rights of the caller of ctx. It returns when the connection,
+// ctx or the server ends. The caller closes the connection.
+func (s *Server) serveDocker(ctx context.Context, conn net.Conn) {
+	ctx, done := s.life.with(ctx)
+	defer done()
+	c, api := access.CallerOf(ctx), s.docker.ForConnection()
+	s.serveTaskHTTP(ctx, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		defer s.calls.recoverPanic(r.URL.Path, new(error))
+		api.ServeHTTP(w, r.WithContext(c.Context(r.Context())))
+	}), conn)
+}
+
+func newDockerAPI(s *Server) *dockerapi.API {
+	return dockerapi.New(dockerapi.Cluster{
+		Store: s.config.Store, View: s.access.View, ReadLogs: s.readPermittedLogs,
+		Authorize: func(ctx context.Context) error {
+			return s.access.Authorize(ctx, access.CallerOf(ctx), rpc.Docker_Connect_FullMethodName)
+		},
+		MaySeeVariables: func(ctx context.Context) bool { return access.CallerOf(ctx).MaySeeVariables() },
+		Info: func(ctx context.Context) (Info, error) {
+			if s.config.Info == nil {
+				return Info{}, notServed("info")
+			}
+			return s.config.Info(ctx)
+		},
+		Usage: func(ctx context.Context, node string) (host.Usage, error) {
+			if s.machines.Hosts == nil {
+				return host.Usage{}, notServed("usage")
+			}
+			h, err := s.machines.OfNode(ctx, node)
+			if err != nil {
+				return host.Usage{}, err
+			}
+			return h.Usage(ctx)
+		},
+	})
+}
+
+// readPermittedLogs reads a log with the checks of the call Logs.
+func (s *Server) readPermittedLogs(ctx context.Context, task string, o host.LogOptions, emit func(host.LogLine) error) error {
+	r := &rpc.LogsRequest{Task: task}
+	return s.calls.confine(ctx, rpc.Warren_Logs_FullMethodName, r, func(ctx context.Context) (proto.Message, error) {
+		logs, err := s.logReader(ctx, r.GetTask())
+		if err != nil {
+			return nil, err
+		}
+		return nil, logs.ReadLogs(ctx, r.GetTask(), o, emit)
+	})
+}
