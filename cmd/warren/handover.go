@@ -11,7 +11,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"warren.io/warren/runtime/membership"
+	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/node"
 )
 

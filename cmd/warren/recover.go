@@ -11,8 +11,8 @@ import (
 	"golang.org/x/term"
 
 	"warren.io/warren/runtime/backup"
+	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/encryption"
-	"warren.io/warren/runtime/membership"
 )
 
 func recoverCommand() *cli.Command {

@@ -11,7 +11,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/client"
-	"warren.io/warren/runtime/membership"
+	"warren.io/warren/runtime/cluster/membership"
 )
 
 // plcNetwork begins the addresses of second cards. They sort first, so a manager there is the first that others look for.

@@ -15,7 +15,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/testbed"
-	"warren.io/warren/runtime/membership"
+	"warren.io/warren/runtime/cluster/membership"
 )
 
 // scaleOnWorker has a volume on a node, and a port on all of them.

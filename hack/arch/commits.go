@@ -19,24 +19,24 @@ var committers = struct {
 }{
 	wrappers: []string{"runtime/api/access/reports.go", "runtime/api/customkinds/guard.go",
 		"runtime/control/engine.go", "runtime/store", "runtime/client/store.go", "runtime/api/admission/guard.go", "runtime/api/access/kinds.go",
-		"runtime/api/access/policy.go", "runtime/why/recorder.go", "runtime/manifest/plan.go", "runtime/uplink/uplink.go",
+		"runtime/api/access/policy.go", "runtime/why/recorder.go", "runtime/manifest/plan.go", "runtime/cluster/uplink/uplink.go",
 		"runtime/client/deltas.go", "runtime/api/access/technician.go", "runtime/api/access/serviceview.go", "runtime/manifest/cleanup.go",
-		"runtime/internal/trust/removal/store.go", "runtime/internal/unfilled/guard.go", "runtime/api/boundary",
+		"runtime/cluster/removal/store.go", "runtime/internal/unfilled/guard.go", "runtime/api/boundary",
 		"runtime/api/browsers",
 	},
 	handlers: []string{
 		"runtime/api/server/writer.go", "runtime/gitops/webhook.go", "runtime/pki/issuer.go", "runtime/pki/login.go",
 		"runtime/node/images/imagecopies/records.go", "runtime/pki/keylogin.go", "runtime/internal/sites/fleet/revocation.go",
-		"runtime/internal/trust/former/store.go", "runtime/manifest/override.go", "runtime/api/server/http_write.go",
+		"runtime/cluster/former/store.go", "runtime/manifest/override.go", "runtime/api/server/http_write.go",
 		"runtime/pki/invite.go", "runtime/pki/signon.go", "runtime/pki/browser.go",
 		"runtime/api/server/http_apply.go", "runtime/api/server/http_restart.go",
 		"runtime/node/internal/sites/enrollment/finish.go", // the one apply of site approve, which follows it from afar
 	},
 	declared: map[string][]string{
-		"bootstrap":    {"runtime/node/internal/cluster/controlplane/open.go", "runtime/pki/authority.go"},
-		"datakey":      {"runtime/membership/datakey.go", "runtime/pki/autolock.go"},
-		"identity":     {"runtime/membership/member.go"},
-		"machine":      {"runtime/node/internal/cluster/events.go", "runtime/node/internal/cluster/absence.go"},
+		"bootstrap":    {"runtime/node/controlplane/open.go", "runtime/pki/authority.go"},
+		"datakey":      {"runtime/cluster/membership/datakey.go", "runtime/pki/autolock.go"},
+		"identity":     {"runtime/cluster/membership/member.go"},
+		"machine":      {"runtime/node/cluster/events.go", "runtime/node/cluster/absence.go"},
 		"relay-link":   {"runtime/node/internal/sites/link"},
 		"sets":         {"runtime/sets/apply.go", "runtime/sets/project.go"},
 		"trials":       {"runtime/trial/trial.go"},
@@ -45,10 +45,10 @@ var committers = struct {
 		"bundle-files": {"runtime/node/bundles/bundles.go", "runtime/node/bundles/submit.go"},
 
 		"unapplied-files":    {"runtime/node/internal/sites/enrollment/unapplied.go"},
-		"manager-conditions": {"runtime/node/internal/cluster/controlplane/conditions.go"},
+		"manager-conditions": {"runtime/node/controlplane/conditions.go"},
 	},
 	others: []string{"runtime/host/containers", "runtime/api/server/distribution", "runtime/api/server/blobs.go", "runtime/api/access/project_registry.go",
-		"runtime/uplink/recovered.go", // its commit is empty
+		"runtime/cluster/uplink/recovered.go", // its commit is empty
 		"runtime/sim", "cmd/warrenctl", "e2e", "hack"},
 }
 

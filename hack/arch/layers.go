@@ -25,12 +25,12 @@ var layers = []struct {
 		runtime/policy/skew runtime/compose/upload`},
 	{"core", `runtime/control/... runtime/store/... runtime/store/etcd/... runtime/pki/... runtime/backup/...
 		runtime/manifest/... runtime/compose/... runtime/kubernetes/... runtime/loader/... runtime/sops/...
-		runtime/bundle/... runtime/git/... runtime/why/... runtime/policy/... runtime/internal/trust/former
+		runtime/bundle/... runtime/git/... runtime/why/... runtime/policy/... runtime/cluster/former
 		runtime/api/boundary runtime/api/browsers`},
-	{"API", `runtime/api/access/... runtime/api/admission/... runtime/client/... runtime/api/server/... runtime/uplink/...`},
+	{"API", `runtime/api/access/... runtime/api/admission/... runtime/client/... runtime/api/server/... runtime/cluster/uplink/...`},
 	{"controllers", `controllers/...`},
 	// What the controllers decide, these carry out.
-	{"effects", `runtime/host/... runtime/gitops/... runtime/issuers/... runtime/membership/... runtime/sets/...
+	{"effects", `runtime/host/... runtime/gitops/... runtime/issuers/... runtime/cluster/membership/... runtime/sets/...
 		runtime/trial/... runtime/webhook/...`},
 	{"node", `runtime/node/... runtime/node/check/... runtime/sim/...`},
 	{"programs", `cmd/... e2e/... hack/... manifests/...`},
@@ -74,7 +74,7 @@ var bans = []struct {
 	{
 		importers: "runtime/host/...",
 		banned: `controllers/... runtime/control/... runtime/store/... runtime/client/... runtime/api/server/...
-			runtime/uplink/... runtime/membership/... runtime/store/listwatch runtime/internal/retry`,
+			runtime/cluster/uplink/... runtime/cluster/membership/... runtime/store/listwatch runtime/internal/retry`,
 		reason: "the host is told what is wanted, and has no way to the store",
 	},
 	{
@@ -92,13 +92,13 @@ var bans = []struct {
 	},
 	{
 		importers: "runtime/...",
-		exempt:    "runtime/store/etcd/... runtime/membership/... runtime/node runtime/node/internal/...",
+		exempt:    "runtime/store/etcd/... runtime/cluster/membership/... runtime/node runtime/node/internal/...",
 		banned:    "runtime/store/etcd/...",
 		reason:    "code that has a store works without an etcd member",
 	},
 	{
 		importers: "cmd/warrenctl/...",
-		banned: `runtime/store/etcd/... runtime/store/etcdstore runtime/host/containers runtime/membership/...
+		banned: `runtime/store/etcd/... runtime/store/etcdstore runtime/host/containers runtime/cluster/membership/...
 			runtime/node/...`,
 		reason: "warrenctl does not contain a node",
 	},

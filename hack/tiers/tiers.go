@@ -29,14 +29,14 @@ const quickSimulation = "^Test(Seeds|SameSeedSameHistory|EveryFieldIsDrawn|Verbs
 
 // racePackages run their unit tests under the race detector in long: those in which goroutines share the most.
 var racePackages = []string{
-	"./runtime/store", "./runtime/store/cachestore", "./runtime/store/memstore", "./runtime/control", "./runtime/api/server", "./runtime/uplink",
-	"./runtime/membership", "./runtime/api/admission", "./runtime/gitops", "./runtime/node", "./runtime/host/network/dns", "./runtime/host/volumes",
+	"./runtime/store", "./runtime/store/cachestore", "./runtime/store/memstore", "./runtime/control", "./runtime/api/server", "./runtime/cluster/uplink",
+	"./runtime/cluster/membership", "./runtime/api/admission", "./runtime/gitops", "./runtime/node", "./runtime/host/network/dns", "./runtime/host/volumes",
 	"./runtime/host/containers", "./runtime/host/containers/tasklog", "./runtime/host/containers/readiness",
 	"./runtime/host/machine/eviction", "./runtime/host/containers/shims", "./runtime/host/volumes/taskshares",
 	"./runtime/node/agent", "./runtime/node/bundles", "./runtime/node/clusterbackup", "./runtime/node/debuginfo",
 	"./runtime/node/hosts", "./runtime/node/images/imagecopies", "./runtime/node/images/imagedir", "./runtime/node/images/imagepeers",
 	"./runtime/node/kiosk", "./runtime/node/metrics", "./runtime/node/nodeaddr",
-	"./runtime/node/internal/part", "./runtime/node/internal/cluster/...", "./runtime/node/volumes",
+	"./runtime/node/internal/part", "./runtime/node/cluster/...", "./runtime/node/volumes",
 }
 
 // raceEtcdTests restore a store and replace etcd's transport. The whole package is too slow under the detector.

@@ -12,12 +12,12 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/cluster/membership"
 	containerd "warren.io/warren/runtime/host/containers"
 	"warren.io/warren/runtime/host/machine/datadisk"
 	"warren.io/warren/runtime/host/volumes/pool"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/upgrade/guard"
-	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/api"
 	"warren.io/warren/runtime/node/internal/logs"
 	"warren.io/warren/runtime/node/internal/machine"

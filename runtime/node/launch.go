@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/api/server"
+	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/host/machine/diskhealth"
 	"warren.io/warren/runtime/internal/upgrade/guard"
 	"warren.io/warren/runtime/internal/upgrade/release"
-	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/api"
 	"warren.io/warren/runtime/node/internal/logs"
 	volume "warren.io/warren/runtime/node/volumes"

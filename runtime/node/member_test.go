@@ -8,7 +8,7 @@ import (
 	"github.com/go-logr/logr/testr"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/membership"
+	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/store/etcd"
 )
 

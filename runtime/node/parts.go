@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/agent"
 	"warren.io/warren/runtime/node/internal/machine"
 	"warren.io/warren/runtime/node/internal/part"

@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"time"
 
+	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/encryption"
-	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/api"
 	"warren.io/warren/runtime/node/internal/machine/nodeops"
 	"warren.io/warren/runtime/textfile"

@@ -13,8 +13,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/etcd"

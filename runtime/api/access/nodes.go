@@ -9,8 +9,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/cluster/removal"
 	"warren.io/warren/runtime/control"
-	"warren.io/warren/runtime/internal/trust/removal"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/policy/skew"
 	"warren.io/warren/runtime/store"

@@ -16,8 +16,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/api/access"
 	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/cluster/removal"
 	"warren.io/warren/runtime/host/fake"
-	"warren.io/warren/runtime/internal/trust/removal"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 )

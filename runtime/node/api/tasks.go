@@ -5,7 +5,7 @@ import (
 	"net"
 
 	"warren.io/warren/runtime/internal/chans"
-	"warren.io/warren/runtime/node/internal/cluster"
+	"warren.io/warren/runtime/node/cluster"
 )
 
 // ForTasks returns what serves the API sockets of this node's tasks: a manager answers itself, and a worker forwards.

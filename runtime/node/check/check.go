@@ -15,9 +15,9 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/machine/datadisk"
-	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/nodeaddr"
 )
 

@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/membership"
 )
 
 // expect compares each finding with a line that has its result and a part of its text.

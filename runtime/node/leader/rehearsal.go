@@ -5,7 +5,7 @@ import (
 
 	"warren.io/warren/controllers/certificates"
 	"warren.io/warren/controllers/notifications"
-	"warren.io/warren/runtime/membership"
+	"warren.io/warren/runtime/cluster/membership"
 )
 
 // offline stands in for the servers that a rehearsal must not call. Its alerts and heartbeats would pass for those of

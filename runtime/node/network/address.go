@@ -10,11 +10,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/network/netif"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/nodeaddr"
 )
 

@@ -12,8 +12,8 @@ import (
 	"warren.io/warren/runtime/host/backups"
 	"warren.io/warren/runtime/host/machine/hostpaths"
 	"warren.io/warren/runtime/node/api"
+	"warren.io/warren/runtime/node/cluster"
 	"warren.io/warren/runtime/node/hosts"
-	"warren.io/warren/runtime/node/internal/cluster"
 	"warren.io/warren/runtime/store"
 )
 

@@ -11,14 +11,14 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/api/server"
+	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/volumes/pool"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/nilmap"
-	"warren.io/warren/runtime/membership"
+	"warren.io/warren/runtime/node/cluster"
 	"warren.io/warren/runtime/node/diskspace"
 	"warren.io/warren/runtime/node/hosts"
-	"warren.io/warren/runtime/node/internal/cluster"
 	"warren.io/warren/runtime/node/internal/part"
 )
 

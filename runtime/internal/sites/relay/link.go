@@ -15,10 +15,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"warren.io/warren/runtime/cluster/succession"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/proxy"
 	"warren.io/warren/runtime/internal/sites/batches"
-	"warren.io/warren/runtime/internal/sites/succession"
 )
 
 // Link keeps a manager connected to a relay.

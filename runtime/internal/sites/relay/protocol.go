@@ -11,8 +11,8 @@ import (
 	"fmt"
 	"time"
 
+	"warren.io/warren/runtime/cluster/succession"
 	"warren.io/warren/runtime/internal/sites/batches"
-	"warren.io/warren/runtime/internal/sites/succession"
 )
 
 // The protocols to which a connection is upgraded.

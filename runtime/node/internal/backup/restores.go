@@ -20,9 +20,9 @@ import (
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/osfile"
+	"warren.io/warren/runtime/node/cluster"
 	"warren.io/warren/runtime/node/hosts"
 	"warren.io/warren/runtime/node/internal/backup/sitebackups"
-	"warren.io/warren/runtime/node/internal/cluster"
 	volume "warren.io/warren/runtime/node/volumes"
 )
 

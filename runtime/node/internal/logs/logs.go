@@ -12,9 +12,9 @@ import (
 
 	"github.com/go-logr/logr"
 
+	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/host/machine/systemd"
 	"warren.io/warren/runtime/internal/stall"
-	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/debuginfo"
 	"warren.io/warren/runtime/node/internal/logs/nodelog"
 )

@@ -10,12 +10,12 @@ import (
 	"github.com/go-logr/logr"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/cluster/membership"
 	containerd "warren.io/warren/runtime/host/containers"
 	"warren.io/warren/runtime/host/machine/daemon"
 	"warren.io/warren/runtime/host/machine/datadisk"
 	"warren.io/warren/runtime/host/machine/diskhealth"
 	"warren.io/warren/runtime/host/network/floating"
-	"warren.io/warren/runtime/membership"
 )
 
 // MarkDisks records which disks the data directory has, so that a boot without one is noticed.

@@ -11,7 +11,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/node/internal/cluster"
+	"warren.io/warren/runtime/node/cluster"
 	"warren.io/warren/runtime/node/internal/machine/nodeops"
 	"warren.io/warren/runtime/node/internal/machine/ospackages"
 )

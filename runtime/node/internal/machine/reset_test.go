@@ -10,9 +10,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/internal/osfile"
-	"warren.io/warren/runtime/membership"
 )
 
 // TestResetOfOthersFolders: a mistyped folder is refused before anything in it is touched.

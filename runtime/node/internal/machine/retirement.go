@@ -12,11 +12,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/api/server"
+	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/host/machine/daemon"
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/host/volumes/pool"
 	"warren.io/warren/runtime/internal/osfile"
-	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/internal/machine/nodeops"
 )
 

@@ -14,6 +14,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/cluster/membership"
 	containerd "warren.io/warren/runtime/host/containers"
 	"warren.io/warren/runtime/host/machine/daemon"
 	"warren.io/warren/runtime/host/machine/datadisk"
@@ -24,7 +25,6 @@ import (
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/host/volumes/pool"
 	"warren.io/warren/runtime/internal/osfile"
-	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/store"
 )
 

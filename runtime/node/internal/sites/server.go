@@ -14,8 +14,8 @@ import (
 	"github.com/go-logr/logr"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/internal/sites/relay"
-	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/internal/part"
 	"warren.io/warren/runtime/node/internal/sites/notifier"
 	"warren.io/warren/runtime/node/internal/sites/relayserver"

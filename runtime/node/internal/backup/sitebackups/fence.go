@@ -6,8 +6,8 @@ import (
 	"errors"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/cluster/succession"
 	"warren.io/warren/runtime/internal/backup/repository"
-	"warren.io/warren/runtime/internal/sites/succession"
 )
 
 // Succession is a node's part in the replacement of a machine.

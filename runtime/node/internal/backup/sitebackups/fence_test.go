@@ -11,8 +11,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/agent/backupseries"
 	"warren.io/warren/controllers/backuptargets"
+	"warren.io/warren/runtime/cluster/succession"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/sites/succession"
 )
 
 // fakeSuccession takes the notices of the cluster SHOP for genuine.

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/policy/nodesettings"
 )
 

@@ -16,12 +16,12 @@ import (
 	"github.com/go-logr/logr"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/machine/hostpaths"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/proxy"
-	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/policy/nodesettings"
 	"warren.io/warren/runtime/store/durable"
 )

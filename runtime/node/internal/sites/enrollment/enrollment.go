@@ -16,12 +16,12 @@ import (
 	"github.com/go-logr/logr"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/internal/backup/restore/staging"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/sites/fleet"
 	"warren.io/warren/runtime/internal/sites/relay"
-	"warren.io/warren/runtime/membership"
 )
 
 // Box is this machine until its enrollment has ended.

@@ -10,9 +10,9 @@ import (
 	"testing"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/internal/sites/fleet"
 	"warren.io/warren/runtime/internal/sites/relay"
-	"warren.io/warren/runtime/membership"
 )
 
 func must(t *testing.T, err error) {

@@ -6,10 +6,10 @@ import (
 	"fmt"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/internal/backup/restore"
 	"warren.io/warren/runtime/internal/sites/fleet"
 	"warren.io/warren/runtime/internal/sites/relay"
-	"warren.io/warren/runtime/membership"
 )
 
 // install makes one attempt to put a node into the data directory.

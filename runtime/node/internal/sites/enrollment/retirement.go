@@ -12,11 +12,11 @@ import (
 	"sync"
 	"time"
 
+	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/sites/fleet"
 	"warren.io/warren/runtime/internal/sites/relay"
 	"warren.io/warren/runtime/internal/upgrade/guard"
-	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/store/durable"
 )
 

@@ -13,11 +13,11 @@ import (
 	"os"
 	"path/filepath"
 
+	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/internal/backup/restore/staging"
 	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/internal/sites/fleet"
 	"warren.io/warren/runtime/internal/sites/relay"
-	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/store/durable"
 )
 

@@ -7,9 +7,9 @@ import (
 	"path/filepath"
 	"testing"
 
+	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/internal/sites/fleet"
 	"warren.io/warren/runtime/internal/upgrade/guard"
-	"warren.io/warren/runtime/membership"
 )
 
 func anotherToken(t *testing.T) string {

@@ -16,10 +16,10 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/cluster/succession"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/sites/relay"
-	"warren.io/warren/runtime/internal/sites/succession"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/listwatch"
 )

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/cluster/succession"
 	"warren.io/warren/runtime/internal/sites/relay"
-	"warren.io/warren/runtime/internal/sites/succession"
 )
 
 const (

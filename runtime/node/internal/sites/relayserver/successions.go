@@ -4,8 +4,8 @@ import (
 	"encoding/json"
 	"slices"
 
+	"warren.io/warren/runtime/cluster/succession"
 	"warren.io/warren/runtime/internal/sites/relay"
-	"warren.io/warren/runtime/internal/sites/succession"
 )
 
 // maxReplacements is how many former machines of a site can still be told to stand down. All are refused.

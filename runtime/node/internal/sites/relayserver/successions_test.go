@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/cluster/succession"
 	"warren.io/warren/runtime/internal/sites/relay"
 	"warren.io/warren/runtime/internal/sites/relay/relaytest"
-	"warren.io/warren/runtime/internal/sites/succession"
 )
 
 // linkWith returns the link of a manager that says hello.

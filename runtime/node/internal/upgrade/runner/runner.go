@@ -10,15 +10,15 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/internal/upgrade/guard"
 	"warren.io/warren/runtime/internal/upgrade/release"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/agent"
 	"warren.io/warren/runtime/node/api"
+	"warren.io/warren/runtime/node/cluster"
 	"warren.io/warren/runtime/node/diskspace"
 	"warren.io/warren/runtime/node/hosts"
-	"warren.io/warren/runtime/node/internal/cluster"
 	"warren.io/warren/runtime/node/internal/part"
 )
 

@@ -10,8 +10,8 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/api/browsers"
+	"warren.io/warren/runtime/cluster/removal"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/trust/removal"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/etcd"
 )

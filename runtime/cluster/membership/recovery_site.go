@@ -12,12 +12,12 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/backup"
+	"warren.io/warren/runtime/cluster/succession"
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/host/volumes/pool"
 	"warren.io/warren/runtime/internal/backup/restore"
 	"warren.io/warren/runtime/internal/backup/restore/staging"
 	"warren.io/warren/runtime/internal/backup/target"
-	"warren.io/warren/runtime/internal/sites/succession"
 	"warren.io/warren/runtime/store/etcd"
 )
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"warren.io/warren/runtime/internal/trust/removal"
+	"warren.io/warren/runtime/cluster/removal"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 )

@@ -12,11 +12,11 @@ import (
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/api/server"
-	"warren.io/warren/runtime/membership"
+	"warren.io/warren/runtime/cluster/membership"
+	"warren.io/warren/runtime/cluster/uplink"
 	"warren.io/warren/runtime/node/internal/part"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/cachestore"
-	"warren.io/warren/runtime/uplink"
 )
 
 // Key is the key of the Cluster.

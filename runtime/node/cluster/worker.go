@@ -13,15 +13,15 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/cluster/membership"
+	"warren.io/warren/runtime/cluster/uplink"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/diskspace"
 	"warren.io/warren/runtime/node/hosts"
 	"warren.io/warren/runtime/node/internal/part"
 	"warren.io/warren/runtime/policy/kinds"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/cachestore"
-	"warren.io/warren/runtime/uplink"
 )
 
 // Worker connects a worker to its managers, and keeps what it knows from them.

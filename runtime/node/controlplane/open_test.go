@@ -9,8 +9,8 @@ import (
 	"github.com/go-logr/logr"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/membership"
-	"warren.io/warren/runtime/node/internal/cluster"
+	"warren.io/warren/runtime/cluster/membership"
+	"warren.io/warren/runtime/node/cluster"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/etcd"
 )

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
+	"warren.io/warren/runtime/cluster/succession"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/sites/succession"
 	"warren.io/warren/runtime/pki"
 )
 
