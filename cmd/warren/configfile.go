@@ -18,8 +18,8 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/manifest/textfile"
 	"warren.io/warren/runtime/node"
-	"warren.io/warren/runtime/textfile"
 )
 
 // The configuration file holds flags by their names, for a node that a service manager starts. The variable names another file,

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/runtime/sops/sopstest"
+	"warren.io/warren/runtime/manifest/sops/sopstest"
 )
 
 func TestValidateEncryptedFiles(t *testing.T) {

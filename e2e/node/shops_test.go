@@ -25,7 +25,7 @@ import (
 	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/git/gittest"
-	"warren.io/warren/runtime/sops/sopstest"
+	"warren.io/warren/runtime/manifest/sops/sopstest"
 )
 
 const shopsExample = "../../manifests/examples/shops"

@@ -13,7 +13,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/runtime/sops/sopstest"
+	"warren.io/warren/runtime/manifest/sops/sopstest"
 )
 
 // TestEncryptedFiles brings passwords that the real sops has encrypted by the kiosk's directory, by a bundle on a stick, and by apply.

@@ -9,7 +9,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/runtime/sops/sopstest"
+	"warren.io/warren/runtime/manifest/sops/sopstest"
 )
 
 var (

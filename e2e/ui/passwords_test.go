@@ -14,7 +14,7 @@ import (
 
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/git/gittest"
-	"warren.io/warren/runtime/sops/sopstest"
+	"warren.io/warren/runtime/manifest/sops/sopstest"
 )
 
 // garden is a site in which a password is planted by each route, and later changed.

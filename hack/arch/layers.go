@@ -18,14 +18,14 @@ var layers = []struct {
 }{
 	{"resources", `apis/...`},
 	{"libraries", `runtime/internal/... apis/rpc runtime/store runtime/policy/nodesettings runtime/api/audit runtime/store/boltfile
-		runtime/store/durable runtime/encryption runtime/host/volumes/mirror runtime/pki/signature runtime/textfile runtime/volumebackup
+		runtime/store/durable runtime/encryption runtime/host/volumes/mirror runtime/pki/signature runtime/manifest/textfile runtime/volumebackup
 		runtime/volumebackup/volumetar runtime/host runtime/host/machine/freezer runtime/host/volumes/leases runtime/host/network/netif
 		runtime/host/volumes runtime/policy/clock runtime/store/records runtime/policy/imported runtime/policy/ties
 		runtime/policy/checkpoint runtime/policy/provenance runtime/policy/composename runtime/policy/routing
 		runtime/policy/skew runtime/compose/upload`},
 	{"core", `runtime/control/... runtime/store/... runtime/store/etcd/... runtime/pki/... runtime/backup/...
-		runtime/manifest/... runtime/compose/... runtime/kubernetes/... runtime/loader/... runtime/sops/...
-		runtime/bundle/... runtime/git/... runtime/why/... runtime/policy/... runtime/cluster/former
+		runtime/manifest/... runtime/compose/... runtime/kubernetes/... runtime/manifest/loader/... runtime/manifest/sops/...
+		runtime/bundle/... runtime/git/... runtime/policy/why/... runtime/policy/... runtime/cluster/former
 		runtime/api/boundary runtime/api/browsers`},
 	{"API", `runtime/api/access/... runtime/api/admission/... runtime/client/... runtime/api/server/... runtime/cluster/uplink/...`},
 	{"controllers", `controllers/...`},
@@ -55,7 +55,7 @@ var bans = []struct {
 	},
 	{
 		importers: "controllers/... runtime/policy/...",
-		banned:    "runtime/why/...",
+		banned:    "runtime/policy/why/...",
 		reason:    "why only words what has been decided; decisions are below runtime/policy",
 	},
 	{

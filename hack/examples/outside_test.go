@@ -21,9 +21,9 @@ import (
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/policy/why"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
-	"warren.io/warren/runtime/why"
 )
 
 type camera = meta.Resource[cameraSpec, cameraStatus]

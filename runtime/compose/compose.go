@@ -20,8 +20,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/compose/upload"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/manifest/textfile"
 	"warren.io/warren/runtime/policy/composename"
-	"warren.io/warren/runtime/textfile"
 )
 
 // Options configure how files are read.

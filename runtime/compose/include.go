@@ -20,7 +20,7 @@ import (
 
 	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/textfile"
+	"warren.io/warren/runtime/manifest/textfile"
 )
 
 // model is the library's form of merged files: YAML as maps and lists.

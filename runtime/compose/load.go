@@ -22,8 +22,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/manifest/textfile"
 	"warren.io/warren/runtime/policy/composename"
-	"warren.io/warren/runtime/textfile"
 )
 
 // load reads the files with the library, like docker compose: variables come from the environment, and then from .env next to the

@@ -11,8 +11,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/unfilled"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/manifest/unfilled"
 )
 
 // Load is Convert without the warnings.

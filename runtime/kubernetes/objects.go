@@ -9,8 +9,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/unfilled"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/manifest/unfilled"
 )
 
 // top converts an object: its metadata, and the fields of its kind.

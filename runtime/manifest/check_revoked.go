@@ -6,8 +6,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/requirements"
 	"warren.io/warren/runtime/policy/nodesettings"
+	"warren.io/warren/runtime/policy/requirements"
 )
 
 // removedRequirements finds what a plan takes from objects that need it. Their tasks keep running, so nothing else

@@ -4,8 +4,8 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/nilmap"
-	"warren.io/warren/runtime/internal/requirements"
 	"warren.io/warren/runtime/policy/nodesettings"
+	"warren.io/warren/runtime/policy/requirements"
 )
 
 // planState is the cluster before or after a plan, as a requirements.State. It reads each kind when it is first needed.

@@ -9,7 +9,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/unfilled"
+	"warren.io/warren/runtime/manifest/unfilled"
 )
 
 // checkVariables refuses the unfilled variables that a step brings in, and warns of those that a script may mean. Managers refuse

@@ -9,7 +9,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/requirements"
+	"warren.io/warren/runtime/policy/requirements"
 	"warren.io/warren/runtime/store"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/requirements"
 	"warren.io/warren/runtime/policy/nodesettings"
+	"warren.io/warren/runtime/policy/requirements"
 )
 
 // demand is what an object needs of nodes, and of which.

@@ -11,7 +11,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/internal/osfile"
-	"warren.io/warren/runtime/textfile"
+	"warren.io/warren/runtime/manifest/textfile"
 )
 
 // Status is the state of a followed directory.

@@ -12,9 +12,9 @@ import (
 
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/encryption"
+	"warren.io/warren/runtime/manifest/textfile"
 	"warren.io/warren/runtime/node/api"
 	"warren.io/warren/runtime/node/internal/machine/nodeops"
-	"warren.io/warren/runtime/textfile"
 )
 
 const (

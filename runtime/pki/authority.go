@@ -18,9 +18,9 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/encryption"
+	"warren.io/warren/runtime/manifest/textfile"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/durable"
-	"warren.io/warren/runtime/textfile"
 )
 
 // Files of a manager whose authority is sealed.

@@ -25,9 +25,9 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/manifest/textfile"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/durable"
-	"warren.io/warren/runtime/textfile"
 )
 
 // Base names of the files in a directory of keys.

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/textfile"
+	"warren.io/warren/runtime/manifest/textfile"
 )
 
 // Token lets a machine join or a user log in: warren1.PIN.ID.SECRET. The pin tells them which authority to trust, the secret lets the

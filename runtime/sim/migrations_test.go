@@ -13,8 +13,8 @@ import (
 	"warren.io/warren/runtime/host/fake"
 	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/policy/health"
+	"warren.io/warren/runtime/policy/why"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/why"
 )
 
 // migrationSite has a till that waits for a migration. The tag of a migration's image is how long it takes.

@@ -13,8 +13,8 @@ import (
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/policy/health"
+	"warren.io/warren/runtime/policy/why"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/why"
 )
 
 func fromEverySource(t *testing.T, test func(t *testing.T, way string)) {

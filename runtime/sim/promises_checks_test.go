@@ -14,7 +14,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/policy/health"
-	"warren.io/warren/runtime/why"
+	"warren.io/warren/runtime/policy/why"
 )
 
 // The promises, as a failure names them.

@@ -15,8 +15,8 @@ import (
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/policy/health"
+	"warren.io/warren/runtime/policy/why"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/why"
 )
 
 const (

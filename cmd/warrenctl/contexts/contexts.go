@@ -16,9 +16,9 @@ import (
 
 	"warren.io/warren/cmd/warrenctl/system"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/manifest/textfile"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store/durable"
-	"warren.io/warren/runtime/textfile"
 )
 
 // MaxFile is the maximum size of the file.

@@ -14,8 +14,8 @@ import (
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/internal/retry"
 	"warren.io/warren/runtime/pki"
+	"warren.io/warren/runtime/policy/why"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/why"
 )
 
 const (

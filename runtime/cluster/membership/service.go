@@ -14,9 +14,9 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/pki"
+	"warren.io/warren/runtime/policy/why"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/etcd"
-	"warren.io/warren/runtime/why"
 )
 
 // Service is what managers do for each other, for workers, and for people who log in.

@@ -12,9 +12,9 @@ import (
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/policy/why"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/etcd"
-	"warren.io/warren/runtime/why"
 )
 
 // TakeOver makes this manager the only voter if confirmed is its name. If that is "", it only says what would happen.

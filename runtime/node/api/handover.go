@@ -13,9 +13,9 @@ import (
 
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/internal/upgrade/guard"
+	"warren.io/warren/runtime/manifest/textfile"
 	"warren.io/warren/runtime/node/internal/part"
 	"warren.io/warren/runtime/pki"
-	"warren.io/warren/runtime/textfile"
 )
 
 // Handover passes to the process that replaces this one what is on no disk: the node's socket and the unlock key.

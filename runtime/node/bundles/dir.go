@@ -22,7 +22,7 @@ import (
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/sops"
+	"warren.io/warren/runtime/manifest/sops"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/durable"
 	"warren.io/warren/runtime/store/listwatch"

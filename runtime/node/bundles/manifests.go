@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/loader"
-	"warren.io/warren/runtime/sops"
+	"warren.io/warren/runtime/manifest/loader"
+	"warren.io/warren/runtime/manifest/sops"
 )
 
 // manifests reads the manifests, which come first. Errors name their files.

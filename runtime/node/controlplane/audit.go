@@ -8,8 +8,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/node/internal/machine/nodeops"
+	"warren.io/warren/runtime/policy/why"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/why"
 )
 
 // revisionTimeout keeps a stalled disk from holding up a call.

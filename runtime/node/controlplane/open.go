@@ -18,11 +18,11 @@ import (
 	"warren.io/warren/runtime/api/customkinds"
 	"warren.io/warren/runtime/cluster/former"
 	"warren.io/warren/runtime/cluster/membership"
-	"warren.io/warren/runtime/internal/unfilled"
+	"warren.io/warren/runtime/manifest/unfilled"
 	"warren.io/warren/runtime/node/cluster"
 	"warren.io/warren/runtime/node/nodeaddr"
+	"warren.io/warren/runtime/policy/why"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/why"
 )
 
 // retryInterval is the wait before the store is tried again.

@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/sops"
+	"warren.io/warren/runtime/manifest/loader"
+	"warren.io/warren/runtime/manifest/sops"
 )
 
 // read reads the directory. Messages and documents have whole paths, the listing has those within the directory, which may be moved.

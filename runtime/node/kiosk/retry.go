@@ -6,7 +6,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/chans"
-	"warren.io/warren/runtime/sops"
+	"warren.io/warren/runtime/manifest/sops"
 	"warren.io/warren/runtime/store"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/requirements"
+	"warren.io/warren/runtime/policy/requirements"
 )
 
 // ReasonRequirementMissing is the reason of a workload that could not start again, because something that it needs has

@@ -21,8 +21,8 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/upgrade"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/kubernetes"
-	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/manifest/loader"
 	"warren.io/warren/runtime/store"
 )
 

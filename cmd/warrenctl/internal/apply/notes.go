@@ -4,8 +4,8 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/manifest/loader"
 	"warren.io/warren/runtime/policy/health"
 )
 

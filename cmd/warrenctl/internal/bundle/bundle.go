@@ -18,11 +18,11 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/bundle"
-	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/manifest/loader"
+	"warren.io/warren/runtime/manifest/sops"
+	"warren.io/warren/runtime/manifest/textfile"
 	"warren.io/warren/runtime/pki/signature"
-	"warren.io/warren/runtime/sops"
-	"warren.io/warren/runtime/textfile"
 )
 
 // Command returns the verb bundle.

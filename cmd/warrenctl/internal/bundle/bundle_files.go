@@ -11,9 +11,9 @@ import (
 
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/runtime/bundle"
-	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/sops"
+	"warren.io/warren/runtime/manifest/loader"
+	"warren.io/warren/runtime/manifest/sops"
 )
 
 // addFiles reads the files of the command, and adds those that the site needs unchanged.

@@ -24,9 +24,9 @@ import (
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/host/images/ociarchive"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/manifest/textfile"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/policy/imported"
-	"warren.io/warren/runtime/textfile"
 )
 
 // addImages collects images below dir, checks that none is missing, and adds them to the index.

@@ -12,8 +12,8 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/encryption"
+	"warren.io/warren/runtime/manifest/textfile"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/textfile"
 )
 
 // UnlockVerb is the name of cluster unlock.

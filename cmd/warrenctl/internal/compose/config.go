@@ -8,7 +8,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/runtime/sops"
+	"warren.io/warren/runtime/manifest/sops"
 )
 
 func configCommand(action toAction) *cli.Command {

@@ -16,8 +16,8 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/compose"
-	"warren.io/warren/runtime/loader"
-	"warren.io/warren/runtime/sops"
+	"warren.io/warren/runtime/manifest/loader"
+	"warren.io/warren/runtime/manifest/sops"
 )
 
 // imageCommands returns those that give the tags of a project new content, which the next up runs.

@@ -15,7 +15,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/oneoff"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
-	"warren.io/warren/runtime/loader"
+	"warren.io/warren/runtime/manifest/loader"
 	"warren.io/warren/runtime/policy/composename"
 )
 

@@ -11,9 +11,9 @@ import (
 
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
-	"warren.io/warren/runtime/loader"
+	"warren.io/warren/runtime/manifest/loader"
+	"warren.io/warren/runtime/manifest/sops"
 	"warren.io/warren/runtime/policy/composename"
-	"warren.io/warren/runtime/sops"
 )
 
 // files returns the Compose files that docker compose would read.

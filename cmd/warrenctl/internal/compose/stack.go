@@ -7,7 +7,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
-	"warren.io/warren/runtime/loader"
+	"warren.io/warren/runtime/manifest/loader"
 	"warren.io/warren/runtime/policy/composename"
 	"warren.io/warren/runtime/policy/projects"
 )

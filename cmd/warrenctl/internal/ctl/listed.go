@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/manifest/loader"
 )
 
 // ListedRun is the run of a verb for one site of site each --list.

@@ -12,9 +12,9 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/compose"
-	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/sops"
+	"warren.io/warren/runtime/manifest/loader"
+	"warren.io/warren/runtime/manifest/sops"
 	"warren.io/warren/runtime/store"
 )
 

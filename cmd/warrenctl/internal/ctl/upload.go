@@ -7,9 +7,9 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/bundle"
-	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/sops"
+	"warren.io/warren/runtime/manifest/loader"
+	"warren.io/warren/runtime/manifest/sops"
 	"warren.io/warren/runtime/store"
 )
 

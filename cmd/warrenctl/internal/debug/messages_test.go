@@ -9,7 +9,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy/health"
-	"warren.io/warren/runtime/why"
+	"warren.io/warren/runtime/policy/why"
 )
 
 // If why showed log lines in another form, they would end up in bundles that are made without --logs.

@@ -19,10 +19,10 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/cmd/warrenctl/internal/write"
-	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/manifest/loader"
+	"warren.io/warren/runtime/manifest/textfile"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/textfile"
 )
 
 // CreateCommand returns the verb create.

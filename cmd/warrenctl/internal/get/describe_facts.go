@@ -17,7 +17,7 @@ import (
 	volume "warren.io/warren/cmd/warrenctl/internal/volumes"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy/health"
-	"warren.io/warren/runtime/why"
+	"warren.io/warren/runtime/policy/why"
 )
 
 // describer has a method for the facts of each kind: its state first, then its owner or what belongs to it.

@@ -9,8 +9,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/runtime/client"
-	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/manifest/loader"
 )
 
 // WarnOrphans names the Compose services of a set that the files of its project no longer have, and the flag that

@@ -19,8 +19,8 @@ import (
 	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/policy/health"
 	"warren.io/warren/runtime/policy/rollouts"
+	"warren.io/warren/runtime/policy/why"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/why"
 )
 
 // Waiter waits until its judge finds that services are up to date, and shows the progress.

@@ -15,7 +15,7 @@ import (
 	"unicode"
 
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/runtime/textfile"
+	"warren.io/warren/runtime/manifest/textfile"
 )
 
 // row is a line of the list of a fleet. It has a site, but may have no box yet.

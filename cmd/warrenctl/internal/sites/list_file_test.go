@@ -10,7 +10,7 @@ import (
 	"testing"
 	"unicode/utf16"
 
-	"warren.io/warren/runtime/textfile"
+	"warren.io/warren/runtime/manifest/textfile"
 )
 
 func parseText(t *testing.T, text string) (fleetList, error) {

@@ -14,7 +14,7 @@ import (
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/encryption"
-	"warren.io/warren/runtime/textfile"
+	"warren.io/warren/runtime/manifest/textfile"
 )
 
 func replaceCommand(p *ctl.Program) *cli.Command {

@@ -22,8 +22,8 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ui/site"
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/client"
-	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/manifest/loader"
 )
 
 // The limits of an upload, which deploy.js has, too. A request has its files in base64.

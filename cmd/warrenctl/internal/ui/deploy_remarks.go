@@ -8,7 +8,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/runtime/loader"
+	"warren.io/warren/runtime/manifest/loader"
 )
 
 // remark is a line that apply prints beside its result, with the place that it is about, if that is known.

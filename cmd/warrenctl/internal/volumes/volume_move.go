@@ -15,8 +15,8 @@ import (
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/policy/health"
 	"warren.io/warren/runtime/policy/ties"
+	"warren.io/warren/runtime/policy/why"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/why"
 )
 
 func volumeMoveCommand(p *ctl.Program) *cli.Command {

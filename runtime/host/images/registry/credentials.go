@@ -14,7 +14,7 @@ import (
 	"slices"
 	"strings"
 
-	"warren.io/warren/runtime/textfile"
+	"warren.io/warren/runtime/manifest/textfile"
 )
 
 // login returns the user and secret in the node's file for a name, which is HOST or HOST/REPOSITORY. A secret without

@@ -24,7 +24,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/proxy"
 	"warren.io/warren/runtime/internal/trust"
-	"warren.io/warren/runtime/textfile"
+	"warren.io/warren/runtime/manifest/textfile"
 )
 
 // DefaultParallel is how many layers are fetched at once by default.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"warren.io/warren/runtime/textfile"
+	"warren.io/warren/runtime/manifest/textfile"
 )
 
 // The keys of a Secret with logins: docker's config.json in the first, as in Kubernetes, or one login in the other three.

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"warren.io/warren/runtime/textfile"
+	"warren.io/warren/runtime/manifest/textfile"
 )
 
 // Credentials are the data of a Secret. Keys that a target has no use for are ignored.

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/net/http/httpguts"
 
 	"warren.io/warren/runtime/internal/trust"
-	"warren.io/warren/runtime/textfile"
+	"warren.io/warren/runtime/manifest/textfile"
 )
 
 // textOf returns a value without what an editor has added to it.

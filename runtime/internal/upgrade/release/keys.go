@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"io/fs"
 
+	"warren.io/warren/runtime/manifest/textfile"
 	"warren.io/warren/runtime/pki/signature"
-	"warren.io/warren/runtime/textfile"
 )
 
 // DefaultKeysFile has the public keys whose releases a machine runs.

@@ -24,8 +24,8 @@ import (
 	"warren.io/warren/runtime/node/internal/logs/finder"
 	"warren.io/warren/runtime/node/leader"
 	"warren.io/warren/runtime/policy/health"
+	"warren.io/warren/runtime/policy/why"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/why"
 )
 
 // Explainer answers warrenctl why.

@@ -30,8 +30,8 @@ import (
 	"warren.io/warren/runtime/node/internal/machine/nodeops"
 	"warren.io/warren/runtime/node/internal/part"
 	"warren.io/warren/runtime/pki"
+	"warren.io/warren/runtime/policy/why"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/why"
 )
 
 // lookTimeout limits a look at the store or at another part, which must not hold up the repair of a sick node.

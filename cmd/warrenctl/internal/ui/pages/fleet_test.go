@@ -7,7 +7,7 @@ import (
 
 	"warren.io/warren/cmd/warrenctl/internal/ui/site"
 	"warren.io/warren/runtime/client"
-	"warren.io/warren/runtime/why"
+	"warren.io/warren/runtime/policy/why"
 )
 
 func TestTextOfASiteStaysText(t *testing.T) {

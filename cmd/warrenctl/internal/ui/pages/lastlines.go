@@ -5,7 +5,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/policy/health"
-	"warren.io/warren/runtime/why"
+	"warren.io/warren/runtime/policy/why"
 )
 
 // lastLinesSection has the end of the log of the latest revision that was rolled back before the current update. The

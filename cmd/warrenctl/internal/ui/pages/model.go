@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/runtime/why"
+	"warren.io/warren/runtime/policy/why"
 )
 
 // Frame is a page at one moment. The zero value means that the page has not changed.

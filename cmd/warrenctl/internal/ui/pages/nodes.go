@@ -13,7 +13,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/get"
 	"warren.io/warren/cmd/warrenctl/internal/ui/site"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/why"
+	"warren.io/warren/runtime/policy/why"
 )
 
 type nodeCard struct {

@@ -20,9 +20,9 @@ import (
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy/health"
+	"warren.io/warren/runtime/policy/why"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
-	"warren.io/warren/runtime/why"
 )
 
 // open returns a function that renders the pages of a site with these objects.

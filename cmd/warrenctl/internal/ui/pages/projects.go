@@ -14,7 +14,7 @@ import (
 	"warren.io/warren/runtime/policy/composename"
 	"warren.io/warren/runtime/policy/health"
 	"warren.io/warren/runtime/policy/projects"
-	"warren.io/warren/runtime/why"
+	"warren.io/warren/runtime/policy/why"
 )
 
 // projectOf returns the stack of an object, or "".

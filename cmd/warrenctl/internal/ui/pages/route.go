@@ -15,7 +15,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ui/site"
 	"warren.io/warren/runtime/policy/health"
 	"warren.io/warren/runtime/policy/projects"
-	"warren.io/warren/runtime/why"
+	"warren.io/warren/runtime/policy/why"
 )
 
 // Route is the address of a page: /, /SITE/, /SITE/LIST or /SITE/KIND/NAME, with ?q=FILTER, ?page=N and ?range=TIME.

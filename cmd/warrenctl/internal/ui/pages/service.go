@@ -12,7 +12,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/get"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/policy"
-	"warren.io/warren/runtime/why"
+	"warren.io/warren/runtime/policy/why"
 )
 
 // rolloutBox shows the tasks of a service by revision.

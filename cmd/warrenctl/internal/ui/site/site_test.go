@@ -19,9 +19,9 @@ import (
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/policy/why"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
-	"warren.io/warren/runtime/why"
 )
 
 var web = meta.Key{Kind: v1.ServiceKind.Name, Name: "web"}

@@ -11,7 +11,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy/fold"
-	"warren.io/warren/runtime/why"
+	"warren.io/warren/runtime/policy/why"
 )
 
 // foldedLines is how many lines are read to count the repetitions of the last ones.

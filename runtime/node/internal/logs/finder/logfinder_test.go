@@ -14,8 +14,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/policy/why"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/why"
 )
 
 const good, bad = "aaaaaaaaaaaa", "bbbbbbbbbbbb"
