@@ -6,8 +6,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"warren.io/warren/runtime/host/network/nodeaddr"
 	"warren.io/warren/runtime/node"
-	"warren.io/warren/runtime/node/nodeaddr"
 )
 
 // readAddresses reads where a node listens, where others reach it, and where it looks for managers.

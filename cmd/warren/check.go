@@ -12,9 +12,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"warren.io/warren/runtime/host/network/nodeaddr"
 	"warren.io/warren/runtime/node"
 	"warren.io/warren/runtime/node/check"
-	"warren.io/warren/runtime/node/nodeaddr"
 )
 
 func checkCommand() *cli.Command {

@@ -80,7 +80,7 @@ var mutants = []mutant{
 
 	// fences
 	{"fences: a rollback restores internal", "apis/v1/revision.go", "s.Spec.Internal = internal", "_ = internal", "RollbackKeepsTheFence$"},
-	{"fences: a task that runs keeps its fence", "controllers/internal/fences/fences.go", "if fence.Own(t).Equal(due) {",
+	{"fences: a task that runs keeps its fence", "controllers/fences/fences.go", "if fence.Own(t).Equal(due) {",
 		"if fence.Own(t).Equal(due) || t.Status.Ready {", "FenceChangesInPlace$"},
 	{"fences: a node reports one that it could not set", "controllers/agent/tasks/fences.go", "wasSet && f.failed[owner] == nil", "wasSet",
 		"FenceCrossings$"},

@@ -35,8 +35,8 @@ var racePackages = []string{
 	"./runtime/host/machine/eviction", "./runtime/host/containers/shims", "./runtime/host/volumes/taskshares",
 	"./runtime/node/agent", "./runtime/node/bundles", "./runtime/node/clusterbackup", "./runtime/node/debuginfo",
 	"./runtime/node/hosts", "./runtime/node/images/imagecopies", "./runtime/node/images/imagedir", "./runtime/node/images/imagepeers",
-	"./runtime/node/kiosk", "./runtime/node/metrics", "./runtime/node/nodeaddr",
-	"./runtime/node/internal/part", "./runtime/node/cluster/...", "./runtime/node/volumes",
+	"./runtime/node/kiosk", "./runtime/node/metrics", "./runtime/host/network/nodeaddr",
+	"./runtime/node/part", "./runtime/node/cluster/...", "./runtime/node/volumes",
 }
 
 // raceEtcdTests restore a store and replace etcd's transport. The whole package is too slow under the detector.

@@ -13,9 +13,9 @@ import (
 	"warren.io/warren/runtime/node/clusterbackup"
 	"warren.io/warren/runtime/node/controlplane"
 	"warren.io/warren/runtime/node/debuginfo"
-	"warren.io/warren/runtime/node/internal/machine/nodeops"
-	"warren.io/warren/runtime/node/internal/part"
 	"warren.io/warren/runtime/node/internal/sites"
+	"warren.io/warren/runtime/node/machine/nodeops"
+	"warren.io/warren/runtime/node/part"
 )
 
 // Version is the version of this program.

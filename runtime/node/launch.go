@@ -16,7 +16,7 @@ import (
 	"warren.io/warren/runtime/internal/upgrade/guard"
 	"warren.io/warren/runtime/internal/upgrade/release"
 	"warren.io/warren/runtime/node/api"
-	"warren.io/warren/runtime/node/internal/logs"
+	"warren.io/warren/runtime/node/logs"
 	volume "warren.io/warren/runtime/node/volumes"
 )
 

@@ -14,7 +14,7 @@ import (
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/manifest/textfile"
 	"warren.io/warren/runtime/node/api"
-	"warren.io/warren/runtime/node/internal/machine/nodeops"
+	"warren.io/warren/runtime/node/machine/nodeops"
 )
 
 const (

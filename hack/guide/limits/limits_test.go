@@ -105,7 +105,7 @@ var enforcedBy = map[string]string{
 
 	"Logs of removed tasks on a node":          "", // the defaults of two flags
 	"Such logs of one service, job or CronJob": "runtime/host/containers/logstore.maxPerOwner",
-	"Logs that one name selects":               "runtime/node/internal/logs/finder.maxLogs",
+	"Logs that one name selects":               "runtime/node/logs/finder.maxLogs",
 
 	"Entries of ports":                            "apis/v1.MaxPorts",
 	"Entries of nodePorts":                        "apis/v1.MaxNodePorts",

@@ -37,6 +37,7 @@ import (
 	"warren.io/warren/runtime/host/images/processor"
 	imageregistry "warren.io/warren/runtime/host/images/registry"
 	"warren.io/warren/runtime/host/machine/devices"
+	"warren.io/warren/runtime/host/machine/diskspace"
 	"warren.io/warren/runtime/host/machine/hostpaths"
 	"warren.io/warren/runtime/host/machine/ledger"
 	"warren.io/warren/runtime/host/network"
@@ -45,9 +46,8 @@ import (
 	"warren.io/warren/runtime/host/network/wireguard"
 	"warren.io/warren/runtime/host/volumes/standby"
 	"warren.io/warren/runtime/internal/idle"
-	"warren.io/warren/runtime/node/diskspace"
-	"warren.io/warren/runtime/node/internal/machine/settings"
 	"warren.io/warren/runtime/node/internal/network/ui"
+	"warren.io/warren/runtime/node/machine/settings"
 	"warren.io/warren/runtime/node/metrics"
 	"warren.io/warren/runtime/store"
 )

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/node/internal/machine/settings"
+	"warren.io/warren/runtime/node/machine/settings"
 )
 
 func TestNoEvictionWhileTheSettingsAreUnknown(t *testing.T) {

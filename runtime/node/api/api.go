@@ -24,9 +24,9 @@ import (
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/node/cluster"
 	"warren.io/warren/runtime/node/hosts"
-	"warren.io/warren/runtime/node/internal/machine/nodeops"
-	"warren.io/warren/runtime/node/internal/part"
 	"warren.io/warren/runtime/node/leader"
+	"warren.io/warren/runtime/node/machine/nodeops"
+	"warren.io/warren/runtime/node/part"
 )
 
 // API serves the API of this node. It starts before the other parts and says what is missing.

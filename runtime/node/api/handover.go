@@ -14,7 +14,7 @@ import (
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/internal/upgrade/guard"
 	"warren.io/warren/runtime/manifest/textfile"
-	"warren.io/warren/runtime/node/internal/part"
+	"warren.io/warren/runtime/node/part"
 	"warren.io/warren/runtime/pki"
 )
 

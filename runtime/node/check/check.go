@@ -18,7 +18,7 @@ import (
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/machine/datadisk"
-	"warren.io/warren/runtime/node/nodeaddr"
+	"warren.io/warren/runtime/host/network/nodeaddr"
 )
 
 // Config is what a node is, or will be, started with.

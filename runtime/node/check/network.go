@@ -19,8 +19,8 @@ import (
 	"warren.io/warren/runtime/host/network/dns"
 	"warren.io/warren/runtime/host/network/firewall"
 	"warren.io/warren/runtime/host/network/netif"
+	"warren.io/warren/runtime/host/network/nodeaddr"
 	"warren.io/warren/runtime/host/network/wireguard"
-	"warren.io/warren/runtime/node/nodeaddr"
 )
 
 func (e *examination) apiPort() int { return firewall.PublicPort(e.Listen) }

@@ -14,7 +14,7 @@ import (
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/cluster/uplink"
-	"warren.io/warren/runtime/node/internal/part"
+	"warren.io/warren/runtime/node/part"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/cachestore"
 )

@@ -12,7 +12,7 @@ import (
 	"warren.io/warren/runtime/internal/proxy"
 	"warren.io/warren/runtime/internal/sites/relay"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/node/internal/machine/settings"
+	"warren.io/warren/runtime/node/machine/settings"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 )

@@ -7,7 +7,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/api/server"
-	"warren.io/warren/runtime/node/internal/machine/nodeops"
+	"warren.io/warren/runtime/node/machine/nodeops"
 	"warren.io/warren/runtime/policy/why"
 	"warren.io/warren/runtime/store"
 )

@@ -18,9 +18,9 @@ import (
 	"warren.io/warren/runtime/api/customkinds"
 	"warren.io/warren/runtime/cluster/former"
 	"warren.io/warren/runtime/cluster/membership"
+	"warren.io/warren/runtime/host/network/nodeaddr"
 	"warren.io/warren/runtime/manifest/unfilled"
 	"warren.io/warren/runtime/node/cluster"
-	"warren.io/warren/runtime/node/nodeaddr"
 	"warren.io/warren/runtime/policy/why"
 	"warren.io/warren/runtime/store"
 )

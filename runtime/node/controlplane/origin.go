@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"warren.io/warren/runtime/api/server"
-	"warren.io/warren/runtime/node/internal/part"
+	"warren.io/warren/runtime/node/part"
 )
 
 // CheckOrigin has a line in /readyz only while a restored manager is not simply the site.

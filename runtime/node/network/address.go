@@ -13,9 +13,9 @@ import (
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/network/netif"
+	"warren.io/warren/runtime/host/network/nodeaddr"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/node/nodeaddr"
 )
 
 // ErrMoved ends this process so that another one replaces it. Existing connections no longer reach this machine.

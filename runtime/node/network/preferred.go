@@ -3,7 +3,7 @@ package network
 import (
 	"net/netip"
 
-	"warren.io/warren/runtime/node/nodeaddr"
+	"warren.io/warren/runtime/host/network/nodeaddr"
 )
 
 // Preferred returns addresses in the networks that the node's tunnels should use, the best first. The first node of a

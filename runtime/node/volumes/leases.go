@@ -13,8 +13,8 @@ import (
 	"warren.io/warren/runtime/host/volumes/standby"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/node/cluster"
-	"warren.io/warren/runtime/node/internal/part"
 	"warren.io/warren/runtime/node/leader"
+	"warren.io/warren/runtime/node/part"
 	"warren.io/warren/runtime/store"
 )
 

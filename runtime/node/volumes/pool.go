@@ -13,13 +13,13 @@ import (
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/machine/diskspace"
 	"warren.io/warren/runtime/host/volumes/pool"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/node/cluster"
-	"warren.io/warren/runtime/node/diskspace"
 	"warren.io/warren/runtime/node/hosts"
-	"warren.io/warren/runtime/node/internal/part"
+	"warren.io/warren/runtime/node/part"
 )
 
 // poolInterval is how soon a pool is repaired that was unmounted or trimmed.

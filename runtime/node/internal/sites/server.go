@@ -16,10 +16,10 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/internal/sites/relay"
-	"warren.io/warren/runtime/node/internal/part"
 	"warren.io/warren/runtime/node/internal/sites/notifier"
 	"warren.io/warren/runtime/node/internal/sites/relayserver"
 	"warren.io/warren/runtime/node/internal/sites/sitemetrics"
+	"warren.io/warren/runtime/node/part"
 	"warren.io/warren/runtime/store/migrations"
 )
 

@@ -11,15 +11,15 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/cluster/membership"
+	"warren.io/warren/runtime/host/machine/diskspace"
 	"warren.io/warren/runtime/internal/upgrade/guard"
 	"warren.io/warren/runtime/internal/upgrade/release"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/node/agent"
 	"warren.io/warren/runtime/node/api"
 	"warren.io/warren/runtime/node/cluster"
-	"warren.io/warren/runtime/node/diskspace"
 	"warren.io/warren/runtime/node/hosts"
-	"warren.io/warren/runtime/node/internal/part"
+	"warren.io/warren/runtime/node/part"
 )
 
 // ProgramChange is the cause of a restart with another program.

@@ -10,10 +10,10 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/host/machine/ospackages"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/node/cluster"
-	"warren.io/warren/runtime/node/internal/machine/nodeops"
-	"warren.io/warren/runtime/node/internal/machine/ospackages"
+	"warren.io/warren/runtime/node/machine/nodeops"
 )
 
 // Window returns what reboots this machine in its window.

@@ -9,8 +9,8 @@ import (
 
 	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/machine/ospackages"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/node/internal/machine/ospackages"
 )
 
 const (

@@ -17,7 +17,7 @@ import (
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/host/volumes/pool"
 	"warren.io/warren/runtime/internal/osfile"
-	"warren.io/warren/runtime/node/internal/machine/nodeops"
+	"warren.io/warren/runtime/node/machine/nodeops"
 )
 
 // Retirement returns the service that wipes nodes. fallback returns the release to which this node can go back, or "".

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
+	"warren.io/warren/runtime/host/machine/ospackages"
 	"warren.io/warren/runtime/host/machine/systemd"
 	"warren.io/warren/runtime/internal/stall"
-	"warren.io/warren/runtime/node/internal/machine/ospackages"
 )
 
 // NoReboot is the reboot command that forbids reboots.

@@ -16,7 +16,7 @@ import (
 	"warren.io/warren/runtime/host/machine/systemd"
 	"warren.io/warren/runtime/internal/stall"
 	"warren.io/warren/runtime/node/debuginfo"
-	"warren.io/warren/runtime/node/internal/logs/nodelog"
+	"warren.io/warren/runtime/node/logs/nodelog"
 )
 
 // Keep copies the log of this process to the run directory, which must exist.

@@ -11,9 +11,9 @@ import (
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/machine/diskhealth"
-	"warren.io/warren/runtime/node/diskspace"
+	"warren.io/warren/runtime/host/machine/diskspace"
 	"warren.io/warren/runtime/node/hosts"
-	"warren.io/warren/runtime/node/internal/part"
+	"warren.io/warren/runtime/node/part"
 )
 
 // Health says how the disks and the containers of this machine are, before the agent has started, too.

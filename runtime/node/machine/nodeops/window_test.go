@@ -11,7 +11,7 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/node/internal/machine/ospackages"
+	"warren.io/warren/runtime/host/machine/ospackages"
 )
 
 func windowOf(t *testing.T, m *machine, confirmation error) *Window {

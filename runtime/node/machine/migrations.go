@@ -8,7 +8,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/node/internal/machine/nodeops"
+	"warren.io/warren/runtime/node/machine/nodeops"
 	"warren.io/warren/runtime/policy"
 )
 
