@@ -17,6 +17,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/agent/ingress"
+	"warren.io/warren/runtime/addons/backups/clusterbackup"
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/images"
@@ -26,7 +27,6 @@ import (
 	"warren.io/warren/runtime/node"
 	"warren.io/warren/runtime/node/agent"
 	"warren.io/warren/runtime/node/check"
-	"warren.io/warren/runtime/node/clusterbackup"
 	"warren.io/warren/runtime/node/debuginfo"
 )
 

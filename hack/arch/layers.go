@@ -105,7 +105,7 @@ var bans = []struct {
 }
 
 // sharedControllers are the controllers whose packages other controllers may use.
-const sharedControllers packages = "controllers/agent/backupseries"
+const sharedControllers packages = "controllers/addons/backups/backupseries"
 
 func checkLayers(f *File) []string {
 	dir := f.Dir()

@@ -33,7 +33,7 @@ var racePackages = []string{
 	"./runtime/cluster/membership", "./runtime/api/admission", "./runtime/gitops", "./runtime/node", "./runtime/host/network/dns", "./runtime/host/volumes",
 	"./runtime/host/containers", "./runtime/host/containers/tasklog", "./runtime/host/containers/readiness",
 	"./runtime/host/machine/eviction", "./runtime/host/containers/shims", "./runtime/host/volumes/taskshares",
-	"./runtime/node/agent", "./runtime/node/bundles", "./runtime/node/clusterbackup", "./runtime/node/debuginfo",
+	"./runtime/node/agent", "./runtime/node/bundles", "./runtime/addons/backups/clusterbackup", "./runtime/node/debuginfo",
 	"./runtime/node/hosts", "./runtime/node/images/imagecopies", "./runtime/node/images/imagedir", "./runtime/node/images/imagepeers",
 	"./runtime/node/kiosk", "./runtime/node/metrics", "./runtime/host/network/nodeaddr",
 	"./runtime/node/part", "./runtime/node/cluster/...", "./runtime/node/volumes",

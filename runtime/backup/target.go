@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"context"
 
-	"warren.io/warren/runtime/internal/backup/repository"
-	"warren.io/warren/runtime/internal/backup/restore"
+	"warren.io/warren/runtime/addons/backups/repository"
+	"warren.io/warren/runtime/addons/backups/restore"
 )
 
 // These are how commands read the incremental backups of sites.

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"strings"
 
-	"warren.io/warren/runtime/internal/backup/target"
+	"warren.io/warren/runtime/addons/backups/target"
 	"warren.io/warren/runtime/internal/sites/fleet"
 	"warren.io/warren/runtime/internal/sites/relay"
 )

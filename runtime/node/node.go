@@ -14,6 +14,8 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/registry"
+	backup "warren.io/warren/runtime/addons/backups"
+	"warren.io/warren/runtime/addons/backups/sitebackups"
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/control"
@@ -27,8 +29,6 @@ import (
 	"warren.io/warren/runtime/node/controlplane"
 	"warren.io/warren/runtime/node/hosts"
 	"warren.io/warren/runtime/node/images"
-	"warren.io/warren/runtime/node/internal/backup"
-	"warren.io/warren/runtime/node/internal/backup/sitebackups"
 	"warren.io/warren/runtime/node/internal/sites/enrollment"
 	"warren.io/warren/runtime/node/internal/upgrade/runner"
 	"warren.io/warren/runtime/node/leader"

@@ -2,7 +2,7 @@ package sim
 
 import (
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/backuptargets"
+	"warren.io/warren/controllers/addons/backups/backuptargets"
 )
 
 // unlockBackups stands for the derivation of keys.

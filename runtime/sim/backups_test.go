@@ -10,7 +10,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/agent/backupseries"
+	"warren.io/warren/controllers/addons/backups/backupseries"
 	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/store"
 )

@@ -7,11 +7,11 @@ import (
 	"strings"
 	"testing"
 
+	"warren.io/warren/runtime/addons/backups/repository"
+	"warren.io/warren/runtime/addons/backups/restore"
+	"warren.io/warren/runtime/addons/backups/site"
+	"warren.io/warren/runtime/addons/backups/target"
 	"warren.io/warren/runtime/backup"
-	"warren.io/warren/runtime/internal/backup/repository"
-	"warren.io/warren/runtime/internal/backup/restore"
-	"warren.io/warren/runtime/internal/backup/site"
-	"warren.io/warren/runtime/internal/backup/target"
 )
 
 // rotate backs the site up with another passphrase, and with the rows "new" in the volumes.

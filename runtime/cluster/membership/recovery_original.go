@@ -13,9 +13,9 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/addons/backups/restore"
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/cluster/succession"
-	"warren.io/warren/runtime/internal/backup/restore"
 )
 
 // Standing is what a backup is restored for.

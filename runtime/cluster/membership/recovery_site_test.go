@@ -12,13 +12,13 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/addons/backups/repository"
+	"warren.io/warren/runtime/addons/backups/restore"
+	"warren.io/warren/runtime/addons/backups/restore/staging"
+	"warren.io/warren/runtime/addons/backups/site"
+	"warren.io/warren/runtime/addons/backups/target"
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/backup/repository"
-	"warren.io/warren/runtime/internal/backup/restore"
-	"warren.io/warren/runtime/internal/backup/restore/staging"
-	"warren.io/warren/runtime/internal/backup/site"
-	"warren.io/warren/runtime/internal/backup/target"
 	"warren.io/warren/runtime/store"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/agent/backups"
+	backups "warren.io/warren/controllers/addons/backups/volumebackups"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy/fence"
 	"warren.io/warren/runtime/store"

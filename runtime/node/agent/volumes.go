@@ -5,10 +5,10 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	agentbackups "warren.io/warren/controllers/agent/backups"
+	agentbackups "warren.io/warren/controllers/addons/backups/volumebackups"
 	"warren.io/warren/controllers/agent/checkpoints"
 	"warren.io/warren/controllers/agent/volumes"
-	"warren.io/warren/runtime/host/backups"
+	backups "warren.io/warren/runtime/addons/backups/volumefiles"
 	"warren.io/warren/runtime/node/metrics"
 )
 

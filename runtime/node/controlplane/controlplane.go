@@ -14,6 +14,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/addons/backups/clusterbackup"
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/client"
@@ -27,7 +28,6 @@ import (
 	"warren.io/warren/runtime/node/auditlog"
 	"warren.io/warren/runtime/node/bundles"
 	"warren.io/warren/runtime/node/cluster"
-	"warren.io/warren/runtime/node/clusterbackup"
 	"warren.io/warren/runtime/node/hosts"
 	"warren.io/warren/runtime/node/images"
 	"warren.io/warren/runtime/node/images/imagedir"

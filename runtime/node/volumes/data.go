@@ -7,9 +7,9 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	backups "warren.io/warren/runtime/addons/backups/volumefiles"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/backups"
 	"warren.io/warren/runtime/host/machine/hostpaths"
 	"warren.io/warren/runtime/node/api"
 	"warren.io/warren/runtime/node/cluster"

@@ -1,6 +1,6 @@
 package fleet
 
-import "warren.io/warren/runtime/internal/backup/restore"
+import "warren.io/warren/runtime/addons/backups/restore"
 
 // DryRunEnded is the step of a box that has made the plan of a dry run, and waits for the approval to be canceled.
 const DryRunEnded = "a dry run of site replace has ended; if this stays: warrenctl site cancel"

@@ -16,8 +16,8 @@ import (
 	"github.com/go-logr/logr"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/addons/backups/restore/staging"
 	"warren.io/warren/runtime/cluster/membership"
-	"warren.io/warren/runtime/internal/backup/restore/staging"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/sites/fleet"

@@ -6,8 +6,8 @@ import (
 	"fmt"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/addons/backups/restore"
 	"warren.io/warren/runtime/cluster/membership"
-	"warren.io/warren/runtime/internal/backup/restore"
 	"warren.io/warren/runtime/internal/sites/fleet"
 	"warren.io/warren/runtime/internal/sites/relay"
 )

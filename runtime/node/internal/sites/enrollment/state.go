@@ -13,8 +13,8 @@ import (
 	"os"
 	"path/filepath"
 
+	"warren.io/warren/runtime/addons/backups/restore/staging"
 	"warren.io/warren/runtime/cluster/membership"
-	"warren.io/warren/runtime/internal/backup/restore/staging"
 	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/internal/sites/fleet"
 	"warren.io/warren/runtime/internal/sites/relay"
