@@ -18,13 +18,13 @@ import (
 
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/cluster/leader"
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/host/machine/daemon"
 	"warren.io/warren/runtime/host/network/floating"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/node/cluster"
 	"warren.io/warren/runtime/node/hosts"
-	"warren.io/warren/runtime/node/leader"
 	"warren.io/warren/runtime/node/machine/nodeops"
 	"warren.io/warren/runtime/node/part"
 )

@@ -8,12 +8,12 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/cluster/leader"
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/host/volumes/leases"
 	"warren.io/warren/runtime/host/volumes/standby"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/node/cluster"
-	"warren.io/warren/runtime/node/leader"
 	"warren.io/warren/runtime/node/part"
 	"warren.io/warren/runtime/store"
 )
