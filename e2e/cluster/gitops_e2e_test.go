@@ -14,7 +14,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/sshd"
-	"warren.io/warren/runtime/git/gittest"
+	"warren.io/warren/runtime/addons/gitops/git/gittest"
 )
 
 // site is the content of the repository: a service on every node.

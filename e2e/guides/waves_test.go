@@ -25,7 +25,7 @@ import (
 	"warren.io/warren/e2e/backupservers"
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/testbed"
-	"warren.io/warren/runtime/git/gittest"
+	"warren.io/warren/runtime/addons/gitops/git/gittest"
 )
 
 // chain is a reader at head office. Its laptop also has the relay and the webhook.

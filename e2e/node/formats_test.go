@@ -13,7 +13,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/runtime/git/gittest"
+	"warren.io/warren/runtime/addons/gitops/git/gittest"
 )
 
 // shopFiles are a Compose project with files beside it, manifests of Kubernetes in two files, and a site that changes both.

@@ -10,7 +10,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/runtime/git/gittest"
+	"warren.io/warren/runtime/addons/gitops/git/gittest"
 )
 
 // TestGitOps checks that pushed commits run, and that a wrong one leaves the last good one, also without the server and after kill -9.

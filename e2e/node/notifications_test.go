@@ -22,7 +22,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/runtime/git/gittest"
+	"warren.io/warren/runtime/addons/gitops/git/gittest"
 )
 
 // headOffice is a webhook that takes only signed messages of one site.

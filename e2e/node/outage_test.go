@@ -14,7 +14,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/postgres"
-	"warren.io/warren/runtime/git/gittest"
+	"warren.io/warren/runtime/addons/gitops/git/gittest"
 )
 
 // awaitPage asks a published port as a customer does, until the answer contains a text.

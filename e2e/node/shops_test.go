@@ -24,7 +24,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/runtime/git/gittest"
+	"warren.io/warren/runtime/addons/gitops/git/gittest"
 	"warren.io/warren/runtime/manifest/sops/sopstest"
 )
 

@@ -18,7 +18,7 @@ import (
 	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/testbed"
-	"warren.io/warren/runtime/git/gittest"
+	"warren.io/warren/runtime/addons/gitops/git/gittest"
 )
 
 // release is a version of warrenctl.

@@ -12,7 +12,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/testrelease"
-	"warren.io/warren/runtime/git/gittest"
+	"warren.io/warren/runtime/addons/gitops/git/gittest"
 )
 
 func manifest(kind, name, spec string, args ...any) string {

@@ -21,7 +21,7 @@ import (
 
 	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/runtime/git/gittest"
+	"warren.io/warren/runtime/addons/gitops/git/gittest"
 	"warren.io/warren/runtime/host/images/registry/registrytest"
 )
 

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"warren.io/warren/runtime/git"
-	"warren.io/warren/runtime/git/gittest"
+	"warren.io/warren/runtime/addons/gitops/git"
+	"warren.io/warren/runtime/addons/gitops/git/gittest"
 )
 
 // TestThinLinkOverSSH counts what following a repository costs with OpenSSH, encryption included.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"warren.io/warren/runtime/git/gittest"
+	"warren.io/warren/runtime/addons/gitops/git/gittest"
 )
 
 // StartOnLink is Start on a link that counts bytes. settings are further lines for sshd_config.

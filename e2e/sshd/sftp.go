@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"warren.io/warren/runtime/git/gittest"
+	"warren.io/warren/runtime/addons/gitops/git/gittest"
 )
 
 // StartSFTP serves nothing but SFTP on loopback, to the user shop with its key or a password.

@@ -14,7 +14,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/runtime/git/gittest"
+	"warren.io/warren/runtime/addons/gitops/git/gittest"
 )
 
 // shopFile has a typo in line 6, a variable, and a file beside it. Without a restart policy, its service has to

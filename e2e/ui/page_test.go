@@ -15,7 +15,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/runtime/git/gittest"
+	"warren.io/warren/runtime/addons/gitops/git/gittest"
 )
 
 // shop is a cluster of three nodes with something of each kind, and an administrator at a desk.

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/runtime/git/gittest"
+	"warren.io/warren/runtime/addons/gitops/git/gittest"
 	"warren.io/warren/runtime/manifest/sops/sopstest"
 )
 

@@ -11,7 +11,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/testbed"
-	"warren.io/warren/runtime/git/gittest"
+	"warren.io/warren/runtime/addons/gitops/git/gittest"
 )
 
 // TestSites has two clusters, one of them of the last release, and takes away in turn a manager, a majority and the page's own server.

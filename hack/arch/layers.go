@@ -25,13 +25,13 @@ var layers = []struct {
 		runtime/policy/skew runtime/compose/upload`},
 	{"core", `runtime/control/... runtime/store/... runtime/store/etcd/... runtime/pki/... runtime/backup/...
 		runtime/manifest/... runtime/compose/... runtime/kubernetes/... runtime/manifest/loader/... runtime/manifest/sops/...
-		runtime/bundle/... runtime/git/... runtime/policy/why/... runtime/policy/... runtime/cluster/former
+		runtime/bundle/... runtime/addons/gitops/git/... runtime/policy/why/... runtime/policy/... runtime/cluster/former
 		runtime/api/boundary runtime/api/browsers`},
 	{"API", `runtime/api/access/... runtime/api/admission/... runtime/client/... runtime/api/server/... runtime/cluster/uplink/...`},
 	{"controllers", `controllers/...`},
 	// What the controllers decide, these carry out.
-	{"effects", `runtime/host/... runtime/gitops/... runtime/issuers/... runtime/cluster/membership/... runtime/sets/...
-		runtime/trial/... runtime/webhook/...`},
+	{"effects", `runtime/host/... runtime/addons/gitops/... runtime/issuers/... runtime/cluster/membership/... runtime/addons/gitops/sets/...
+		runtime/addons/trials/... runtime/webhook/...`},
 	{"node", `runtime/node/... runtime/node/check/... runtime/sim/...`},
 	{"programs", `cmd/... e2e/... hack/... manifests/...`},
 }

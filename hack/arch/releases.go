@@ -129,7 +129,7 @@ func checkErrorTexts(f *File) []string {
 }
 
 // foreignMessages read the log of etcd, the commits of git, and the errors of the YAML parser.
-var foreignMessages = []string{"runtime/store/etcd/logging.go", "runtime/git/git.go", "runtime/manifest/syntax.go"}
+var foreignMessages = []string{"runtime/store/etcd/logging.go", "runtime/addons/gitops/git/git.go", "runtime/manifest/syntax.go"}
 
 // textParser matches the functions that look into their first argument.
 var textParser = regexp.MustCompile(`^strings\.(Contains|Has|Cut|Index|LastIndex|Split|EqualFold)|\.(MatchString|Find\w*String)|^fmt\.Sscan`)

@@ -57,7 +57,7 @@ var externalImports = []struct {
 	{"github.com/vishvananda/", []string{"runtime/node/check", "runtime/host/network/floating", "runtime/host/network/netif", "runtime/host/network", "runtime/host/network/nftables", "runtime/host/network/wireguard",
 		"runtime/host/network/conntrack"}},
 	{"github.com/google/go-containerregistry", nil},
-	{"github.com/go-git/", []string{"runtime/git"}},
+	{"github.com/go-git/", []string{"runtime/addons/gitops/git"}},
 	{"github.com/moby/moby/", []string{"runtime/addons/dockerapi"}},
 	{"github.com/compose-spec/", []string{"runtime/compose"}},
 	{"sigs.k8s.io/kustomize/", []string{"runtime/manifest/loader"}},

@@ -7,12 +7,12 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/gitops"
+	"warren.io/warren/controllers/addons/gitops"
 	"warren.io/warren/controllers/registry"
+	"warren.io/warren/runtime/addons/gitops/sets"
+	trial "warren.io/warren/runtime/addons/trials"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/sets"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/trial"
 )
 
 // Commit is the head of the simulated repository, which all GitSources follow.

@@ -14,9 +14,9 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/addons/gitops/sets"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/sets"
 	"warren.io/warren/runtime/store"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/sets"
+	"warren.io/warren/runtime/addons/gitops/sets"
 )
 
 func (a app) withPassword(password string) app {

@@ -8,9 +8,9 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/addons/gitops/sets"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/fake"
-	"warren.io/warren/runtime/sets"
 )
 
 func expectDigest(t *testing.T, w *Cluster, want, when string) {

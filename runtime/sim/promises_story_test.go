@@ -13,10 +13,10 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/addons/gitops/sets"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/policy/health"
-	"warren.io/warren/runtime/sets"
 	"warren.io/warren/runtime/store"
 )
 

@@ -11,10 +11,10 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/addons/gitops/sets"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/fake"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/sets"
 	"warren.io/warren/runtime/store"
 )
 

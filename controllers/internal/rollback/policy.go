@@ -1,5 +1,5 @@
 // Package rollback decides whether a change has failed, and what is done about it. The reconciler carries out the
-// decision for a single service, and controllers/sets for the revision of a set.
+// decision for a single service, and controllers/addons/gitops/sets for the revision of a set.
 package rollback
 
 import (

@@ -151,7 +151,7 @@ var enforcedBy = map[string]string{
 	"Steps of kustomize":                           "runtime/manifest/loader.maxStagedSteps",
 	"Size of all files that are read":              "runtime/manifest/loader.maxTotal",
 	"Objects of a repository, a bundle or a kiosk": "apis/v1.MaxSetObjects",
-	"Download of one git commit":                   "runtime/git.maxFetched",
+	"Download of one git commit":                   "runtime/addons/gitops/git.maxFetched",
 
 	"A Kubernetes file with its aliases expanded": "runtime/kubernetes.maxResolved",
 	"References to variables in a container":      "runtime/kubernetes.maxExpanded",

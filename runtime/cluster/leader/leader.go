@@ -22,19 +22,19 @@ import (
 	"warren.io/warren/controllers/secrets"
 	"warren.io/warren/controllers/vip"
 	"warren.io/warren/runtime/addons/backups/sitebackups"
+	"warren.io/warren/runtime/addons/gitops"
+	"warren.io/warren/runtime/addons/gitops/sets"
+	trial "warren.io/warren/runtime/addons/trials"
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/encryption"
-	"warren.io/warren/runtime/gitops"
 	"warren.io/warren/runtime/host/machine/hostpaths"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/issuers"
 	"warren.io/warren/runtime/node/metrics"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/policy/nodesettings"
-	"warren.io/warren/runtime/sets"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/trial"
 )
 
 // batchInterval is short beside the 5 s for which an agent waits for the release of a task, which takes three runs.

@@ -7,7 +7,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/git"
+	"warren.io/warren/runtime/addons/gitops/git"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/proxy"
 	"warren.io/warren/runtime/internal/sites/relay"

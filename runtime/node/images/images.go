@@ -13,6 +13,7 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/addons/gitops/sets"
 	"warren.io/warren/runtime/host"
 	containerd "warren.io/warren/runtime/host/containers"
 	"warren.io/warren/runtime/host/machine/diskspace"
@@ -22,7 +23,6 @@ import (
 	"warren.io/warren/runtime/node/images/imagedir"
 	"warren.io/warren/runtime/node/images/imagepeers"
 	"warren.io/warren/runtime/pki"
-	"warren.io/warren/runtime/sets"
 	"warren.io/warren/runtime/store"
 )
 
