@@ -5,8 +5,8 @@ import (
 	"os"
 	"runtime"
 
+	ingress "warren.io/warren/runtime/addons/ingress/proxy"
 	containerd "warren.io/warren/runtime/host/containers"
-	"warren.io/warren/runtime/host/ingress"
 	"warren.io/warren/runtime/host/machine/daemon"
 	"warren.io/warren/runtime/host/machine/freezer"
 	"warren.io/warren/runtime/host/network/dns"

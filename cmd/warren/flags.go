@@ -16,7 +16,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/agent/ingress"
+	"warren.io/warren/controllers/addons/ingress"
 	"warren.io/warren/runtime/addons/backups/clusterbackup"
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/host"

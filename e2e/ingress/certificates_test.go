@@ -22,7 +22,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/runtime/issuers/pebbletest"
+	"warren.io/warren/runtime/addons/ingress/issuers/pebbletest"
 )
 
 // servedSerial requests a host from a node over a new connection, as a client that trusts root. It returns the serial of the certificate.

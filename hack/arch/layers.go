@@ -30,7 +30,7 @@ var layers = []struct {
 	{"API", `runtime/api/access/... runtime/api/admission/... runtime/client/... runtime/api/server/... runtime/cluster/uplink/...`},
 	{"controllers", `controllers/...`},
 	// What the controllers decide, these carry out.
-	{"effects", `runtime/host/... runtime/addons/gitops/... runtime/issuers/... runtime/cluster/membership/... runtime/addons/gitops/sets/...
+	{"effects", `runtime/host/... runtime/addons/gitops/... runtime/addons/ingress/issuers/... runtime/cluster/membership/... runtime/addons/gitops/sets/...
 		runtime/addons/trials/... runtime/webhook/...`},
 	{"node", `runtime/node/... runtime/node/check/... runtime/sim/...`},
 	{"programs", `cmd/... e2e/... hack/... manifests/...`},

@@ -13,8 +13,8 @@ import (
 	"github.com/go-logr/logr"
 
 	"warren.io/warren/e2e/testbed"
+	ingress "warren.io/warren/runtime/addons/ingress/proxy"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/ingress"
 	"warren.io/warren/runtime/host/machine/daemon"
 )
 

@@ -126,11 +126,11 @@ var mutants = []mutant{
 		"r.Spec.Template.Hostname = writtenHostname(tx, svc, r)", "", "WayBackKeepsTheTask$"},
 	{"vip: leads to tasks that are not ready", "controllers/vip/vip.go", "state && t.Status.Ready &&", "state &&", seeds},
 	{"vip: releases a task before the nodes have said so", "controllers/vip/draining.go", "if lack || mayBeProxied(", "if !lack && lack || mayBeProxied(", order},
-	{"ingress: reports a turn before the process has applied it", "controllers/agent/ingress/ingress.go", "case s.revision <= applied:",
+	{"ingress: reports a turn before the process has applied it", "controllers/addons/ingress/ingress.go", "case s.revision <= applied:",
 		"case s.revision <= applied+1:", "IngressLetsTasksLeaveInOrder$"},
-	{"ingresses: a wrong certificate replaces a good one", "controllers/ingresses/certificates.go", `(p.reason == "" || !valid)`,
+	{"ingresses: a wrong certificate replaces a good one", "controllers/addons/ingress/ingresses/certificates.go", `(p.reason == "" || !valid)`,
 		`(p.reason == "" || valid)`, "IngressCertificates$"},
-	{"ingresses: ready before the nodes serve", "controllers/ingresses/nodes.go", "case report.Turn < st.Turn:", "case report.Turn < 0:",
+	{"ingresses: ready before the nodes serve", "controllers/addons/ingress/ingresses/nodes.go", "case report.Turn < st.Turn:", "case report.Turn < 0:",
 		"IngressIsReadyOnlyWhenServed$"},
 	{"reconciler: the image is not pinned", targetImages, "t.Spec.ImageDigest = digest", `t.Spec.ImageDigest = ""`, seeds},
 	{"reconciler: a registry wins over a pushed image", choice + "history.go", "if !record.Imported {", "if true {", "TagMeansOneThing$"},
@@ -318,9 +318,9 @@ var mutants = []mutant{
 		"case p.Kind == Reply && s.misses < 0:", "FloatingAddressMoves$"},
 
 	// certificates
-	{"certificates: a refusal is not waited for", "controllers/certificates/order.go", "return f.RetryAt.After(r.now)",
+	{"certificates: a refusal is not waited for", "controllers/addons/ingress/certificates/order.go", "return f.RetryAt.After(r.now)",
 		"return f.RetryAt.After(r.now.Add(maxBackoff))", "RefusedHostBacksOffAlone$"},
-	{"certificates: a request ends a rate limit", "controllers/certificates/renewer.go", "st.Failure.Reason != rateLimited {",
+	{"certificates: a request ends a rate limit", "controllers/addons/ingress/certificates/renewer.go", "st.Failure.Reason != rateLimited {",
 		`st.Failure.Reason != "never" {`, "RateLimitIsRespected$"},
 
 	// copies of images

@@ -8,7 +8,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/network/routing/htpasswd"
+	"warren.io/warren/runtime/policy/routing/htpasswd"
 )
 
 // CheckIngressSecrets returns warnings about the Secrets among some documents that an Ingress among them cannot use.

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/certificates"
+	"warren.io/warren/controllers/addons/ingress/certificates"
 )
 
 // ACME is the simulated ACME server of all directories.

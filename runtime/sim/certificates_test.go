@@ -11,7 +11,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/certificates"
+	"warren.io/warren/controllers/addons/ingress/certificates"
 	"warren.io/warren/runtime/store"
 )
 

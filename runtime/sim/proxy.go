@@ -1,7 +1,7 @@
 package sim
 
 import (
-	"warren.io/warren/controllers/agent/ingress"
+	"warren.io/warren/controllers/addons/ingress"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/fake"
 )

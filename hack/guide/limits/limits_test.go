@@ -120,12 +120,12 @@ var enforcedBy = map[string]string{
 	"Rules of an Ingress":                         "apis/v1.MaxIngressRules",
 	"Hosts with TLS in an Ingress":                "apis/v1.MaxTLSHosts",
 	"Path of an ingress rule":                     "apis/v1.MaxIngressPath",
-	"Client connections to the ingress of a node": "", // a field of defaultLimits in runtime/host/ingress
-	"Headers of a request to the ingress":         "runtime/host/ingress.maxHeaderBytes",
-	"Path of a request to the ingress":            "runtime/host/ingress.maxPathBytes",
-	"Lines in the access log of an Ingress":       "runtime/host/ingress.accessLogLines",
-	"Cost of a bcrypt hash for the ingress":       "runtime/internal/network/routing/htpasswd.maxBcryptCost",
-	"Answer of an authentication service":         "runtime/host/ingress.maxAuthBodyBytes",
+	"Client connections to the ingress of a node": "", // a field of defaultLimits in runtime/addons/ingress/proxy
+	"Headers of a request to the ingress":         "runtime/addons/ingress/proxy.maxHeaderBytes",
+	"Path of a request to the ingress":            "runtime/addons/ingress/proxy.maxPathBytes",
+	"Lines in the access log of an Ingress":       "runtime/addons/ingress/proxy.accessLogLines",
+	"Cost of a bcrypt hash for the ingress":       "runtime/policy/routing/htpasswd.maxBcryptCost",
+	"Answer of an authentication service":         "runtime/addons/ingress/proxy.maxAuthBodyBytes",
 
 	"All values of a Secret or Config":                   "apis/v1.MaxData",
 	"Keys of a Secret or Config":                         "apis/v1.MaxKeys",

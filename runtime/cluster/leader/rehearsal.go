@@ -3,7 +3,7 @@ package leader
 import (
 	"context"
 
-	"warren.io/warren/controllers/certificates"
+	"warren.io/warren/controllers/addons/ingress/certificates"
 	"warren.io/warren/controllers/notifications"
 	"warren.io/warren/runtime/cluster/membership"
 )

@@ -3,9 +3,9 @@ package agent
 import (
 	"context"
 
-	agentingress "warren.io/warren/controllers/agent/ingress"
-	"warren.io/warren/runtime/host/ingress"
-	"warren.io/warren/runtime/node/internal/network/ui"
+	agentingress "warren.io/warren/controllers/addons/ingress"
+	ingress "warren.io/warren/runtime/addons/ingress/proxy"
+	"warren.io/warren/runtime/addons/ingress/ui"
 	"warren.io/warren/runtime/node/metrics"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"warren.io/warren/runtime/host/ingress"
+	ingress "warren.io/warren/runtime/addons/ingress/proxy"
 )
 
 var (
