@@ -26,25 +26,25 @@ var committers = struct {
 	},
 	handlers: []string{
 		"runtime/api/server/writer.go", "runtime/addons/gitops/webhook.go", "runtime/pki/issuer.go", "runtime/pki/login.go",
-		"runtime/node/images/imagecopies/records.go", "runtime/pki/keylogin.go", "runtime/internal/sites/fleet/revocation.go",
+		"runtime/node/images/imagecopies/records.go", "runtime/pki/keylogin.go", "runtime/addons/sites/fleet/revocation.go",
 		"runtime/cluster/former/store.go", "runtime/manifest/override.go", "runtime/api/server/http_write.go",
 		"runtime/pki/invite.go", "runtime/pki/signon.go", "runtime/pki/browser.go",
 		"runtime/api/server/http_apply.go", "runtime/api/server/http_restart.go",
-		"runtime/node/internal/sites/enrollment/finish.go", // the one apply of site approve, which follows it from afar
+		"runtime/addons/sites/enrollment/finish.go", // the one apply of site approve, which follows it from afar
 	},
 	declared: map[string][]string{
 		"bootstrap":    {"runtime/node/controlplane/open.go", "runtime/pki/authority.go"},
 		"datakey":      {"runtime/cluster/membership/datakey.go", "runtime/pki/autolock.go"},
 		"identity":     {"runtime/cluster/membership/member.go"},
 		"machine":      {"runtime/node/cluster/events.go", "runtime/node/cluster/absence.go"},
-		"relay-link":   {"runtime/node/internal/sites/link"},
+		"relay-link":   {"runtime/addons/sites/link"},
 		"sets":         {"runtime/addons/gitops/sets/apply.go", "runtime/addons/gitops/sets/project.go"},
 		"trials":       {"runtime/addons/trials/trial.go"},
 		"gitops":       {"runtime/addons/gitops/sets/submit.go", "runtime/addons/gitops/sets/content.go"},
 		"kiosk":        {"runtime/addons/gitops/sets/submit.go", "runtime/addons/gitops/sets/content.go", "runtime/addons/gitops/sets/sets.go"},
 		"bundle-files": {"runtime/addons/gitops/bundles/bundles.go", "runtime/addons/gitops/bundles/submit.go"},
 
-		"unapplied-files":    {"runtime/node/internal/sites/enrollment/unapplied.go"},
+		"unapplied-files":    {"runtime/addons/sites/enrollment/unapplied.go"},
 		"manager-conditions": {"runtime/node/controlplane/conditions.go"},
 	},
 	others: []string{"runtime/host/containers", "runtime/api/server/distribution", "runtime/api/server/blobs.go", "runtime/api/access/project_registry.go",

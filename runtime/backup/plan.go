@@ -12,9 +12,9 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/addons/backups/restore"
+	"warren.io/warren/runtime/addons/sites/fleet"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/encryption"
-	"warren.io/warren/runtime/internal/sites/fleet"
 	"warren.io/warren/runtime/policy/health"
 )
 

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"warren.io/warren/runtime/addons/backups/target"
-	"warren.io/warren/runtime/internal/sites/fleet"
-	"warren.io/warren/runtime/internal/sites/relay"
+	"warren.io/warren/runtime/addons/sites/fleet"
+	"warren.io/warren/runtime/addons/sites/relay"
 )
 
 // What head office exchanges with the boxes that wait at a relay.

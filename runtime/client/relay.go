@@ -8,8 +8,8 @@ import (
 
 	"google.golang.org/grpc/metadata"
 
-	"warren.io/warren/runtime/internal/sites/fleet"
-	"warren.io/warren/runtime/internal/sites/relay"
+	"warren.io/warren/runtime/addons/sites/fleet"
+	"warren.io/warren/runtime/addons/sites/relay"
 )
 
 // The types with which users work on a relay.

@@ -5,8 +5,8 @@ import (
 
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/sites/fleet"
-	"warren.io/warren/runtime/internal/sites/relay"
+	"warren.io/warren/runtime/addons/sites/fleet"
+	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/internal/trust/signon"
 )
 

@@ -3,8 +3,8 @@ package client
 import (
 	"context"
 
-	"warren.io/warren/runtime/internal/sites/fleet"
-	"warren.io/warren/runtime/internal/sites/relay"
+	"warren.io/warren/runtime/addons/sites/fleet"
+	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/store"
 )
 

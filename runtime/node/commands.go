@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/addons/sites"
+	"warren.io/warren/runtime/addons/sites/enrollment"
 	"warren.io/warren/runtime/cluster/membership"
 	containerd "warren.io/warren/runtime/host/containers"
 	"warren.io/warren/runtime/host/machine/datadisk"
@@ -20,8 +22,6 @@ import (
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/upgrade/guard"
 	"warren.io/warren/runtime/node/api"
-	"warren.io/warren/runtime/node/internal/sites"
-	"warren.io/warren/runtime/node/internal/sites/enrollment"
 	"warren.io/warren/runtime/node/logs"
 	"warren.io/warren/runtime/node/machine"
 	"warren.io/warren/runtime/node/part"

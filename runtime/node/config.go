@@ -10,10 +10,10 @@ import (
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/addons/backups/clusterbackup"
+	"warren.io/warren/runtime/addons/sites"
 	"warren.io/warren/runtime/node/agent"
 	"warren.io/warren/runtime/node/controlplane"
 	"warren.io/warren/runtime/node/debuginfo"
-	"warren.io/warren/runtime/node/internal/sites"
 	"warren.io/warren/runtime/node/machine/nodeops"
 	"warren.io/warren/runtime/node/part"
 )

@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/addons/gitops/kiosk"
+	"warren.io/warren/runtime/addons/sites"
+	"warren.io/warren/runtime/addons/sites/enrollment"
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/node/agent"
-	"warren.io/warren/runtime/node/internal/sites"
-	"warren.io/warren/runtime/node/internal/sites/enrollment"
 	"warren.io/warren/runtime/node/internal/upgrade/runner"
 	"warren.io/warren/runtime/node/machine"
 	"warren.io/warren/runtime/node/network"

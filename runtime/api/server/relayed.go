@@ -8,8 +8,8 @@ import (
 
 	"google.golang.org/grpc/metadata"
 
+	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/api/access"
-	"warren.io/warren/runtime/internal/sites/relay"
 	"warren.io/warren/runtime/store"
 )
 

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/client"
-	"warren.io/warren/runtime/internal/sites/relay"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 )

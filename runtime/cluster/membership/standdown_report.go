@@ -12,10 +12,10 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/host/volumes/pool"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/sites/relay"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store/etcd"
 )
