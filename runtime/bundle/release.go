@@ -3,7 +3,7 @@ package bundle
 import (
 	"time"
 
-	"warren.io/warren/runtime/internal/upgrade/release"
+	"warren.io/warren/runtime/addons/upgrades/release"
 	"warren.io/warren/runtime/pki/signature"
 )
 

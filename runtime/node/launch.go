@@ -10,11 +10,11 @@ import (
 	"sync"
 	"time"
 
+	"warren.io/warren/runtime/addons/upgrades/guard"
+	"warren.io/warren/runtime/addons/upgrades/release"
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/host/machine/diskhealth"
-	"warren.io/warren/runtime/internal/upgrade/guard"
-	"warren.io/warren/runtime/internal/upgrade/release"
 	"warren.io/warren/runtime/node/api"
 	"warren.io/warren/runtime/node/logs"
 	volume "warren.io/warren/runtime/node/volumes"

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
+	upgrade "warren.io/warren/controllers/addons/upgrades/orders"
 	agentnode "warren.io/warren/controllers/agent/node"
-	"warren.io/warren/controllers/agent/upgrade"
 	"warren.io/warren/runtime/host/fake"
 )
 

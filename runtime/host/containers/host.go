@@ -22,6 +22,7 @@ import (
 	"github.com/go-logr/logr"
 	"github.com/opencontainers/go-digest"
 
+	"warren.io/warren/runtime/addons/upgrades/release"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containers/embedded"
 	"warren.io/warren/runtime/host/containers/etcfiles"
@@ -49,7 +50,6 @@ import (
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/host/volumes/taskshares"
 	"warren.io/warren/runtime/host/volumes/taskvolumes"
-	"warren.io/warren/runtime/internal/upgrade/release"
 )
 
 // Config says where a host keeps its files and what it works with. The functions are called often and must return at once. OnChange, OnMeasurement,

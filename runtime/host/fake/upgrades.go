@@ -4,7 +4,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/upgrade"
+	upgrade "warren.io/warren/runtime/addons/upgrades/order"
 )
 
 // Release says how a version of Warren behaves on a machine. The zero value works.

@@ -13,13 +13,13 @@ import (
 	"github.com/containerd/platforms"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"warren.io/warren/runtime/addons/upgrades/release"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/images/ociarchive"
 	"warren.io/warren/runtime/host/images/registry"
 	"warren.io/warren/runtime/host/images/retries"
 	"warren.io/warren/runtime/host/images/standin"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/upgrade/release"
 )
 
 // PullImage implements host.Images.

@@ -16,13 +16,13 @@ import (
 	"github.com/containerd/errdefs"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"warren.io/warren/runtime/addons/upgrades/release"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/images/ociarchive"
 	"warren.io/warren/runtime/host/images/registry"
 	"warren.io/warren/runtime/host/images/retries"
 	"warren.io/warren/runtime/host/images/room"
 	"warren.io/warren/runtime/internal/chans"
-	"warren.io/warren/runtime/internal/upgrade/release"
 )
 
 // PartialPullError says that a pull has failed after it had fetched something. It is worth trying again soon.

@@ -9,9 +9,9 @@ import (
 	"github.com/containerd/errdefs"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"warren.io/warren/runtime/addons/upgrades/release"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/images/ociarchive"
-	"warren.io/warren/runtime/internal/upgrade/release"
 )
 
 // PullRelease is one try to get the image of a release of Warren, without unpacking it. It returns the digest.

@@ -11,8 +11,8 @@ import (
 	"github.com/go-logr/logr"
 	"golang.org/x/sys/unix"
 
+	"warren.io/warren/runtime/addons/upgrades/guard"
 	"warren.io/warren/runtime/api/server"
-	"warren.io/warren/runtime/internal/upgrade/guard"
 	"warren.io/warren/runtime/manifest/textfile"
 	"warren.io/warren/runtime/node/part"
 	"warren.io/warren/runtime/pki"

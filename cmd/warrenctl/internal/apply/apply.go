@@ -18,7 +18,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/job"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/cmd/warrenctl/internal/rollout"
-	"warren.io/warren/cmd/warrenctl/internal/upgrade"
+	upgrade "warren.io/warren/cmd/warrenctl/internal/upgrades"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/kubernetes"
 	"warren.io/warren/runtime/manifest"

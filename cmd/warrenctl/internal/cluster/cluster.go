@@ -14,7 +14,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
-	"warren.io/warren/cmd/warrenctl/internal/upgrade"
+	upgrade "warren.io/warren/cmd/warrenctl/internal/upgrades"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/store"
 )

@@ -13,7 +13,7 @@ import (
 	image "warren.io/warren/cmd/warrenctl/internal/images"
 	"warren.io/warren/cmd/warrenctl/internal/job"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
-	"warren.io/warren/cmd/warrenctl/internal/upgrade"
+	upgrade "warren.io/warren/cmd/warrenctl/internal/upgrades"
 	volume "warren.io/warren/cmd/warrenctl/internal/volumes"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy/health"

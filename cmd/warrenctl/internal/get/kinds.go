@@ -10,7 +10,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/floating"
 	"warren.io/warren/cmd/warrenctl/internal/ingress"
 	"warren.io/warren/cmd/warrenctl/internal/notification"
-	"warren.io/warren/cmd/warrenctl/internal/upgrade"
+	upgrade "warren.io/warren/cmd/warrenctl/internal/upgrades"
 	volume "warren.io/warren/cmd/warrenctl/internal/volumes"
 )
 

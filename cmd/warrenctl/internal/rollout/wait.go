@@ -17,7 +17,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/get"
 	"warren.io/warren/cmd/warrenctl/internal/job"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
-	"warren.io/warren/cmd/warrenctl/internal/upgrade"
+	upgrade "warren.io/warren/cmd/warrenctl/internal/upgrades"
 	"warren.io/warren/cmd/warrenctl/jsonpath"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/policy/health"

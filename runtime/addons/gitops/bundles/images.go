@@ -14,9 +14,9 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/addons/upgrades/release"
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/upgrade/release"
 	"warren.io/warren/runtime/pki"
 )
 

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/addons/upgrades/guard"
 	"warren.io/warren/runtime/internal/osfile"
-	"warren.io/warren/runtime/internal/upgrade/guard"
 )
 
 // readsFilesSince is the first release that reads tokenFile and addressFile. An image outlasts all self-upgrades.

@@ -14,9 +14,9 @@ import (
 
 	"warren.io/warren/runtime/addons/sites/fleet"
 	"warren.io/warren/runtime/addons/sites/relay"
+	"warren.io/warren/runtime/addons/upgrades/guard"
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/upgrade/guard"
 	"warren.io/warren/runtime/store/durable"
 )
 

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"warren.io/warren/runtime/addons/sites/fleet"
+	"warren.io/warren/runtime/addons/upgrades/guard"
 	"warren.io/warren/runtime/cluster/membership"
-	"warren.io/warren/runtime/internal/upgrade/guard"
 )
 
 func anotherToken(t *testing.T) string {

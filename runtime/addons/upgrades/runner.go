@@ -1,0 +1,136 @@
+// Package upgrades is a node's part in an Upgrade: it passes orders to the guard, and tells it whether the node works.
+package upgrades
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/addons/upgrades/guard"
+	"warren.io/warren/runtime/addons/upgrades/release"
+	"warren.io/warren/runtime/cluster/membership"
+	"warren.io/warren/runtime/host/machine/diskspace"
+	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/node/agent"
+	"warren.io/warren/runtime/node/api"
+	"warren.io/warren/runtime/node/cluster"
+	"warren.io/warren/runtime/node/hosts"
+	"warren.io/warren/runtime/node/part"
+)
+
+// ProgramChange is the cause of a restart with another program.
+type ProgramChange struct{}
+
+func (ProgramChange) Error() string { return "the node changes its program" }
+func (ProgramChange) Unwrap() error { return membership.ErrRestart }
+
+// orderTimeout is how long the managers have to confirm an order.
+const orderTimeout = 10 * time.Second
+
+// Runner carries out the orders that an Upgrade gives this node.
+type Runner struct {
+	Upgrader *guard.Upgrader
+	RunDir   string
+	Link     *cluster.Link
+	Hosts    *hosts.Hosts
+	Disk     *diskspace.Monitor
+	Health   *part.Health
+	Restart  func(cause error)
+
+	agent atomic.Pointer[agent.Agent] // once it has started
+}
+
+// Part comes after that of the agent.
+func (r *Runner) Part(a *agent.Agent) part.Part {
+	return part.Loop("upgrade", func(ctx context.Context) {
+		r.agent.Store(a)
+		r.Upgrader.Run(ctx, guard.Node{
+			CurrentOrder: r.currentOrder,
+			Fetch:        r.fetchProgram,
+			MakeRoom:     func() { r.Disk.MakeRoom() },
+			Restart:      func() { r.Restart(ProgramChange{}) },
+			OnChange: func() {
+				a.Enqueue()
+				a.EnqueueUpgrade()
+			},
+		})
+	})
+}
+
+func (r *Runner) currentOrder(ctx context.Context) (v1.UpgradeOrder, error) {
+	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
+	defer cancel()
+	o, err := cluster.GetCurrent(ctx, r.Link.Managers(), r.Link.NodeKey())
+	if err != nil {
+		return v1.UpgradeOrder{}, err
+	}
+	return o.(*v1.Node).Status.UpgradeOrder, nil
+}
+
+func (r *Runner) fetchProgram(ctx context.Context, f release.Fetcher, order v1.UpgradeOrder, dir string) (err error) {
+	if f.Images, err = r.Hosts.Local(); err != nil {
+		return err
+	}
+	_, err = f.Fetch(ctx, order.Version, order.Image, dir)
+	return err
+}
+
+// Probe returns why this node does not work.
+func (r *Runner) Probe(ctx context.Context) error {
+	if a := r.agent.Load(); a != nil {
+		a.EnqueueUpgrade()
+		if err := r.checkContact(ctx); err != nil { // first, since the API and the agent may be waiting for managers
+			return fmt.Errorf("%w: %w", guard.ErrCutOff, err)
+		}
+	}
+	if err := api.CheckStarted(ctx, r.RunDir); err != nil {
+		return fmt.Errorf("it was not ready: %w", err)
+	}
+	return nil
+}
+
+// checkContact costs a worker no traffic.
+func (r *Runner) checkContact(ctx context.Context) error {
+	if !r.Link.IsWorker() {
+		return r.checkManagerContact(ctx)
+	}
+	for _, c := range r.Health.Checks() {
+		if c.Name == "store" && !c.OK { // the outcome of its last heartbeat
+			return errors.New(c.Message)
+		}
+	}
+	return r.Link.CheckCache()
+}
+
+func (r *Runner) checkManagerContact(ctx context.Context) error {
+	own, err := cluster.GetCurrent(ctx, r.Link.Store, r.Link.NodeKey())
+	if err != nil || !v1.HasUpgradeTurn(own.(*v1.Node)) {
+		return err
+	}
+	all, err := manifest.ListKinds(ctx, r.Link.Store, v1.NodeKind.Name, v1.UpgradeKind.Name)
+	if err == nil && hasLostAllNodes(r.Link.Name, all) {
+		return errors.New("no other node answers")
+	}
+	return err
+}
+
+// hasLostAllNodes is for a single manager, which is its own majority. It upgrades last, and only if the nodes that have
+// upgraded before it are up, so their silence is new.
+func hasLostAllNodes(self string, all []meta.Object) (lost bool) {
+	for _, o := range all {
+		if u, ok := o.(*v1.Upgrade); ok && (u.Spec.IgnoreHealth || u.Status.Phase == v1.UpgradeConfirmed) {
+			return false
+		}
+		if n, ok := o.(*v1.Node); ok && n.Metadata.Name != self {
+			if n.Status.State == v1.NodeReady {
+				return false
+			}
+			lost = lost || n.Status.FallbackVersion != ""
+		}
+	}
+	return lost
+}
