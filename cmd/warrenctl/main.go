@@ -14,6 +14,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"warren.io/warren/apis/meta"
+	notification "warren.io/warren/cmd/warrenctl/internal/alerts"
 	"warren.io/warren/cmd/warrenctl/internal/apply"
 	"warren.io/warren/cmd/warrenctl/internal/auth"
 	"warren.io/warren/cmd/warrenctl/internal/bundle"
@@ -28,7 +29,6 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/gitops"
 	image "warren.io/warren/cmd/warrenctl/internal/images"
 	"warren.io/warren/cmd/warrenctl/internal/network"
-	"warren.io/warren/cmd/warrenctl/internal/notification"
 	"warren.io/warren/cmd/warrenctl/internal/oneoff"
 	"warren.io/warren/cmd/warrenctl/internal/rollout"
 	"warren.io/warren/cmd/warrenctl/internal/service"

@@ -18,7 +18,7 @@ const formatsFile = "testdata/formats.txt"
 
 // notStored are the packages whose JSON is only exchanged with other programs.
 var notStored = []string{
-	"runtime/node/check", "runtime/compose", "runtime/control", "runtime/manifest", "runtime/api/server", "runtime/webhook",
+	"runtime/node/check", "runtime/compose", "runtime/control", "runtime/manifest", "runtime/api/server", "runtime/addons/alerts",
 }
 
 var (

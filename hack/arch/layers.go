@@ -31,7 +31,7 @@ var layers = []struct {
 	{"controllers", `controllers/...`},
 	// What the controllers decide, these carry out.
 	{"effects", `runtime/host/... runtime/addons/gitops/... runtime/addons/ingress/issuers/... runtime/cluster/membership/... runtime/addons/gitops/sets/...
-		runtime/addons/trials/... runtime/webhook/...`},
+		runtime/addons/trials/... runtime/addons/alerts/...`},
 	{"node", `runtime/node/... runtime/node/check/... runtime/sim/...`},
 	{"programs", `cmd/... e2e/... hack/... manifests/...`},
 }

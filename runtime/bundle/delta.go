@@ -12,7 +12,7 @@ import (
 
 	"github.com/opencontainers/go-digest"
 
-	"warren.io/warren/runtime/internal/layerdelta"
+	layerdelta "warren.io/warren/runtime/addons/deltas"
 )
 
 // Delta says that a file of a bundle is not a layer, but gives one.

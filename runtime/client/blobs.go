@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"warren.io/warren/apis/rpc"
-	"warren.io/warren/runtime/internal/layerdelta"
+	layerdelta "warren.io/warren/runtime/addons/deltas"
 )
 
 // Resumable is an archive that can be read more than once. ImportImage and ApplyBundle send of its layers only what the

@@ -15,9 +15,9 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
+	layerdelta "warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/client/internal/imagetar"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/layerdelta"
 )
 
 // layerImport sends an archive without the layers that the node has, or gets in calls of their own.

@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"warren.io/warren/apis/rpc"
+	layerdelta "warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/compose/upload"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/layerdelta"
 )
 
 // MissingParts returns the digests of those parts of a large directory that the node lacks.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"warren.io/warren/controllers/notifications"
+	notifications "warren.io/warren/controllers/addons/alerts"
 )
 
 // Webhook is the simulated receiver of all Notifications.

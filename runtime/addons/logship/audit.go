@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/addons/logship/export"
 	"warren.io/warren/runtime/api/audit"
 	"warren.io/warren/runtime/host/containers/tasklog"
-	"warren.io/warren/runtime/internal/logs/export"
 )
 
 // auditID is the ID of the audit log, and its name in records. No workload can have a name with an underscore.

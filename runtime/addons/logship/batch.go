@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/internal/logs/export"
+	"warren.io/warren/runtime/addons/logship/export"
 )
 
 // maxBatch bounds the memory of a shipper, in bytes before compression.

@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 	"time"
 
+	"warren.io/warren/runtime/addons/logship/export"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containers/logstore"
-	"warren.io/warren/runtime/internal/logs/export"
 )
 
 // count brings the cursors up to date. It also runs while nothing can be sent, since lines can be counted only before

@@ -12,8 +12,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"warren.io/warren/runtime/addons/logship/export"
 	"warren.io/warren/runtime/host/containers/tasklog"
-	"warren.io/warren/runtime/internal/logs/export"
 )
 
 // cursor is how far one log is counted and sent.

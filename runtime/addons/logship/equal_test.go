@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"warren.io/warren/runtime/addons/logship/export"
 	"warren.io/warren/runtime/host/containers/tasklog"
-	"warren.io/warren/runtime/internal/logs/export"
 )
 
 // TestEqualLines has a receiver that keeps one line of each time and text, as Loki does.

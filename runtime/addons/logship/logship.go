@@ -14,9 +14,9 @@ import (
 	"github.com/go-logr/logr"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/addons/logship/export"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containers/logstore"
-	"warren.io/warren/runtime/internal/logs/export"
 )
 
 // Config is what a Node works with.

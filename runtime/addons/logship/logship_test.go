@@ -13,7 +13,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/logs/export"
+	"warren.io/warren/runtime/addons/logship/export"
 )
 
 func TestRotationRestartAndRemoval(t *testing.T) {

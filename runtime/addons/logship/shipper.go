@@ -8,9 +8,9 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/addons/logship/export"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/logs/export"
 )
 
 const (

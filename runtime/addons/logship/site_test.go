@@ -16,10 +16,10 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/addons/logship/export"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containers/logstore"
 	"warren.io/warren/runtime/host/containers/tasklog"
-	"warren.io/warren/runtime/internal/logs/export"
 )
 
 // lineCost is the traffic of each line.

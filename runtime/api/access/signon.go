@@ -11,7 +11,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/trust/signon"
+	"warren.io/warren/runtime/addons/signon"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 )

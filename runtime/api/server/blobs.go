@@ -11,8 +11,8 @@ import (
 	"google.golang.org/grpc"
 
 	"warren.io/warren/apis/rpc"
+	layerdelta "warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/layerdelta"
 )
 
 // blobsServer implements the Blobs service.

@@ -12,11 +12,11 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
+	layerdelta "warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/api/access"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/fake"
-	"warren.io/warren/runtime/internal/layerdelta"
 	"warren.io/warren/runtime/store"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"warren.io/warren/apis/rpc"
+	layerdelta "warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/layerdelta"
 )
 
 // layerHosts are Hosts that know layers by their diff IDs.

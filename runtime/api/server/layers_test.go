@@ -19,11 +19,11 @@ import (
 
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
+	layerdelta "warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/fake"
 	"warren.io/warren/runtime/host/images/ociarchive"
-	"warren.io/warren/runtime/internal/layerdelta"
 )
 
 // layerNode knows the diff ID of at most one compressed blob.

@@ -9,10 +9,10 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"warren.io/warren/apis/rpc"
+	"warren.io/warren/runtime/addons/signon"
 	"warren.io/warren/runtime/api/access"
 	"warren.io/warren/runtime/api/browsers"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/trust/signon"
 	"warren.io/warren/runtime/policy/projects"
 	"warren.io/warren/runtime/store"
 )

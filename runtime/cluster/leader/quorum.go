@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 
-	"warren.io/warren/controllers/notifications"
-	"warren.io/warren/runtime/webhook"
+	notifications "warren.io/warren/controllers/addons/alerts"
+	webhook "warren.io/warren/runtime/addons/alerts"
 )
 
 // hasQuorum reports whether the view of the controllers is current. A term ends only when another manager is elected,

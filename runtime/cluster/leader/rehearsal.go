@@ -3,8 +3,8 @@ package leader
 import (
 	"context"
 
+	notifications "warren.io/warren/controllers/addons/alerts"
 	"warren.io/warren/controllers/addons/ingress/certificates"
-	"warren.io/warren/controllers/notifications"
 	"warren.io/warren/runtime/cluster/membership"
 )
 

@@ -6,10 +6,10 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/addons/signon"
 	"warren.io/warren/runtime/api/access"
 	apistore "warren.io/warren/runtime/api/admission"
 	"warren.io/warren/runtime/api/server"
-	"warren.io/warren/runtime/internal/trust/signon"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 )

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"sync"
 
+	layerdelta "warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/layerdelta"
 )
 
 // Registry implements host.ImageRegistry in memory.

@@ -11,9 +11,9 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	layerdelta "warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/images/registry"
-	"warren.io/warren/runtime/internal/layerdelta"
 )
 
 // enableDeltas lets pulls use the deltas in registries, and report what they have saved or missed.

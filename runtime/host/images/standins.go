@@ -15,9 +15,9 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	layerdelta "warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/host/images/registry"
 	"warren.io/warren/runtime/host/images/standin"
-	"warren.io/warren/runtime/internal/layerdelta"
 )
 
 // FindLayer returns a blob here that has the content with a diff ID, in any compression, or errdefs.ErrNotFound. The

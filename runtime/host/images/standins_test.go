@@ -22,12 +22,12 @@ import (
 	"github.com/containerd/platforms"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	layerdelta "warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/images/imageguard"
 	"warren.io/warren/runtime/host/images/ociarchive"
 	"warren.io/warren/runtime/host/images/registry"
 	"warren.io/warren/runtime/host/images/standin"
-	"warren.io/warren/runtime/internal/layerdelta"
 )
 
 // seeded is a node that has pulled an image whose base it had in another compression. The seed is gone.

@@ -3,7 +3,7 @@ package agent
 import (
 	"context"
 
-	"warren.io/warren/controllers/agent/logshippers"
+	"warren.io/warren/controllers/addons/logship/logshippers"
 )
 
 func (a *Agent) openLogShipping(ctx context.Context) {

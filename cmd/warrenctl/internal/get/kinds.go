@@ -5,11 +5,11 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	notification "warren.io/warren/cmd/warrenctl/internal/alerts"
 	"warren.io/warren/cmd/warrenctl/internal/bundle"
 	"warren.io/warren/cmd/warrenctl/internal/certificate"
 	"warren.io/warren/cmd/warrenctl/internal/floating"
 	"warren.io/warren/cmd/warrenctl/internal/ingress"
-	"warren.io/warren/cmd/warrenctl/internal/notification"
 	upgrade "warren.io/warren/cmd/warrenctl/internal/upgrades"
 	volume "warren.io/warren/cmd/warrenctl/internal/volumes"
 )

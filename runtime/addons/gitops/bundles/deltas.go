@@ -7,9 +7,9 @@ import (
 	"io"
 	"slices"
 
+	layerdelta "warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/layerdelta"
 )
 
 const tryWithoutDeltas = "\ntry: a bundle without deltas, from warrenctl bundle create without --from"

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/notifications"
+	notifications "warren.io/warren/controllers/addons/alerts"
 	"warren.io/warren/runtime/addons/sites/fleet"
 	"warren.io/warren/runtime/addons/sites/relay"
 )

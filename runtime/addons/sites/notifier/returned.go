@@ -12,7 +12,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/notifications"
+	notifications "warren.io/warren/controllers/addons/alerts"
 	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"

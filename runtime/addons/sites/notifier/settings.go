@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/notifications"
+	notifications "warren.io/warren/controllers/addons/alerts"
+	webhook "warren.io/warren/runtime/addons/alerts"
 	"warren.io/warren/runtime/manifest/textfile"
-	"warren.io/warren/runtime/webhook"
 )
 
 // Send posts a message once.

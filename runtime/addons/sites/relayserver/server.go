@@ -19,9 +19,9 @@ import (
 	"github.com/go-logr/logr"
 	"golang.org/x/time/rate"
 
+	"warren.io/warren/runtime/addons/signon"
 	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/internal/chans"
-	"warren.io/warren/runtime/internal/trust/signon"
 )
 
 // Config is what a relay is started with.

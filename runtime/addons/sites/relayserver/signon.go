@@ -8,9 +8,9 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/addons/signon"
 	"warren.io/warren/runtime/addons/sites/fleet"
 	"warren.io/warren/runtime/addons/sites/relay"
-	"warren.io/warren/runtime/internal/trust/signon"
 )
 
 const (

@@ -15,8 +15,8 @@ import (
 	remoteerrors "github.com/containerd/containerd/v2/core/remotes/errors"
 	"github.com/containerd/errdefs"
 
+	layerdelta "warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/layerdelta"
 )
 
 // deltaPatience is how long a pull asks again for a delta or its index. The whole layer is requested right after the

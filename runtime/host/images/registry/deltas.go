@@ -13,9 +13,9 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	layerdelta "warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/host/images/metered"
 	"warren.io/warren/runtime/host/images/standin"
-	"warren.io/warren/runtime/internal/layerdelta"
 	"warren.io/warren/runtime/internal/nilmap"
 )
 

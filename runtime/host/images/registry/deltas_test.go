@@ -32,10 +32,10 @@ import (
 	"github.com/opencontainers/image-spec/specs-go"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	layerdelta "warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/images/metered"
 	"warren.io/warren/runtime/host/images/registry/registrytest"
-	"warren.io/warren/runtime/internal/layerdelta"
 )
 
 // deltaSite is a repository that needs a login, a pipeline that pushes to it, and a node.
