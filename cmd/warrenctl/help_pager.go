@@ -9,7 +9,7 @@ import (
 	"golang.org/x/term"
 
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/cmd/warrenctl/system"
+	"warren.io/warren/cmd/warrenctl/internal/system"
 )
 
 // printPaged prints a text, through a pager if it does not fit on the terminal.

@@ -13,7 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/cmd/warrenctl/contexts"
+	"warren.io/warren/cmd/warrenctl/internal/contexts"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/runtime/client"

@@ -18,9 +18,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"warren.io/warren/cmd/warrenctl/contexts"
-	"warren.io/warren/cmd/warrenctl/dockerconfig"
+	"warren.io/warren/cmd/warrenctl/internal/contexts"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/dockerconfig"
 	"warren.io/warren/runtime/pki"
 )
 

@@ -3,7 +3,7 @@ package bundle
 import (
 	"path/filepath"
 
-	"warren.io/warren/cmd/warrenctl/system"
+	"warren.io/warren/cmd/warrenctl/internal/system"
 	"warren.io/warren/runtime/bundle"
 )
 

@@ -5,7 +5,7 @@ import (
 	"runtime"
 	"strings"
 
-	"warren.io/warren/cmd/warrenctl/system"
+	"warren.io/warren/cmd/warrenctl/internal/system"
 )
 
 // browser returns the command that shows a page, or nil if the machine has no screen.

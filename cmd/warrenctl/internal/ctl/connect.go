@@ -14,7 +14,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"warren.io/warren/cmd/warrenctl/contexts"
+	"warren.io/warren/cmd/warrenctl/internal/contexts"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/pki"
 )

@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"warren.io/warren/cmd/warrenctl/system"
+	"warren.io/warren/cmd/warrenctl/internal/system"
 )
 
 // OutputPath returns where a verb writes what the user wants at a local path. If it runs for several sites, each has

@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"warren.io/warren/cmd/warrenctl/system"
+	"warren.io/warren/cmd/warrenctl/internal/system"
 )
 
 func TestNoTwoCommandsShareAnOutput(t *testing.T) {

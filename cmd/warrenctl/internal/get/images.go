@@ -8,8 +8,8 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	image "warren.io/warren/cmd/warrenctl/internal/images"
+	"warren.io/warren/cmd/warrenctl/internal/jsonpath"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
-	"warren.io/warren/cmd/warrenctl/jsonpath"
 	"warren.io/warren/runtime/host"
 )
 

@@ -21,8 +21,8 @@ import (
 	"strings"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/cmd/warrenctl/contexts"
-	"warren.io/warren/cmd/warrenctl/system"
+	"warren.io/warren/cmd/warrenctl/internal/contexts"
+	"warren.io/warren/cmd/warrenctl/internal/system"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store/durable"

@@ -7,8 +7,8 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/jsonpath"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
-	"warren.io/warren/cmd/warrenctl/jsonpath"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/store"
 )

@@ -19,7 +19,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
-	"warren.io/warren/cmd/warrenctl/system"
+	"warren.io/warren/cmd/warrenctl/internal/system"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containers/attach"
 )

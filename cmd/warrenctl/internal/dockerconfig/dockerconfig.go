@@ -15,7 +15,7 @@ import (
 	"slices"
 	"strings"
 
-	"warren.io/warren/cmd/warrenctl/system"
+	"warren.io/warren/cmd/warrenctl/internal/system"
 	"warren.io/warren/runtime/store/durable"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"sigs.k8s.io/yaml"
 
-	"warren.io/warren/cmd/warrenctl/system"
+	"warren.io/warren/cmd/warrenctl/internal/system"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/manifest/textfile"
 	"warren.io/warren/runtime/pki"
