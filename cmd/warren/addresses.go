@@ -6,7 +6,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"warren.io/warren/runtime/host/network/nodeaddr"
+	"warren.io/warren/runtime/host/network/netif"
 	"warren.io/warren/runtime/node"
 )
 
@@ -24,11 +24,11 @@ func readAddresses(c *cli.Context, cfg *node.Config) error {
 		return usagef("--advertise %q: write HOST:PORT, like 192.0.2.1:7070", a)
 	}
 	for _, m := range cfg.Managers {
-		if nodeaddr.Host(m) == "" || !hasPort(m) {
+		if netif.HostOfNodeAddress(m) == "" || !hasPort(m) {
 			return usagef("--managers %q: write HOST:PORT, like 192.0.2.1:7070", m)
 		}
 	}
-	if cfg.Listen, cfg.Advertise, err = nodeaddr.Parse(listen, cfg.AdvertiseFlag); err != nil {
+	if cfg.Listen, cfg.Advertise, err = netif.ParseNodeAddress(listen, cfg.AdvertiseFlag); err != nil {
 		return node.UsageError{Err: err}
 	}
 	return nil

@@ -12,7 +12,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"warren.io/warren/runtime/host/network/nodeaddr"
+	"warren.io/warren/runtime/host/network/netif"
 	"warren.io/warren/runtime/node"
 	"warren.io/warren/runtime/node/check"
 )
@@ -33,7 +33,7 @@ func runCheck(c *cli.Context) error {
 	switch {
 	case err != nil:
 		return err
-	case c.Args().Len() > 1 || c.Args().Present() && nodeaddr.Host(c.Args().First()) == "":
+	case c.Args().Len() > 1 || c.Args().Present() && netif.HostOfNodeAddress(c.Args().First()) == "":
 		return usagef("usage: warren check, or with the address of a manager: warren check HOST:PORT")
 	case format != "text" && format != "json":
 		return usagef("--output %q: use text or json", format)

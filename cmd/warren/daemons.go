@@ -5,8 +5,8 @@ import (
 	"os"
 	"runtime"
 
-	ingress "warren.io/warren/runtime/addons/ingress/proxy"
-	containerd "warren.io/warren/runtime/host/containers"
+	"warren.io/warren/runtime/addons/ingress/proxy"
+	"warren.io/warren/runtime/host/containers"
 	"warren.io/warren/runtime/host/machine/daemon"
 	"warren.io/warren/runtime/host/machine/freezer"
 	"warren.io/warren/runtime/host/network/dns"
@@ -17,10 +17,10 @@ import (
 
 // daemons are the small processes that run beside warren run, by name.
 var daemons = map[string]func(*daemon.Process, []string) error{
-	containerd.DockerKeeperName: containerd.KeepDockerSocket,
+	containers.DockerKeeperName: containers.KeepDockerSocket,
 	dns.ProcessName:             dns.Serve,
 	floating.ProcessName:        floating.Serve,
-	ingress.ProcessName:         ingress.Serve,
+	proxy.ProcessName:           proxy.Serve,
 	loadbalancer.ProcessName:    loadbalancer.Serve,
 	wireguard.ProcessName:       wireguard.Serve,
 }

@@ -17,7 +17,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/addons/ingress"
-	"warren.io/warren/runtime/addons/backups/clusterbackup"
+	"warren.io/warren/runtime/addons/backups"
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/images"
@@ -27,7 +27,7 @@ import (
 	"warren.io/warren/runtime/node"
 	"warren.io/warren/runtime/node/agent"
 	"warren.io/warren/runtime/node/check"
-	"warren.io/warren/runtime/node/debuginfo"
+	"warren.io/warren/runtime/node/logs"
 )
 
 func dirFlags() []cli.Flag {
@@ -97,7 +97,7 @@ func readBypass(c *cli.Context) (host.Bypass, error) {
 
 func readConfig(c *cli.Context) (node.Config, error) {
 	cfg := node.Config{ManifestsDir: c.String("manifests"), BundlesDir: c.String("bundles"), ImagesDir: c.String("images"), NodeName: c.String("node-name"),
-		UnlockKeyFile: c.String("unlock-key-file"), Pprof: c.Bool("pprof"), LogBuffer: &debuginfo.LogBuffer{}}
+		UnlockKeyFile: c.String("unlock-key-file"), Pprof: c.Bool("pprof"), LogBuffer: &logs.LogBuffer{}}
 	cfg.Containerd = c.String("containerd")
 	cfg.IPv6Publish = c.Bool("ipv6-publish")
 	cfg.IPv6Outbound = c.Bool("ipv6-outbound")
@@ -266,8 +266,8 @@ func backupFlags() []cli.Flag {
 	}
 }
 
-func readBackups(c *cli.Context) (clusterbackup.Config, error) {
-	b := clusterbackup.Config{Dir: c.String("backup-dir"), PassphraseFile: c.String("backup-passphrase-file"), Interval: c.Duration("backup-every"), Keep: c.Int("backup-keep")}
+func readBackups(c *cli.Context) (backups.FileConfig, error) {
+	b := backups.FileConfig{Dir: c.String("backup-dir"), PassphraseFile: c.String("backup-passphrase-file"), Interval: c.Duration("backup-every"), Keep: c.Int("backup-keep")}
 	switch {
 	case b.Dir == "" && b.PassphraseFile != "":
 		return b, usagef("--backup-passphrase-file: requires --backup-dir DIR")

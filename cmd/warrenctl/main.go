@@ -14,20 +14,20 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"warren.io/warren/apis/meta"
-	notification "warren.io/warren/cmd/warrenctl/internal/alerts"
+	"warren.io/warren/cmd/warrenctl/internal/alerts"
 	"warren.io/warren/cmd/warrenctl/internal/apply"
 	"warren.io/warren/cmd/warrenctl/internal/auth"
 	"warren.io/warren/cmd/warrenctl/internal/bundle"
-	"warren.io/warren/cmd/warrenctl/internal/certificate"
 	"warren.io/warren/cmd/warrenctl/internal/cluster"
 	"warren.io/warren/cmd/warrenctl/internal/compose"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/debug"
-	docker "warren.io/warren/cmd/warrenctl/internal/dockerapi"
+	"warren.io/warren/cmd/warrenctl/internal/dockerapi"
 	"warren.io/warren/cmd/warrenctl/internal/edit"
 	"warren.io/warren/cmd/warrenctl/internal/get"
 	"warren.io/warren/cmd/warrenctl/internal/gitops"
-	image "warren.io/warren/cmd/warrenctl/internal/images"
+	"warren.io/warren/cmd/warrenctl/internal/images"
+	"warren.io/warren/cmd/warrenctl/internal/ingress"
 	"warren.io/warren/cmd/warrenctl/internal/network"
 	"warren.io/warren/cmd/warrenctl/internal/oneoff"
 	"warren.io/warren/cmd/warrenctl/internal/rollout"
@@ -35,7 +35,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/sites"
 	"warren.io/warren/cmd/warrenctl/internal/tasks"
 	"warren.io/warren/cmd/warrenctl/internal/ui"
-	volume "warren.io/warren/cmd/warrenctl/internal/volumes"
+	"warren.io/warren/cmd/warrenctl/internal/volumes"
 	"warren.io/warren/runtime/store"
 )
 
@@ -112,12 +112,12 @@ func newApp(p *ctl.Program) *cli.App {
 			service.Command(p), oneoff.Command(p), edit.SetCommand(p), edit.PatchCommand(p), edit.ExposeCommand(p), edit.SecretCommand(p),
 			rollout.RestartCommand(p), rollout.Command(p), rollout.ConfirmCommand(p), gitops.Command(p), rollout.WaitCommand(p),
 			tasks.LogsCommand(p), tasks.ExecCommand(p), tasks.CopyCommand(p), tasks.PortForwardCommand(p), get.TopCommand(p),
-			auth.TokenCommand(p), auth.UserCommand(p), auth.LoginCommand(p), auth.WhoamiCommand(p), auth.ConfigCommand(p), docker.Command(p),
+			auth.TokenCommand(p), auth.UserCommand(p), auth.LoginCommand(p), auth.WhoamiCommand(p), auth.ConfigCommand(p), dockerapi.Command(p),
 			sites.Command(p, execute),
 			cluster.Command(p), get.EventsCommand(p), get.AuditCommand(p), get.GraphCommand(p), cluster.NodeCommand(p),
-			image.Command(p), volume.Command(p), cluster.BackupCommand(p), bundle.Command(p), notification.Command(p), debug.Command(p),
+			images.Command(p), volumes.Command(p), cluster.BackupCommand(p), bundle.Command(p), alerts.Command(p), debug.Command(p),
 			bundle.ReleaseCommand(p),
-			certificate.Command(p), network.Command(p),
+			ingress.CertificateCommand(p), network.Command(p),
 			get.ExplainCommand(p), get.SchemaCommand(p), completionCommand(p), versionCommand(p), helpCommand(p),
 		},
 		OnUsageError: flagValueError,

@@ -1,6 +1,4 @@
-// Package authority rotates the certificate authority of the cluster without interruption. All managers trust the new authority
-// before it signs anything, and the old authority stays trusted until none of its certificates is in use. Each step is a single
-// commit and depends only on the store, so a crash at any time is safe.
+// Package authority has the controllers for credentials: the certificate authority, tokens and sessions.
 package authority
 
 import (
@@ -13,6 +11,10 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
 )
+
+// This file rotates the certificate authority of the cluster without interruption. All managers trust the new authority
+// before it signs anything, and the old authority stays trusted until none of its certificates is in use. Each step is a single
+// commit and depends only on the store, so a crash at any time is safe.
 
 // Name of the controller.
 const Name = "authority"

@@ -8,7 +8,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/internal/stoporder"
+	"warren.io/warren/controllers/internal/dependencies"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy"
 )
@@ -64,7 +64,7 @@ func (Controller) Reconcile(ctx context.Context, tx *control.Tx, item string) (c
 	reportDeletedMigrations(tx, name)
 	var left []meta.Object
 	if vip, ok := control.Get[v1.VIP](tx, name); ok {
-		if !stoporder.IsOrphan(tx, vip) { // the usual case; a VIP outlasts the tasks that are kept
+		if !dependencies.IsOrphan(tx, vip) { // the usual case; a VIP outlasts the tasks that are kept
 			return control.Result{}, nil
 		}
 		left = append(left, vip)

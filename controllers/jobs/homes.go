@@ -7,7 +7,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/jobplan"
-	"warren.io/warren/controllers/internal/platform"
+	"warren.io/warren/controllers/internal/placement"
 	"warren.io/warren/runtime/control"
 )
 
@@ -23,7 +23,7 @@ func homeOf(tx *control.Tx, j *v1.Job, t *v1.Task) string {
 	isServiceData := func(data v1.HostData) bool { return slices.Contains(paths, data.Path) && isInUse(tx, data) }
 	var available, unavailable, own string
 	for _, n := range control.List[v1.Node](tx) {
-		if rules.FirstUnmet(n) != "" || !platform.Fits(t, n) || v1.LacksDevice(n, t, nil) != nil {
+		if rules.FirstUnmet(n) != "" || !placement.FitsPlatform(t, n) || v1.LacksDevice(n, t, nil) != nil {
 			continue
 		}
 		name := n.Metadata.Name

@@ -1,4 +1,4 @@
-// Package jobs creates the tasks of each job until enough of them have succeeded, or the job has failed.
+// Package jobs runs Jobs and CronJobs.
 package jobs
 
 import (
@@ -10,12 +10,14 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/bounds"
+	"warren.io/warren/controllers/internal/dependencies"
 	"warren.io/warren/controllers/internal/jobplan"
-	"warren.io/warren/controllers/internal/migration"
 	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy/health"
 )
+
+// This file creates the tasks of each job until enough of them have succeeded, or the job has failed.
 
 // Controller works on one Job at a time.
 type Controller struct{}
@@ -101,11 +103,11 @@ func (Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (con
 		}
 		in.Fit = func(tasks int) (int, string) { return limits.Room().TakeUpTo(tasks) }
 		in.Awaited = jobplan.Awaited(tx, j)
-		clients = migration.Clients(tx, j.Key())
-		if earlier := migration.Superseded(tx, clients); earlier != nil {
+		clients = dependencies.Clients(tx, j.Key())
+		if earlier := dependencies.Superseded(tx, clients); earlier != nil {
 			in.Migration = health.DescribeMigrationWait(earlier)
-			tx.RequeueAfter(migration.RecheckInterval)
-		} else if client := migration.MovedOn(tx, tasks); len(clients) == 0 && client != "" {
+			tx.RequeueAfter(dependencies.RecheckInterval)
+		} else if client := dependencies.MovedOn(tx, tasks); len(clients) == 0 && client != "" {
 			in.Migration = "it is not retried, since service " + client + " waits for another migration now"
 		}
 		in.InTheWay = func(t *v1.Task) bool { return blocksService(tx, t) }
@@ -126,7 +128,7 @@ func (Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (con
 	for _, t := range p.Create {
 		limits.Guard()
 		supplies.Give(t)
-		migration.Mark(t, clients)
+		dependencies.MarkMigration(t, clients)
 		t.Metadata.Annotate(v1.AnnotationHome, homeOf(tx, j, t))
 	}
 	write(tx, j, p)

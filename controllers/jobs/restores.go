@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/dependencies"
 	"warren.io/warren/controllers/internal/jobplan"
-	"warren.io/warren/controllers/internal/migration"
 	"warren.io/warren/runtime/control"
 )
 
@@ -29,7 +29,7 @@ func followRestores(tx *control.Tx, j *v1.Job) bool {
 	}
 	var clients []string
 	if result == v1.ConditionComplete {
-		if clients = migration.Clients(tx, j.Key()); len(clients) == 0 && j.Status.UndoneIn == "" && !isRolledBack(tx, j) {
+		if clients = dependencies.Clients(tx, j.Key()); len(clients) == 0 && j.Status.UndoneIn == "" && !isRolledBack(tx, j) {
 			return false
 		}
 	}
@@ -63,7 +63,7 @@ func isRolledBack(tx *control.Tx, j *v1.Job) bool {
 
 // mayRunAgain reports whether a rollback has undone a completed job, or still may.
 func mayRunAgain(tx *control.Tx, j *v1.Job) bool {
-	if j.Metadata.Owner.Kind != "" || len(migration.Clients(tx, j.Key())) == 0 {
+	if j.Metadata.Owner.Kind != "" || len(dependencies.Clients(tx, j.Key())) == 0 {
 		return false
 	}
 	return j.Status.UndoneIn != "" || slices.ContainsFunc(jobplan.VolumesOf(tx, j), hasCheckpoint)

@@ -1,4 +1,4 @@
-// Package nodes decides which nodes are alive, and assigns each node its subnet of the task network.
+// Package nodes decides which nodes are alive, which are managers, and whose turn it is to reboot.
 package nodes
 
 import (
@@ -12,6 +12,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
 )
+
+// This file decides which nodes are alive, and assigns each node its subnet of the task network.
 
 // Liveness knows when each node was last heard. It is kept in memory, so that only changes of a node's state cost a write.
 type Liveness interface {

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/internal/changedfiles"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/policy/ties"
@@ -15,13 +14,13 @@ import (
 func recordChangedFiles(tx *control.Tx, service string) bool {
 	tasks := control.Where[v1.Task](tx, v1.ByService, service)
 	i := slices.IndexFunc(tasks, func(t *v1.Task) bool {
-		return t.Status.ChangedFiles && !t.Metadata.Deleted.IsZero() && !changedfiles.AreRecorded(t)
+		return t.Status.ChangedFiles && !t.Metadata.Deleted.IsZero() && !ties.AreChangedFilesRecorded(t)
 	})
 	if i < 0 {
 		return false
 	}
 	ended := tasks[i]
-	control.Modify(tx, ended, changedfiles.MarkRecorded)
+	control.Modify(tx, ended, ties.MarkChangedFilesRecorded)
 
 	svc, _ := control.Get[v1.Service](tx, service)
 	node, hasNode := control.Get[v1.Node](tx, ended.Spec.Node)

@@ -7,7 +7,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/internal/migration"
+	"warren.io/warren/controllers/internal/dependencies"
 	"warren.io/warren/controllers/internal/rollback"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy"
@@ -195,7 +195,7 @@ func labelTasks(tx *control.Tx, o *observed, removed []*v1.Task) bool {
 		}
 		control.Modify(tx, t, func(t *v1.Task) {
 			setLabel(t, want)
-			migration.Mark(t, clients)
+			dependencies.MarkMigration(t, clients)
 			t.Metadata.Annotate(v1.AnnotationCreateHostPaths, paths)
 			t.Metadata.Annotate(v1.AnnotationDependsOn, needs)
 			t.Metadata.Annotate(v1.AnnotationRunsOnce, once)

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/internal/lockwait"
-	"warren.io/warren/controllers/internal/migration"
+	"warren.io/warren/controllers/internal/dependencies"
+	"warren.io/warren/controllers/internal/rollback"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy"
 )
@@ -31,7 +31,7 @@ func (p *plan) mayStop(t *v1.Task, why cause) bool {
 		}
 	}
 	if verdict.Job != nil && verdict.Job != t { // its end triggers no run of this service
-		p.requeueAfter(migration.RecheckInterval)
+		p.requeueAfter(dependencies.RecheckInterval)
 	}
 	for _, l := range verdict.Locks {
 		if !l.IsOverdue {
@@ -133,7 +133,7 @@ func (p *plan) requestStops(tx *control.Tx, o *observed) bool {
 		if !isHeld && o.isAboutToBeReplaced(t) {
 			want.Deadline = p.gate.LockDeadline(t)
 			if has.Deadline.IsZero() { // a closed window or an error has withdrawn the request, but not restarted the timeout
-				want.Deadline = want.Deadline.Add(-lockwait.Earlier(tx, t))
+				want.Deadline = want.Deadline.Add(-rollback.EarlierLockWait(tx, t))
 			}
 		}
 		if want.Deadline.IsZero() && t.Spec.NetworkTask != "" {
@@ -175,7 +175,7 @@ func (o *observed) isAboutToBeReplaced(t *v1.Task) bool {
 	if isStillHeld && (isOutdated && !o.paused() || o.hasOutdatedOwner(t)) {
 		return true
 	}
-	return slices.Contains(lockwait.AskedFor(o.tx, t.Spec.Service), t.Metadata.Name)
+	return slices.Contains(rollback.LocksAskedFor(o.tx, t.Spec.Service), t.Metadata.Name)
 }
 
 // hasOutdatedOwner reports whether an update is going to replace the task whose namespaces a task shares.

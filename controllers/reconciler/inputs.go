@@ -7,7 +7,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/bounds"
 	"warren.io/warren/controllers/internal/jobplan"
-	"warren.io/warren/controllers/internal/lockwait"
 	"warren.io/warren/controllers/internal/rollback"
 	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
@@ -29,7 +28,7 @@ func (Controller) Contract() control.Contract {
 			{Kind: "Job", Dependents: followersOfJob},
 			{Kind: "Set", Dependents: withFailedUpdates},
 			{Kind: "GitSource", Dependents: withFailedUpdates},
-			control.On(lockwait.Services),
+			control.On(rollback.ServicesInLockWait),
 			{Kind: "Bundle", Dependents: withFailedUpdates},
 			control.On(trigger.ManagerChanged),
 			{Kind: "Node", Same: control.Same(sameNode), Dependents: concernedByNode},

@@ -8,7 +8,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/internal/nodeset"
+	"warren.io/warren/controllers/internal/placement"
 	"warren.io/warren/controllers/internal/rollback"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy"
@@ -26,9 +26,9 @@ type observed struct {
 
 	options      v1.Update    // see policy.UpdateOptions
 	mounted      []*v1.Volume // of the service and its tasks
-	placement    placement
+	placement    placementFacts
 	sharing      sharing
-	dependencies dependencies
+	dependencies dependencyFacts
 	undo         undo
 }
 
@@ -88,7 +88,7 @@ func (c Controller) observe(tx *control.Tx, svc *v1.Service, revisions history) 
 	return o
 }
 
-func clusterOf(tx *control.Tx, nodes *nodeset.Set, up *Uptimes) cluster {
+func clusterOf(tx *control.Tx, nodes *placement.Nodes, up *Uptimes) cluster {
 	return cluster{tx: tx, now: tx.Now(), nodes: nodes.All, managers: nodes.Managers, named: nodes.ByName, up: up, judge: up.judge(tx)}
 }
 
@@ -185,14 +185,14 @@ func mountedBy(tx *control.Tx, svc *v1.Service, tasks []*v1.Task) (all []*v1.Vol
 	return all
 }
 
-// placement is the effect of spec.placement on existing nodes and tasks.
-type placement struct {
+// placementFacts is the effect of spec.placement on existing nodes and tasks.
+type placementFacts struct {
 	unfit  map[string]string // by node: why it cannot run tasks of the service
 	excess map[string]string // by task: why it exceeds maxPerNode
 }
 
-func placementOf(svc *v1.Service, live []*v1.Task, nodes *nodeset.Set) placement {
-	p, wish := placement{map[string]string{}, map[string]string{}}, &svc.Spec.Placement
+func placementOf(svc *v1.Service, live []*v1.Task, nodes *placement.Nodes) placementFacts {
+	p, wish := placementFacts{map[string]string{}, map[string]string{}}, &svc.Spec.Placement
 	rules := wish.ParseConstraints()
 	mayBeUnfit := nodes.All
 	if len(rules) == 0 {

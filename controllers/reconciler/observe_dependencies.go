@@ -7,21 +7,21 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/dependencies"
 	"warren.io/warren/controllers/internal/jobplan"
-	"warren.io/warren/controllers/internal/migration"
 	"warren.io/warren/controllers/internal/rollback"
 	"warren.io/warren/runtime/control"
 )
 
-// dependencies is how a service stands to those that it depends on, and to those that depend on it.
-type dependencies struct {
+// dependencyFacts is how a service stands to those that it depends on, and to those that depend on it.
+type dependencyFacts struct {
 	status *v1.DependencyStatus
 	// oneShot is set if other services, the clients, wait until this one is completed.
 	oneShot bool
 	clients []string
 }
 
-func dependenciesOf(tx *control.Tx, stored *v1.Service, d *desired) (deps dependencies) {
+func dependenciesOf(tx *control.Tx, stored *v1.Service, d *desired) (deps dependencyFacts) {
 	awaits := func(other *v1.Service) bool {
 		return slices.ContainsFunc(other.Spec.DependsOn, func(on v1.Dependency) bool {
 			return on.Service == stored.Metadata.Name && on.Condition == v1.DependsCompleted
@@ -30,7 +30,7 @@ func dependenciesOf(tx *control.Tx, stored *v1.Service, d *desired) (deps depend
 	deps.oneShot = d.svc.Spec.Restart.Policy != v1.RestartAlways &&
 		slices.ContainsFunc(control.Where[v1.Service](tx, v1.BySource, stored.Key().String()), awaits)
 	if deps.oneShot {
-		deps.clients = migration.Clients(tx, stored.Key())
+		deps.clients = dependencies.Clients(tx, stored.Key())
 	}
 	deps.status = dependencyStatus(tx, stored, cmp.Or(d.history.wanted, stored.Status.Image.Template))
 	return deps

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/internal/mobility"
+	"warren.io/warren/controllers/internal/placement"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/policy/health"
@@ -150,7 +150,7 @@ func (o *observed) mayHang(t *v1.Task) string {
 		return ""
 	}
 	isChecked := t.Spec.Readiness != nil && !t.Spec.Readiness.Image
-	if isChecked || !o.mayLeaveNode(t) || mobility.WhyStays(o.tx, o.svc, t) != "" {
+	if isChecked || !o.mayLeaveNode(t) || placement.WhyStays(o.tx, o.svc, t) != "" {
 		return ""
 	}
 	return fmt.Sprintf("the disk of node %s has stalled", t.Spec.Node)

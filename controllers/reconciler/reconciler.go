@@ -52,7 +52,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/bounds"
-	"warren.io/warren/controllers/internal/nodeset"
+	"warren.io/warren/controllers/internal/placement"
 	"warren.io/warren/controllers/internal/rollback"
 	"warren.io/warren/runtime/control"
 )
@@ -64,7 +64,7 @@ type Controller struct {
 	// FindImage asks a registry for an image that a failed update has lacked. It may be nil.
 	FindImage rollback.FindImage
 	// Nodes keeps the list of nodes between runs. It may be nil.
-	Nodes *nodeset.Cache
+	Nodes *placement.NodeCache
 }
 
 // Reconcile implements control.Controller.

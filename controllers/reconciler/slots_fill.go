@@ -8,7 +8,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/internal/stoporder"
+	"warren.io/warren/controllers/internal/dependencies"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy"
 )
@@ -172,7 +172,7 @@ func (sl *slots) resolvesImage() bool {
 func (o *observed) earlierServiceRemains() bool {
 	return slices.ContainsFunc(o.all, func(t *v1.Task) bool {
 		isOrphan := t.Metadata.Owner.UID != o.svc.Metadata.UID && t.Metadata.Deleted.IsZero()
-		return isOrphan && stoporder.Delay(o.tx, t) > 0
+		return isOrphan && dependencies.StopDelay(o.tx, t) > 0
 	})
 }
 

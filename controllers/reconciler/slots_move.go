@@ -8,8 +8,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/internal/mobility"
-	"warren.io/warren/controllers/internal/standin"
+	"warren.io/warren/controllers/internal/placement"
 	"warren.io/warren/runtime/policy/imagechoice"
 )
 
@@ -54,7 +53,7 @@ func (rs *replicas) replaceLost(s slot, t *v1.Task) {
 
 // waitForNode reports whether the service waits for a node that is down.
 func (o *observed) waitForNode(p *plan, t *v1.Task, n *v1.Node) bool {
-	left, waits := standin.Patience(o.svc, n, o.now)
+	left, waits := placement.StandInPatience(o.svc, n, o.now)
 	switch {
 	case left > 0:
 		p.explain(t, "node %s is down; it is replaced in %s if the node is not back", t.Spec.Node, left.Round(time.Second))
@@ -107,7 +106,7 @@ func (rs *replicas) standIn(s slot, t *v1.Task) {
 		return
 	}
 	if rs.create(s, happened("%s", rs.nodeTrouble(t))) {
-		standin.Mark(rs.slots.holder[s], t)
+		placement.MarkStandIn(rs.slots.holder[s], t)
 		rs.slots.standIns[s] = rs.slots.holder[s]
 		rs.slots.holder[s] = t
 	}
@@ -116,12 +115,12 @@ func (rs *replicas) standIn(s slot, t *v1.Task) {
 // followStandIn gives a slot to a stand-in when that has a node, or removes it if it is not needed any more. It
 // returns false if next is no stand-in of t.
 func (sl *slots) followStandIn(p *plan, s slot, t, next *v1.Task) bool {
-	if standin.For(next) != t.Metadata.Name {
+	if placement.StandsInFor(next) != t.Metadata.Name {
 		return false
 	}
 	hasRoom := next.Spec.Node != "" || v1.WaitsForPredecessor(next)
 	switch {
-	case !standin.Needed(t, sl.named[t.Spec.Node]):
+	case !placement.NeedsStandIn(t, sl.named[t.Spec.Node]):
 		sl.holder[s] = t
 		sl.retire(p, s, next, happened("node %s can run %s again", t.Spec.Node, t.Metadata.Name))
 	case hasRoom || !sl.mayAwaitNode(s, t):
@@ -175,7 +174,7 @@ func (o *observed) giveUp(p *plan, t *v1.Task) cause {
 // failsWithDisk reports whether a task does not run on a node that cannot write, and may run on another one.
 func (sl *slots) failsWithDisk(s slot, t *v1.Task) bool {
 	n := sl.named[t.Spec.Node]
-	if !standin.FailsWithDisk(t, n) || sl.mustMove(t) || !sl.mayLeaveNode(t) {
+	if !placement.FailsWithDisk(t, n) || sl.mustMove(t) || !sl.mayLeaveNode(t) {
 		return false
 	}
 	if v1.DiskFaultOf(n).PreventsTasks() {
@@ -184,7 +183,7 @@ func (sl *slots) failsWithDisk(s slot, t *v1.Task) bool {
 	// The disk is only full, so its files are sound. It is the scheduler's last resort, too, and a plain replacement
 	// might come right back.
 	mayHaveRun := !t.Status.StartedAt.IsZero() || t.Status.Restarts > 0 || t.Status.ExitCode != nil
-	hasFiles := mayHaveRun && (mobility.HasData(t) || mobility.KeepsRoot(sl.svc, t))
+	hasFiles := mayHaveRun && (placement.HasData(t) || placement.KeepsRoot(sl.svc, t))
 	return !hasFiles && sl.mayAwaitNode(s, t)
 }
 

@@ -8,7 +8,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/internal/migration"
+	"warren.io/warren/controllers/internal/dependencies"
 	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/policy/health"
 )
@@ -262,7 +262,7 @@ func rolledBackCondition(r *v1.Rollout) meta.Condition {
 func hasCompletedRun(t *v1.Task) bool { return t.Status.Phase == v1.TaskComplete && t.Spec.Node != "" }
 
 func (p *plan) wasInterrupted(t *v1.Task) bool {
-	return migration.WasInterrupted(t, p.removes(t))
+	return dependencies.WasInterrupted(t, p.removes(t))
 }
 
 // reportMigrations sets the conditions that say that a migration is awaited, or was interrupted.
@@ -277,7 +277,7 @@ func (o *observed) reportMigrations(p *plan, st *v1.ServiceStatus, w wait) {
 	case o.isMigrated(st.Desired):
 		clearCondition(st, interrupted)
 	case i >= 0:
-		message := migration.DescribeInterruption(o.all[i])
+		message := dependencies.DescribeInterruption(o.all[i])
 		if st.Conditions.Find(interrupted).Message != message {
 			p.warn(interrupted, "%s", message)
 		}

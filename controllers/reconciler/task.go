@@ -10,7 +10,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/internal/migration"
+	"warren.io/warren/controllers/internal/dependencies"
 	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/policy/fence"
 )
@@ -57,7 +57,7 @@ func (b *taskBuilder) newTask(s slot, count int64) *v1.Task {
 	t.Metadata.Annotate(v1.AnnotationCreateHostPaths, b.svc.Metadata.Annotations[v1.AnnotationCreateHostPaths])
 	t.Metadata.Annotate(v1.AnnotationDisplacedBy, b.preemptors[s])
 	t.Metadata.Annotate(v1.AnnotationDependsOn, dependencyList(b.svc))
-	migration.Mark(t, b.dependencies.clients)
+	dependencies.MarkMigration(t, b.dependencies.clients)
 	if b.dependencies.oneShot {
 		noteRestores(b.tx, b.svc, t)
 	}

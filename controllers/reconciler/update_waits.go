@@ -8,8 +8,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/dependencies"
 	"warren.io/warren/controllers/internal/jobplan"
-	"warren.io/warren/controllers/internal/migration"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/policy/health"
@@ -180,12 +180,12 @@ func (sl *slots) awaitedMigration(p *plan, replaced []slot) *v1.Task {
 	case i >= 0:
 		running = sl.all[i]
 	case sl.dependencies.oneShot: // the earlier one may have had another name
-		running = migration.Superseded(sl.tx, sl.dependencies.clients)
+		running = dependencies.Superseded(sl.tx, sl.dependencies.clients)
 	default:
 		running = sl.migrationUsing(replaced)
 	}
 	if running != nil && running.Spec.Service != sl.svc.Metadata.Name { // its end triggers no run of this service
-		p.requeueAfter(migration.RecheckInterval)
+		p.requeueAfter(dependencies.RecheckInterval)
 	}
 	return running
 }

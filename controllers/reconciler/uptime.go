@@ -9,7 +9,6 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/rollback"
-	"warren.io/warren/controllers/internal/sweep"
 	"warren.io/warren/runtime/control"
 )
 
@@ -22,7 +21,7 @@ type Uptimes struct {
 	history rollback.History
 	swept   time.Time // when old entries were last removed
 
-	taskSweeps, markSweeps sweep.Pace
+	taskSweeps, markSweeps control.SweepPace
 }
 
 // uptime is the state of a process, or of the wait for one.
@@ -84,8 +83,8 @@ func (u *Uptimes) forgetDeleted(tx *control.Tx) {
 	if u == nil {
 		return
 	}
-	sweep.Deleted(tx, &u.taskSweeps, u.tasks, v1.TaskKind, sweep.ByName)
-	sweep.Deleted(tx, &u.markSweeps, u.marks, v1.ServiceKind, func(key string) string {
+	control.Sweep(tx, &u.taskSweeps, u.tasks, v1.TaskKind, control.SweepByName)
+	control.Sweep(tx, &u.markSweeps, u.marks, v1.ServiceKind, func(key string) string {
 		service, _, _ := strings.Cut(key, " ")
 		return service
 	})

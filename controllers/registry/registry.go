@@ -9,57 +9,39 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	notifications "warren.io/warren/controllers/addons/alerts"
+	"warren.io/warren/controllers/addons/alerts"
+	"warren.io/warren/controllers/addons/backups"
 	"warren.io/warren/controllers/addons/backups/backupseries"
-	"warren.io/warren/controllers/addons/backups/backuptargets"
-	backups "warren.io/warren/controllers/addons/backups/volumebackups"
 	"warren.io/warren/controllers/addons/gitops"
-	"warren.io/warren/controllers/addons/gitops/bundles"
 	"warren.io/warren/controllers/addons/gitops/sets"
-	agentingress "warren.io/warren/controllers/addons/ingress"
+	"warren.io/warren/controllers/addons/ingress"
 	"warren.io/warren/controllers/addons/ingress/certificates"
-	"warren.io/warren/controllers/addons/ingress/ingresses"
-	"warren.io/warren/controllers/addons/logship/logshippers"
-	"warren.io/warren/controllers/addons/logship/logtargets"
+	"warren.io/warren/controllers/addons/logship"
 	"warren.io/warren/controllers/addons/trials"
 	"warren.io/warren/controllers/addons/upgrades"
-	upgrade "warren.io/warren/controllers/addons/upgrades/orders"
-	"warren.io/warren/controllers/agent/blockages"
 	"warren.io/warren/controllers/agent/checkpoints"
-	agentfloating "warren.io/warren/controllers/agent/floating"
-	"warren.io/warren/controllers/agent/imagecopies"
 	agentimages "warren.io/warren/controllers/agent/images"
-	"warren.io/warren/controllers/agent/mesh"
+	"warren.io/warren/controllers/agent/network"
 	agentnode "warren.io/warren/controllers/agent/node"
-	"warren.io/warren/controllers/agent/reboot"
 	"warren.io/warren/controllers/agent/runs"
-	"warren.io/warren/controllers/agent/serviceproxy"
-	"warren.io/warren/controllers/agent/snapshots"
 	"warren.io/warren/controllers/agent/tasks"
 	agentvolumes "warren.io/warren/controllers/agent/volumes"
 	"warren.io/warren/controllers/authority"
 	"warren.io/warren/controllers/collector"
-	"warren.io/warren/controllers/cronjobs"
-	"warren.io/warren/controllers/datakey"
 	"warren.io/warren/controllers/events"
 	"warren.io/warren/controllers/fences"
 	"warren.io/warren/controllers/floating"
 	"warren.io/warren/controllers/images"
 	"warren.io/warren/controllers/internal/bounds"
-	"warren.io/warren/controllers/internal/nodeset"
+	"warren.io/warren/controllers/internal/placement"
 	"warren.io/warren/controllers/jobs"
-	"warren.io/warren/controllers/managers"
 	"warren.io/warren/controllers/nodes"
 	"warren.io/warren/controllers/projects"
-	"warren.io/warren/controllers/reboots"
 	"warren.io/warren/controllers/reconciler"
 	"warren.io/warren/controllers/scheduler"
 	"warren.io/warren/controllers/secrets"
-	"warren.io/warren/controllers/slots"
-	"warren.io/warren/controllers/tokens"
 	"warren.io/warren/controllers/vip"
 	"warren.io/warren/controllers/volumes"
-	"warren.io/warren/controllers/writers"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/policy/checkpoint"
@@ -71,9 +53,9 @@ type Leader struct {
 	Node     string // the node that leads
 	Liveness nodes.Liveness
 	Applied  vip.NodeProgress
-	Members  managers.Members
+	Members  nodes.Members
 	Keys     authority.Keys
-	DataKeys datakey.Keys
+	DataKeys secrets.DataKeys
 	Secrets  secrets.Controller // how secrets are encrypted for nodes
 	// Balancer is the empty memory of the balancer, for those who explain its decisions. It may be nil.
 	Balancer *scheduler.BalancerMemory
@@ -84,26 +66,26 @@ type Leader struct {
 	// FindImage returns nil if the registry of an image has it. credentials names a Secret, or is empty.
 	FindImage func(ctx context.Context, image, credentials string) error
 	// Webhooks posts the messages of Notifications.
-	Webhooks notifications.Sender
+	Webhooks alerts.Sender
 	// FailureLines reads the logs that Notifications ask for. It may be nil.
-	FailureLines notifications.LastLines
+	FailureLines alerts.LastLines
 	// IssuerKeys and ACME get the certificates of Ingresses.
 	IssuerKeys certificates.Keys
 	ACME       certificates.ACME
 	// UnlockBackups derives the keys of a BackupTarget.
-	UnlockBackups func(backuptargets.Settings) (backuptargets.Grants, error)
-	// Epoch is that of backuptargets.Controller.
+	UnlockBackups func(backups.Settings) (backups.Grants, error)
+	// Epoch is that of backups.Targets.
 	Epoch int64
-	// WritersFrom is when the first task may become the only writer of a remote volume: see writers.Controller.
+	// WritersFrom is when the first task may become the only writer of a remote volume: see volumes.Writers.
 	WritersFrom time.Time
 }
 
 // Controllers returns the controllers that run on the leader. They have no memory yet: each term of a leader begins with new ones.
 func (l Leader) Controllers() []control.Controller {
 	return []control.Controller{
-		reconciler.Controller{Up: reconciler.NewUptimes(), FindImage: l.FindImage, Nodes: &nodeset.Cache{}},
-		cronjobs.Jobs{Controller: jobs.Controller{}},
-		cronjobs.Controller{},
+		reconciler.Controller{Up: reconciler.NewUptimes(), FindImage: l.FindImage, Nodes: &placement.NodeCache{}},
+		jobs.WithRuns{Controller: jobs.Controller{}},
+		jobs.CronJobs{},
 		fences.Controller{},
 		projects.Controller{},
 		projects.Confinement{},
@@ -111,35 +93,35 @@ func (l Leader) Controllers() []control.Controller {
 		scheduler.Controller{Cache: &scheduler.Cache{}},
 		scheduler.Balancer{Memory: cmp.Or(l.Balancer, &scheduler.BalancerMemory{})},
 		nodes.Controller{Liveness: l.Liveness},
-		vip.Controller{Applied: l.Applied, Pacer: &vip.Pacer{}, Nodes: &nodeset.Cache{}},
-		ingresses.Controller{Memory: &ingresses.Memory{}},
-		ingresses.History{},
+		vip.Controller{Applied: l.Applied, Pacer: &vip.Pacer{}, Nodes: &placement.NodeCache{}},
+		ingress.Ingresses{Memory: &ingress.Memory{}},
+		ingress.History{},
 		events.Controller{},
 		l.Secrets,
 		secrets.Revisions{},
 		images.Controller{},
-		slots.Controller{},
+		volumes.Slots{},
 		floating.Controller{},
 		volumes.Controller{},
 		sets.Controller{Applier: l.Sets, Memory: &sets.Memory{}, StableTime: v1.DefaultHealthyTime, FindImage: l.FindImage},
 		gitops.Controller{Repositories: l.Repositories},
 		gitops.Cache{Repositories: l.Repositories},
-		bundles.Controller{},
+		gitops.Bundles{},
 		trials.Controller{RollBack: l.RollBackTrial, Ends: map[string]time.Time{}},
-		writers.Controller{Expiring: &writers.ExpiringLeases{}, From: l.WritersFrom},
+		volumes.Writers{Expiring: &volumes.ExpiringLeases{}, From: l.WritersFrom},
 		collector.Controller{},
-		tokens.Controller{Seen: map[string]time.Time{}},
-		tokens.Sessions{Seen: map[string]tokens.SeenSession{}},
-		managers.Controller{Members: l.Members},
+		authority.Tokens{Seen: map[string]time.Time{}},
+		authority.Sessions{Seen: map[string]authority.SeenSession{}},
+		nodes.Managers{Members: l.Members},
 		authority.Controller{Keys: l.Keys, Self: l.Node},
-		datakey.Controller{Keys: l.DataKeys, Kinds: v1.Kinds},
+		secrets.DataKey{Keys: l.DataKeys, Kinds: v1.Kinds},
 		certificates.Planner{Keys: l.IssuerKeys},
 		certificates.Renewer{Keys: l.IssuerKeys, ACME: l.ACME},
-		logtargets.Controller{Seal: l.Secrets.Seal, Intact: l.Secrets.Intact},
-		backuptargets.Controller{Unlock: l.UnlockBackups, Epoch: l.Epoch, Seal: l.Secrets.Seal, Intact: l.Secrets.Intact},
+		logship.Targets{Seal: l.Secrets.Seal, Intact: l.Secrets.Intact},
+		backups.Targets{Unlock: l.UnlockBackups, Epoch: l.Epoch, Seal: l.Secrets.Seal, Intact: l.Secrets.Intact},
 		upgrades.Controller{Self: l.Node, Memory: &upgrades.Memory{}},
-		reboots.Controller{Self: l.Node, Memory: &reboots.Memory{}},
-		notifications.Controller{Sender: l.Webhooks, Logs: l.FailureLines, Memory: &notifications.Memory{}},
+		nodes.Reboots{Self: l.Node, Memory: &nodes.RebootMemory{}},
+		alerts.Controller{Sender: l.Webhooks, Logs: l.FailureLines, Memory: &alerts.Memory{}},
 	}
 }
 
@@ -157,7 +139,7 @@ type Agent struct {
 	ChangedFiles tasks.ChangedFiles // may be nil
 	Fences       fence.Enforcer     // may be nil
 	Services     []host.Services
-	Ingress      *agentingress.Controller // may be nil
+	Ingress      *ingress.Controller // may be nil
 	Connections  host.Conntrack
 	Neighbours   host.Neighbours        // may be nil
 	Floating     host.FloatingAddresses // may be nil
@@ -174,7 +156,7 @@ type Agent struct {
 	Ledger       host.Ledger             // may be nil
 	Wake         func(controller string) // has a controller run; needed with a Ledger or Checkpoints
 	// LogShipping sends logs to LogTargets. It may be nil.
-	LogShipping logshippers.Host
+	LogShipping logship.Host
 	// BackupSeries makes the backups to BackupTargets. It may be nil.
 	BackupSeries backupseries.Host
 	// Prefetcher downloads images ahead of their tasks. It may be nil.
@@ -183,7 +165,7 @@ type Agent struct {
 	Upgrader host.Upgrader
 	// Rebooter reboots the machine in its window. It may be nil.
 	Rebooter host.Rebooter
-	// Overlaps, HeldPorts and Names are those of blockages.Controller.
+	// Overlaps, HeldPorts and Names are those of network.Blockages.
 	Overlaps  func() ([]v1.Overlap, bool)
 	HeldPorts func() ([]v1.Blockage, bool)
 	Names     func() (v1.Blockage, bool)
@@ -193,10 +175,10 @@ type Agent struct {
 func (a Agent) Controllers() []control.Controller {
 	node := a.Node.Node
 	a.Node.MTU = func() int { return a.Mesh.Mesh().MTU }
-	ingress := cmp.Or(a.Ingress, &agentingress.Controller{})
+	proxy := cmp.Or(a.Ingress, &ingress.Controller{})
 	if a.Ingress != nil { // it gets the services as other hosts do, and holds their turn back until it has applied them
-		ingress.Node, ingress.Report = node, a.Applied
-		a.Services, a.Applied = append(slices.Clip(a.Services), ingress), ingress.Applied
+		proxy.Node, proxy.Report = node, a.Applied
+		a.Services, a.Applied = append(slices.Clip(a.Services), proxy), proxy.Applied
 	}
 	if report := a.Applied; a.Admission != nil {
 		a.Applied = func(turn int64) {
@@ -212,28 +194,28 @@ func (a Agent) Controllers() []control.Controller {
 		bound,
 		runs.Reports{Runs: bound},
 		a.Node,
-		agentfloating.Controller{Node: node, Host: a.Floating, Tasks: a.Tasks},
-		mesh.Controller{Node: node, Role: a.Node.Role, Mesh: a.Mesh},
-		serviceproxy.Controller{State: &serviceproxy.State{}, Node: node, Hosts: a.Services, Mesh: a.Mesh, Tasks: a.Tasks,
+		network.Floating{Node: node, Host: a.Floating, Tasks: a.Tasks},
+		network.Mesh{Node: node, Role: a.Node.Role, Mesh: a.Mesh},
+		network.ServiceProxy{State: &network.ProxyState{}, Node: node, Hosts: a.Services, Mesh: a.Mesh, Tasks: a.Tasks,
 			Applied: a.Applied, Connections: a.Connections, Neighbours: a.Neighbours},
-		ingress,
-		&blockages.Controller{Node: node, Firewall: a.Firewall, Mesh: a.Mesh, Disconnected: a.Disconnected, Overlaps: a.Overlaps,
+		proxy,
+		&network.Blockages{Node: node, Firewall: a.Firewall, Mesh: a.Mesh, Disconnected: a.Disconnected, Overlaps: a.Overlaps,
 			HeldPorts: a.HeldPorts, Names: a.Names},
 		agentimages.Controller{Host: a.Images, State: &agentimages.State{}},
 		agentimages.Standby{Node: node, Host: a.Node.Images},
 		&agentimages.Orders{Node: node, Host: a.Prefetcher, Wake: a.Wake},
 		agentvolumes.Controller{Node: node, Host: a.Volumes, Local: bound.Local().Tasks, DiskFault: a.VolumesFault},
-		logshippers.Controller{Node: node, Host: a.LogShipping},
-		&snapshots.Controller{Node: node, Host: a.Snapshots},
+		logship.Shippers{Node: node, Host: a.LogShipping},
+		&agentvolumes.Snapshots{Node: node, Host: a.Snapshots},
 		saver,
 		checkpoints.Reports{Controller: saver},
-		&backups.Controller{Node: node, Host: a.Backups},
+		&backups.Files{Node: node, Host: a.Backups},
 		&backupseries.Controller{Node: node, Host: a.BackupSeries},
-		upgrade.Controller{Node: node, Machine: a.Node.Machine, Host: a.Upgrader},
-		reboot.Controller{Node: node, Host: a.Rebooter, Disconnected: a.Disconnected, Local: bound.Local().Tasks},
+		upgrades.Orders{Node: node, Machine: a.Node.Machine, Host: a.Upgrader},
+		agentnode.Reboot{Node: node, Host: a.Rebooter, Disconnected: a.Disconnected, Local: bound.Local().Tasks},
 	}
 	if a.Node.Role != v1.RoleWorker {
-		all = append(all, imagecopies.Controller{Node: node, Host: a.Copies}, cmp.Or(a.Collected, &images.Collected{}))
+		all = append(all, agentimages.Copies{Node: node, Host: a.Copies}, cmp.Or(a.Collected, &images.Collected{}))
 	}
 	for i, c := range all {
 		all[i] = ofCluster{c, a.Cluster}

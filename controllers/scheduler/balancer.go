@@ -7,7 +7,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/internal/mobility"
+	"warren.io/warren/controllers/internal/placement"
 	"warren.io/warren/runtime/control"
 )
 
@@ -160,7 +160,7 @@ func (r *balancing) whyFailed(svc *v1.Service, old, next *v1.Task) string {
 		switch st := &next.Status; {
 		case len(st.Pending) > 0:
 			return "does not fit there any more"
-		case mobility.HasData(next): // the node of the task has not reported that
+		case placement.HasData(next): // the node of the task has not reported that
 			return "shows that the image declares a volume, in which the task may have data"
 		case st.Restarts > 0 || st.Failures > 0 || st.Phase.Terminal() || st.Reason == v1.ReasonImagePull:
 			why := []rune("has failed: " + failureOf(next))

@@ -9,7 +9,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/internal/mobility"
+	"warren.io/warren/controllers/internal/placement"
 	"warren.io/warren/runtime/control"
 )
 
@@ -99,7 +99,7 @@ func (p *planning) spreadingOf(svc *v1.Service) *spreading {
 		x.stays = "spec.rebalance of the cluster is off"
 	}
 	if len(x.tasks) > 0 {
-		x.stays = cmp.Or(mobility.WhyStays(p.tx, svc, x.tasks[0]), x.stays)
+		x.stays = cmp.Or(placement.WhyStays(p.tx, svc, x.tasks[0]), x.stays)
 	}
 	if x.stays != "" && !p.tx.Explaining() {
 		return nil
@@ -290,7 +290,7 @@ func (p *planning) begin(x *spreading, m move) {
 		p.tx.Explain(x.svc, "%s, if %s stays ready for another %s (rebalanceAfter)", what, m.to.name, wait.Round(time.Second))
 		return
 	}
-	why := cmp.Or(mobility.WhyStays(p.tx, x.svc, m.task), p.whyRestless(x.svc, x.tasks))
+	why := cmp.Or(placement.WhyStays(p.tx, x.svc, m.task), p.whyRestless(x.svc, x.tasks))
 	if why == "" && (p.busy[m.from.name] || p.busy[m.to.name] || p.begun == maxNewMoves || p.tx.Room() == 0) {
 		why = "other moves go first"
 	}

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/internal/mobility"
+	"warren.io/warren/controllers/internal/placement"
 	"warren.io/warren/runtime/control"
 )
 
@@ -52,7 +52,7 @@ func (r *balancing) whyCalledOff(svc *v1.Service, t *v1.Task, to string) string 
 		return fmt.Sprintf("node %s %s", to, whyClosed(n))
 	case from != nil && from.Spec.Unschedulable:
 		return "its node is cordoned"
-	case svc.Spec.Placement.ParseConstraints().FirstUnmet(n) != "" || mobility.WhyStays(r.tx, svc, t) != "":
+	case svc.Spec.Placement.ParseConstraints().FirstUnmet(n) != "" || placement.WhyStays(r.tx, svc, t) != "":
 		return "the service has changed"
 	}
 	return r.whyJudged(svc)

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/internal/standin"
+	"warren.io/warren/controllers/internal/placement"
 	"warren.io/warren/controllers/scheduler/internal/volumes"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy"
@@ -118,7 +118,7 @@ func takesSameRoom(was, is assignment) bool {
 	a, b := was.task, is.task
 	sameSpec := a.Metadata.UID == b.Metadata.UID && a.Metadata.Generation == b.Metadata.Generation
 	sameEnd := a.Metadata.Deleted.Equal(b.Metadata.Deleted) && a.Status.DisplacedBy == b.Status.DisplacedBy
-	return sameSpec && sameEnd && standin.Needed(a, is.on.node) == standin.Needed(b, is.on.node)
+	return sameSpec && sameEnd && placement.NeedsStandIn(a, is.on.node) == placement.NeedsStandIn(b, is.on.node)
 }
 
 func sortedSet(names []string) []string {

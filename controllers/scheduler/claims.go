@@ -5,7 +5,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/internal/standin"
+	"warren.io/warren/controllers/internal/placement"
 	"warren.io/warren/runtime/control"
 )
 
@@ -55,7 +55,7 @@ func (r *round) countSlots(service string, nodes []*nodeInfo) *replicaCount {
 	for _, n := range nodes {
 		for _, t := range n.services[service] {
 			isNew := t.Spec.Node != n.name // bound or nominated in this round
-			isLost := !isNew && standin.Needed(t, n.node)
+			isLost := !isNew && placement.NeedsStandIn(t, n.node)
 			if isLost || r.leaves(t) {
 				continue
 			}

@@ -3,7 +3,7 @@ package scheduler
 import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/internal/standin"
+	"warren.io/warren/controllers/internal/placement"
 )
 
 var diskSpace = filter{
@@ -59,7 +59,7 @@ var workingDisk = filter{
 		if fault.Reason == v1.DiskNoInodes && t.Spec.Job != "" && len(t.Spec.Volumes()) > 0 {
 			return true // it may be there to delete files, and the node has a reserve for its start
 		}
-		return fault.Reason == "" || !fault.PreventsTasks() && standin.For(t) == "" // or it would bounce between full nodes
+		return fault.Reason == "" || !fault.PreventsTasks() && placement.StandsInFor(t) == "" // or it would bounce between full nodes
 	},
 	one:  "1 node cannot write to its disk",
 	many: "%d nodes cannot write to their disks",

@@ -7,7 +7,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/internal/platform"
+	"warren.io/warren/controllers/internal/placement"
 	"warren.io/warren/runtime/policy"
 )
 
@@ -140,9 +140,9 @@ func isSchedulable(t *v1.Task, n *nodeInfo) bool {
 	return !n.node.Spec.Unschedulable || isExempt || policy.ReturnsTo(t, n.node)
 }
 
-func hasPlatform(t *v1.Task, n *nodeInfo) bool { return platform.Fits(t, n.node) }
+func hasPlatform(t *v1.Task, n *nodeInfo) bool { return placement.FitsPlatform(t, n.node) }
 
-func otherPlatform(t *v1.Task, n *nodeInfo) string { return platform.Mismatch(t, n.node) }
+func otherPlatform(t *v1.Task, n *nodeInfo) string { return placement.PlatformMismatch(t, n.node) }
 
 // supportsSpec rejects nodes that would ignore a part of the task's spec.
 func supportsSpec(t *v1.Task, n *nodeInfo) bool {

@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/internal/standin"
+	"warren.io/warren/controllers/internal/placement"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy"
 )
@@ -70,7 +70,7 @@ func (r *round) outlastsNode(svc *v1.Service, t *v1.Task) bool {
 	if n == nil || n.Spec.Drain != "" || t.Status.Phase.Terminal() || len(t.Spec.Volumes()) > 0 {
 		return false
 	}
-	left, waits := standin.Patience(svc, n, r.tx.Now())
+	left, waits := placement.StandInPatience(svc, n, r.tx.Now())
 	r.tx.RequeueAfter(left)
 	return waits
 }

@@ -6,7 +6,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/bounds"
-	"warren.io/warren/controllers/internal/standin"
+	"warren.io/warren/controllers/internal/placement"
 	"warren.io/warren/runtime/control"
 )
 
@@ -162,13 +162,13 @@ func (r *round) retrySoon() {
 // isNeedlessStandIn reports whether the reconciler is about to remove a stand-in, since the node of its task is
 // back.
 func isNeedlessStandIn(tx *control.Tx, t *v1.Task) bool {
-	if standin.For(t) == "" {
+	if placement.StandsInFor(t) == "" {
 		return false
 	}
-	old, ok := control.Get[v1.Task](tx, standin.For(t))
+	old, ok := control.Get[v1.Task](tx, placement.StandsInFor(t))
 	if !ok || !old.Metadata.Deleted.IsZero() {
 		return false
 	}
 	n, _ := control.Get[v1.Node](tx, old.Spec.Node)
-	return !standin.Needed(old, n)
+	return !placement.NeedsStandIn(old, n)
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/internal/mobility"
+	"warren.io/warren/controllers/internal/placement"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/policy/ties"
@@ -66,7 +66,7 @@ func (r *round) mayStop(t *v1.Task) bool {
 		j, ok := control.Get[v1.Job](r.tx, t.Spec.Job)
 		return ok && j.Metadata.Annotations[v1.AnnotationRunBy] == "" && !hasOwnFiles(t)
 	}
-	hasDataInRoot := svc != nil && mayHaveRun(t) && mobility.KeepsRoot(svc, t)
+	hasDataInRoot := svc != nil && mayHaveRun(t) && placement.KeepsRoot(svc, t)
 	return svc != nil && !hasOwnFiles(t) && !hasDataInRoot
 }
 

@@ -10,7 +10,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/internal/nodeset"
+	"warren.io/warren/controllers/internal/placement"
 	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy"
@@ -20,7 +20,7 @@ import (
 type Controller struct {
 	Applied NodeProgress // which turns the nodes have applied
 	Pacer   *Pacer
-	Nodes   *nodeset.Cache // may be nil
+	Nodes   *placement.NodeCache // may be nil
 }
 
 // Contract implements control.Controller.

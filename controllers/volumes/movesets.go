@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/internal/mobility"
+	"warren.io/warren/controllers/internal/placement"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy/ties"
 )
@@ -24,7 +24,7 @@ func (r *run) splitsSet(v *v1.Volume, to string) string {
 		return ""
 	}
 	for _, other := range r.movingWith(v) {
-		if name := other.Metadata.Name; mobility.VolumeNode(other, to) != to {
+		if name := other.Metadata.Name; placement.VolumeNode(other, to) != to {
 			return fmt.Sprintf("its tasks also write volume %s, whose spec.node names node %s; "+
 				"move both: warrenctl volume move %[1]s --to %[3]s", name, other.Spec.Node, to)
 		}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/internal/mobility"
+	"warren.io/warren/controllers/internal/placement"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy/ties"
 )
@@ -121,7 +121,7 @@ func diskFault(n *v1.Node) string {
 func (r *run) followMove(v *v1.Volume, op *v1.VolumeOperation) bool {
 	to := op.Spec.Node
 	switch why := r.refusal(v, op); {
-	case op.Spec.Type == v1.OperationMove && mobility.VolumeNode(v, to) != to:
+	case op.Spec.Type == v1.OperationMove && placement.VolumeNode(v, to) != to:
 		r.fail(op, "spec.node of volume %s names node %s", v.Metadata.Name, v.Spec.Node)
 	case v.Status.Node == to && v.Status.Move.To == "":
 		r.setPhase(op, v1.OperationSucceeded, "")

@@ -12,9 +12,8 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/agent/images"
-	"warren.io/warren/controllers/agent/mesh"
+	"warren.io/warren/controllers/agent/network"
 	agentnode "warren.io/warren/controllers/agent/node"
-	"warren.io/warren/controllers/agent/serviceproxy"
 	"warren.io/warren/controllers/agent/tasks"
 	"warren.io/warren/controllers/events"
 	"warren.io/warren/runtime/client"
@@ -124,9 +123,9 @@ func (a *agent) controllers(engine *control.Engine, pace chan time.Duration, tur
 	return []control.Controller{
 		agentnode.Controller{Node: a.name, Machine: machine, Network: machine, Role: v1.RoleWorker, SetRole: func(v1.Role) {}, SetHeartbeat: latest(pace),
 			MTU: func() int { return machine.Mesh().MTU }},
-		mesh.Controller{Node: a.name, Role: v1.RoleWorker, Mesh: machine},
+		network.Mesh{Node: a.name, Role: v1.RoleWorker, Mesh: machine},
 		&tasks.Controller{Node: a.name, Host: instant{machine}},
-		serviceproxy.Controller{State: &serviceproxy.State{}, Node: a.name, Hosts: []host.Services{noRules{}}, Applied: latest(turns)},
+		network.ServiceProxy{State: &network.ProxyState{}, Node: a.name, Hosts: []host.Services{noRules{}}, Applied: latest(turns)},
 		images.Controller{Host: machine, State: &images.State{}},
 	}
 }

@@ -18,7 +18,7 @@ import (
 	"warren.io/warren/e2e/backupservers"
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/backup"
-	"warren.io/warren/runtime/policy/exposure"
+	"warren.io/warren/runtime/cluster/removal"
 )
 
 const newPassphrase = "another long passphrase of your own"
@@ -201,7 +201,7 @@ func (s *theft) backups(login []string, passphrase string) (ids []string) {
 }
 
 func (s *theft) unchanged(m *harness.Node) (keys []string) {
-	var list struct{ Items []exposure.Exposure }
+	var list struct{ Items []removal.Exposure }
 	harness.Must(s.T, json.Unmarshal([]byte(m.Ctl("node", "secrets", s.disk.node, "-o", "json")), &list))
 	for _, e := range list.Items {
 		if e.IsOpen() {

@@ -19,7 +19,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/runtime/host/containers/attach"
+	"warren.io/warren/runtime/host"
 )
 
 const hello1 = "warren.io/hello:1"
@@ -210,7 +210,7 @@ func TestExitCodeOfBadCommand(t *testing.T) {
 func TestNobodyAttaches(t *testing.T) {
 	t.Parallel()
 	w := startNode(t)
-	w.Ctl("run", "-d", "--name", "alone", "--entrypoint", attach.Program, hello1, "/hello")
+	w.Ctl("run", "-d", "--name", "alone", "--entrypoint", host.AttachProgram, hello1, "/hello")
 	w.Await("the job has failed", func() bool { return v1.JobResult(new(harness.First[v1.Job](w, "jobs"))).Type == v1.ConditionFailed })
 	if got := w.Ctl("logs", harness.First[v1.Task](w, "tasks").Metadata.Name); got != "warren: no client has attached, so the program was not started\n" {
 		t.Errorf("log: %q", got)

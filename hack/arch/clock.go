@@ -8,7 +8,7 @@ import (
 )
 
 // mayNameDates are the packages that may have a fixed date: the one that judges clocks, and those that set up tests.
-const mayNameDates packages = `runtime/policy/clock runtime/sim/... runtime/control/controltest runtime/store/storetest
+const mayNameDates packages = `apis/meta runtime/sim/... runtime/control/controltest runtime/store/storetest
 	cmd/warrenctl/internal/ctltest runtime/host/volumes/custody/custodytest`
 
 // scheduleFile has a date from which it looks for the first run of a schedule. It compares no clock with it.
@@ -21,7 +21,7 @@ func checkDates(f *File) []string {
 	}
 	return inspect(f, func(n ast.Node) string {
 		if isFixedDate(n) || comparesYear(n) {
-			return f.At(n, "only runtime/policy/clock knows from when a date is plausible: use clock.IsSet")
+			return f.At(n, "only apis/meta knows from when a date is plausible: use clock.IsSet")
 		}
 		return ""
 	})

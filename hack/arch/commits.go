@@ -22,12 +22,12 @@ var committers = struct {
 		"runtime/api/access/policy.go", "runtime/policy/why/recorder.go", "runtime/manifest/plan.go", "runtime/cluster/uplink/uplink.go",
 		"runtime/client/deltas.go", "runtime/api/access/technician.go", "runtime/api/access/serviceview.go", "runtime/manifest/cleanup.go",
 		"runtime/cluster/removal/store.go", "runtime/manifest/unfilled/guard.go", "runtime/api/boundary",
-		"runtime/api/browsers",
+		"runtime/api/admission",
 	},
 	handlers: []string{
 		"runtime/api/server/writer.go", "runtime/addons/gitops/webhook.go", "runtime/pki/issuer.go", "runtime/pki/login.go",
 		"runtime/node/images/imagecopies/records.go", "runtime/pki/keylogin.go", "runtime/addons/sites/fleet/revocation.go",
-		"runtime/cluster/former/store.go", "runtime/manifest/override.go", "runtime/api/server/http_write.go",
+		"runtime/cluster/removal/recorder.go", "runtime/manifest/override.go", "runtime/api/server/http_write.go",
 		"runtime/pki/invite.go", "runtime/pki/signon.go", "runtime/pki/browser.go",
 		"runtime/api/server/http_apply.go", "runtime/api/server/http_restart.go",
 		"runtime/addons/sites/enrollment/finish.go", // the one apply of site approve, which follows it from afar
@@ -37,7 +37,7 @@ var committers = struct {
 		"datakey":      {"runtime/cluster/membership/datakey.go", "runtime/pki/autolock.go"},
 		"identity":     {"runtime/cluster/membership/member.go"},
 		"machine":      {"runtime/node/cluster/events.go", "runtime/node/cluster/absence.go"},
-		"relay-link":   {"runtime/addons/sites/link"},
+		"relay-link":   {"runtime/addons/sites"},
 		"sets":         {"runtime/addons/gitops/sets/apply.go", "runtime/addons/gitops/sets/project.go"},
 		"trials":       {"runtime/addons/trials/trial.go"},
 		"gitops":       {"runtime/addons/gitops/sets/submit.go", "runtime/addons/gitops/sets/content.go"},

@@ -20,13 +20,13 @@ var layers = []struct {
 	{"libraries", `runtime/internal/... apis/rpc runtime/store runtime/policy/nodesettings runtime/api/audit runtime/store/boltfile
 		runtime/store/durable runtime/encryption runtime/host/volumes/mirror runtime/pki/signature runtime/manifest/textfile runtime/volumebackup
 		runtime/volumebackup/volumetar runtime/host runtime/host/machine/freezer runtime/host/volumes/leases runtime/host/network/netif
-		runtime/host/volumes runtime/policy/clock runtime/store/records runtime/policy/imported runtime/policy/ties
+		runtime/host/volumes apis/meta runtime/store/records runtime/policy/imagechoice runtime/policy/ties
 		runtime/policy/checkpoint runtime/policy/provenance runtime/policy/composename runtime/policy/routing
 		runtime/policy/skew runtime/compose/upload`},
 	{"core", `runtime/control/... runtime/store/... runtime/store/etcd/... runtime/pki/... runtime/backup/...
 		runtime/manifest/... runtime/compose/... runtime/kubernetes/... runtime/manifest/loader/... runtime/manifest/sops/...
-		runtime/bundle/... runtime/addons/gitops/git/... runtime/policy/why/... runtime/policy/... runtime/cluster/former
-		runtime/api/boundary runtime/api/browsers`},
+		runtime/bundle/... runtime/addons/gitops/git/... runtime/policy/why/... runtime/policy/... runtime/cluster/removal
+		runtime/api/boundary runtime/api/admission`},
 	{"API", `runtime/api/access/... runtime/api/admission/... runtime/client/... runtime/api/server/... runtime/cluster/uplink/...`},
 	{"controllers", `controllers/...`},
 	// What the controllers decide, these carry out.
@@ -37,8 +37,8 @@ var layers = []struct {
 }
 
 // controllerPolicy is the policy that controllers may import. Like them, it works on resources only.
-const controllerPolicy packages = `runtime/policy runtime/policy/clock runtime/policy/health runtime/policy/imagechoice
-	runtime/policy/provenance runtime/policy/ties runtime/policy/fence runtime/policy/projects runtime/policy/imported
+const controllerPolicy packages = `runtime/policy apis/meta runtime/policy/health runtime/policy/imagechoice
+	runtime/policy/provenance runtime/policy/ties runtime/policy/fence runtime/policy/projects runtime/policy/imagechoice
 	runtime/policy/composename runtime/policy/checkpoint runtime/policy/routing runtime/policy/skew`
 
 // bans lists the imports that are wrong although they do not run upward.
@@ -74,7 +74,7 @@ var bans = []struct {
 	{
 		importers: "runtime/host/...",
 		banned: `controllers/... runtime/control/... runtime/store/... runtime/client/... runtime/api/server/...
-			runtime/cluster/uplink/... runtime/cluster/membership/... runtime/store/listwatch runtime/internal/retry`,
+			runtime/cluster/uplink/... runtime/cluster/membership/... runtime/store runtime/store`,
 		reason: "the host is told what is wanted, and has no way to the store",
 	},
 	{

@@ -70,7 +70,7 @@ var externalImports = []struct {
 	{"github.com/hiddeco/sshsig", []string{"runtime/pki/signature"}},
 	{"charm.land/", []string{"cmd/warrenctl/internal/ui/terminal"}},
 	{"github.com/charmbracelet/", []string{"cmd/warrenctl/internal/ui/terminal"}},
-	{"github.com/cilium/ebpf", []string{"runtime/host/network/dns", "runtime/host/network/nftables/reentry"}},
+	{"github.com/cilium/ebpf", []string{"runtime/host/network/dns", "runtime/host/network/nftables/nft"}},
 	{"github.com/miekg/dns", []string{"runtime/host/network/dns", "runtime/host/network", "runtime/host/network/fencerules"}},
 	{"github.com/coreos/go-systemd/v22/dbus", []string{"runtime/host/machine/systemd"}},
 }

@@ -18,7 +18,7 @@ func measureIncremental(ctx context.Context, b *bench) {
 	dir := must(os.MkdirTemp("", "warren-bench-"))
 	defer os.RemoveAll(dir)
 	program := filepath.Join(dir, "benchmark")
-	must(output(exec.CommandContext(ctx, "go", "build", "-o", program, "./runtime/addons/backups/repository/benchmark")))
+	must(output(exec.CommandContext(ctx, "go", "build", "-o", program, "./hack/bench/backup")))
 	for _, megabytes := range []int{200, 2000}[:b.rounds(2, 1)] {
 		compareWithRestic(ctx, b, program, filepath.Join(dir, "work"), megabytes)
 	}

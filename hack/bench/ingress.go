@@ -13,7 +13,7 @@ import (
 	"github.com/go-logr/logr"
 
 	"warren.io/warren/e2e/testbed"
-	ingress "warren.io/warren/runtime/addons/ingress/proxy"
+	"warren.io/warren/runtime/addons/ingress/proxy"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/machine/daemon"
 )
@@ -94,7 +94,7 @@ func reportProxies(b *bench, scheme string, warren, caddy, nginx, many []wrkResu
 // ingressProcess is `warren ingress` with a Supervisor in this program.
 type ingressProcess struct {
 	proxyProcess
-	supervisor *ingress.Supervisor
+	supervisor *proxy.Supervisor
 	config     host.IngressConfig
 	changed    chan struct{}
 }
@@ -102,13 +102,13 @@ type ingressProcess struct {
 // startIngress serves some hosts, each with a certificate. The Supervisor adopts the process; it would start this program instead of warren.
 func (s *proxySite) startIngress(ctx context.Context, program string, port, hosts int) *ingressProcess {
 	runDir := filepath.Join(s.dir, fmt.Sprint(port))
-	dir := filepath.Dir(daemon.SocketPath(runDir, ingress.ProcessName))
+	dir := filepath.Dir(daemon.SocketPath(runDir, proxy.ProcessName))
 	check(os.MkdirAll(dir, 0o700))
-	lock := must(os.Create(filepath.Join(dir, ingress.ProcessName)))
+	lock := must(os.Create(filepath.Join(dir, proxy.ProcessName)))
 	defer lock.Close()
 	check(syscall.Flock(int(lock.Fd()), syscall.LOCK_EX))
-	cmd := s.host.Command(ctx, program, ingress.ProcessName, runDir, "bench")
-	cmd.Env, cmd.ExtraFiles = append(append(cmd.Env, ingress.ProcessEnv...), "WARREN_COMPANION_VERSION="), []*os.File{lock}
+	cmd := s.host.Command(ctx, program, proxy.ProcessName, runDir, "bench")
+	cmd.Env, cmd.ExtraFiles = append(append(cmd.Env, proxy.ProcessEnv...), "WARREN_COMPANION_VERSION="), []*os.File{lock}
 	p := &ingressProcess{proxyProcess: proxyProcess{startProcess(cmd), port, hosts}, changed: make(chan struct{}, 1)}
 	check(await(ctx, 10*time.Millisecond, func() error {
 		if must(lock.Stat()).Size() == 0 {
@@ -127,7 +127,7 @@ func (s *proxySite) startIngress(ctx context.Context, program string, port, host
 		keys[string(chain)] = map[string][]byte{"tls.crt": chain, "tls.key": key}
 		p.config.Certificates = append(p.config.Certificates, host.Certificate{Hosts: []string{name}, Source: host.Source{Sealed: string(chain)}})
 	}
-	p.supervisor = &ingress.Supervisor{RunDir: runDir, Version: "bench", Address: proxyBackend.Addr(), HTTPPort: port, HTTPSPort: port + 1, Log: logr.Discard(),
+	p.supervisor = &proxy.Supervisor{RunDir: runDir, Version: "bench", Address: proxyBackend.Addr(), HTTPPort: port, HTTPSPort: port + 1, Log: logr.Discard(),
 		Decrypt: func(s host.Source) (map[string][]byte, error) { return keys[s.Sealed], nil },
 		OnChange: func() {
 			select {

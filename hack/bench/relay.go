@@ -75,7 +75,7 @@ func simulateSites(ctx context.Context, b *bench, h *testbed.Host, token string)
 	dir := must(os.MkdirTemp("", "warren-bench-"))
 	b.cleanup(func() error { return os.RemoveAll(dir) })
 	program := filepath.Join(dir, "benchmark")
-	must(output(exec.CommandContext(ctx, "go", "build", "-o", program, "./runtime/addons/sites/relay/benchmark")))
+	must(output(exec.CommandContext(ctx, "go", "build", "-o", program, "./hack/bench/sites")))
 	cmd := h.Command(ctx, program)
 	cmd.Env = append(cmd.Env, "HTTPS_PROXY=", "https_proxy=")
 	cmd.Stderr = os.Stderr

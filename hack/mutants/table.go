@@ -90,11 +90,11 @@ var mutants = []mutant{
 		"out.Spec.Internal = t.Spec.Internal", "_ = t", "ExpiredTrialKeepsTheFenceUntilTheLeaderLiftsIt$"},
 
 	// CronJobs
-	{"cronjobs: a time that was decided starts again", "controllers/internal/timetable/timetable.go", "return v1.MissClockWasAhead", `return ""`, "CronYear$"},
-	{"cronjobs: a clock that was ahead silences the job", "controllers/internal/timetable/timetable.go", "d.rewind()", "_ = d.rewind", "CronYear$"},
-	{"cronjobs: an outage leaves no record", "controllers/internal/timetable/timetable.go", "if jumped {", "if jumped && false {", "CronYear$"},
-	{"cronjobs: a restore repeats the last run", "controllers/cronjobs/cronjobs.go", "timetable.Lost(p.cronJob, st.RunRecord, st.Recovered)", "st.RunRecord", "CronYear$"},
-	{"cronjobs: the leader does not wait for the node to hand over", "controllers/cronjobs/binding.go", "case current && report.Released:",
+	{"cronjobs: a time that was decided starts again", "controllers/internal/jobplan/timetable.go", "return v1.MissClockWasAhead", `return ""`, "CronYear$"},
+	{"cronjobs: a clock that was ahead silences the job", "controllers/internal/jobplan/timetable.go", "d.rewind()", "_ = d.rewind", "CronYear$"},
+	{"cronjobs: an outage leaves no record", "controllers/internal/jobplan/timetable.go", "if jumped {", "if jumped && false {", "CronYear$"},
+	{"cronjobs: a restore repeats the last run", "controllers/jobs/cronjobs.go", "timetable.Lost(p.cronJob, st.RunRecord, st.Recovered)", "st.RunRecord", "CronYear$"},
+	{"cronjobs: the leader does not wait for the node to hand over", "controllers/jobs/binding.go", "case current && report.Released:",
 		"case p.cronJob.Spec.Node != b.Node:", "BoundCronJobHandsOver$"},
 
 	// the engine
@@ -128,9 +128,9 @@ var mutants = []mutant{
 	{"vip: releases a task before the nodes have said so", "controllers/vip/draining.go", "if lack || mayBeProxied(", "if !lack && lack || mayBeProxied(", order},
 	{"ingress: reports a turn before the process has applied it", "controllers/addons/ingress/ingress.go", "case s.revision <= applied:",
 		"case s.revision <= applied+1:", "IngressLetsTasksLeaveInOrder$"},
-	{"ingresses: a wrong certificate replaces a good one", "controllers/addons/ingress/ingresses/certificates.go", `(p.reason == "" || !valid)`,
+	{"ingresses: a wrong certificate replaces a good one", "controllers/addons/ingress/certificates.go", `(p.reason == "" || !valid)`,
 		`(p.reason == "" || valid)`, "IngressCertificates$"},
-	{"ingresses: ready before the nodes serve", "controllers/addons/ingress/ingresses/nodes.go", "case report.Turn < st.Turn:", "case report.Turn < 0:",
+	{"ingresses: ready before the nodes serve", "controllers/addons/ingress/nodes.go", "case report.Turn < st.Turn:", "case report.Turn < 0:",
 		"IngressIsReadyOnlyWhenServed$"},
 	{"reconciler: the image is not pinned", targetImages, "t.Spec.ImageDigest = digest", `t.Spec.ImageDigest = ""`, seeds},
 	{"reconciler: a registry wins over a pushed image", choice + "history.go", "if !record.Imported {", "if true {", "TagMeansOneThing$"},
@@ -160,8 +160,8 @@ var mutants = []mutant{
 		`case v.Node != "" && v.Node != n.name && false:`, "TaskWaitsForTheNodeOfItsVolume$"},
 	{"agent: two tasks write one volume", "controllers/agent/tasks/volumes.go", "before(x, t) || running.of[x.Metadata.Name]",
 		"before(x, t) && before(t, x)", data},
-	{"writers: the next task writes before the lease of the last one is over", "controllers/writers/writers.go", "return left <= 0", "return left != 0", removedNode},
-	{"writers: a task that is asked to stop is taken for over", "controllers/writers/writers.go", "certain && deleted && !v1.HeldByNode(t)",
+	{"writers: the next task writes before the lease of the last one is over", "controllers/volumes/writers.go", "return left <= 0", "return left != 0", removedNode},
+	{"writers: a task that is asked to stop is taken for over", "controllers/volumes/writers.go", "certain && deleted && !v1.HeldByNode(t)",
 		"certain && deleted", shares},
 	{"writers: the tasks of a removed node are taken for over", "runtime/control/collector.go", " && !slices.ContainsFunc(o.Meta().Finalizers, onLeader)",
 		" && slices.ContainsFunc(o.Meta().Finalizers, func(string) bool { return true })", removedNode},
@@ -215,7 +215,7 @@ var mutants = []mutant{
 	{"drain: a task goes before its successor is ready", "controllers/reconciler/slots.go", "return t.Status.Ready\n}", "return true\n}", drain},
 	{"drain: all tasks of a service at once", "controllers/reconciler/slots_move.go", "case len(rs.slots.leaving) > 0 ||", "case len(rs.slots.leaving) < 0 ||", drain},
 	{"drain: the old task stays for ever", "controllers/reconciler/slots.go", "case sl.canTakeOver(p, next, t):", "case !sl.canTakeOver(p, next, t) && p.writesLeft < 0:", drain},
-	{"loss: a service that keeps its tasks is not asked", "controllers/internal/standin/standin.go", "return 0, loss != nil", "return 0, false", loss},
+	{"loss: a service that keeps its tasks is not asked", "controllers/internal/placement/standin.go", "return 0, loss != nil", "return 0, false", loss},
 	{"collector: what a removed node held stays", "runtime/control/collector.go", "return terminating(o) && home != (meta.Key{}) && !tx.exists(home)", "return false && home == (meta.Key{})", removed},
 	{"loss: a task is given up before its stand-in has room", "controllers/reconciler/slots_move.go",
 		"case hasRoom || !sl.mayAwaitNode(s, t):", "case hasRoom || sl.mayAwaitNode(s, t):", "FlappingLink$"},
@@ -257,7 +257,7 @@ var mutants = []mutant{
 	{"rebalance: a flapping node is like any other", "controllers/scheduler/balancer_memory.go", "is.outages = was.outages + 1", "is.outages = 1", "RebalanceFlapping$"},
 	{"ties: changed files hold nothing", "runtime/policy/ties/ties.go", "case r.Status.ChangedFiles:", "case r.Status.ChangedFiles && false:", "FilesSavedAtStopReachSuccessor$"},
 	{"ties: the host name stays behind", "runtime/policy/ties/ties.go", "ties.Hostname = Follows", "ties.Hostname = None", "IdentityFollowsVolume$"},
-	{"rebalance: tasks with data move", "controllers/internal/mobility/mobility.go",
+	{"rebalance: tasks with data move", "controllers/internal/placement/mobility.go",
 		"case HasData(t):", "case HasData(t) && false:", "RebalanceLeavesAlone$"},
 	{"rebalance: tasks move while a change is judged", "controllers/scheduler/balancer_rules.go", `if why := r.whyJudged(svc); why != "" {`, `if why := r.whyJudged(svc); why == "x" {`, "RebalanceWaitsForSet$"},
 
@@ -275,7 +275,7 @@ var mutants = []mutant{
 	{"agent: a task starts beside its init container", "controllers/agent/tasks/containers.go", "if begins && !done {", "if !begins && !done {", containers},
 	{"agent: a sidecar is not waited for", "controllers/agent/tasks/containers.go", "case begins:\n\t\t\tothers.wait(s, c, \"sidecar\")", "case !begins:", containers},
 	{"agent: stops a task that nobody released", "controllers/agent/tasks/draining.go", "left > 0 {", "left > maxDraining {", order},
-	{"agent: tells of services before it has them", "controllers/agent/serviceproxy/serviceproxy.go", "if err == nil {\n\t\tc.Applied(turn)", "if err == nil {\n\t\tc.Applied(turn + 1000)", order},
+	{"agent: tells of services before it has them", "controllers/agent/network/serviceproxy.go", "if err == nil {\n\t\tc.Applied(turn)", "if err == nil {\n\t\tc.Applied(turn + 1000)", order},
 	{"agent: a task that does not pass its check is called ready", "controllers/agent/tasks/decide.go", "st.Ready = s.Reason == \"\"", "st.Ready = true", seeds},
 	{"agent: does not hear of new images", "controllers/agent/images/images.go", " && slices.Equal(imagesOf(old), imagesOf(new))", "", seeds},
 	{"agent: an exited process is called ready", "controllers/agent/tasks/decide.go", "= s.Failures, false", "= s.Failures, st.Ready", seeds},
@@ -313,7 +313,7 @@ var mutants = []mutant{
 		"c.Attempt == 0 && f.Phase == host.Failed", "c.Attempt < 0", everyAction},
 
 	// floating addresses
-	{"floating: a drained node keeps the address", "controllers/agent/floating/floating.go", `case n.Spec.Drain != "":`, `case n.Spec.Drain == "never":`, "FloatingAddressMoves$"},
+	{"floating: a drained node keeps the address", "controllers/agent/network/floating.go", `case n.Spec.Drain != "":`, `case n.Spec.Drain == "never":`, "FloatingAddressMoves$"},
 	{"floating: a standby ignores the holder", "runtime/host/network/floating/election/election.go", "case p.Kind == Reply && s.misses > 0:",
 		"case p.Kind == Reply && s.misses < 0:", "FloatingAddressMoves$"},
 
@@ -324,8 +324,8 @@ var mutants = []mutant{
 		`st.Failure.Reason != "never" {`, "RateLimitIsRespected$"},
 
 	// copies of images
-	{"image copies: every manager gets what one node has", "controllers/agent/imagecopies/imagecopies.go", "SecondNode(nodes, image) == c.Node {", `SecondNode(nodes, image) != "" {`, second},
-	{"image copies: a lost node still has its images", "controllers/agent/imagecopies/imagecopies.go", "if n.Status.State != v1.NodeReady {", `if n.Status.State == "" {`, second},
+	{"image copies: every manager gets what one node has", "controllers/agent/images/copies.go", "SecondNode(nodes, image) == c.Node {", `SecondNode(nodes, image) != "" {`, second},
+	{"image copies: a lost node still has its images", "controllers/agent/images/copies.go", "if n.Status.State != v1.NodeReady {", `if n.Status.State == "" {`, second},
 	{"image copies: a removed image stays recorded", "runtime/node/images/imagecopies/records.go", "if _, err = s.Commit(ctx, store.Op{Verb: store.Delete, Key: i.Key(), Guard: store.Any}); err == nil {", "if err == nil {", copies},
 	{"image copies: what no node could send is not tried again", "runtime/node/images/imagecopies/imagecopies.go", "\t\tclear(failed)\n", "", "ImageCopyIsTriedAgain$"},
 
@@ -400,7 +400,7 @@ var mutants = []mutant{
 		"OwnRollbackPassesNoVersionWithData$"},
 	{"undo: a replaced version has written nothing", "controllers/internal/rollback/data.go", "case hasServed && i > 0:", "case hasServed && i < 0:",
 		"RollbackPassesNoUnrecordedVersion$"},
-	{"departure: a reboot waits for no backup", "controllers/agent/reboot/backups.go",
+	{"departure: a reboot waits for no backup", "controllers/agent/node/reboot_backups.go",
 		"return !b.AreAttempted(", "return false && !b.AreAttempted(", "BackupPrecedesReboot$"},
 	{"departure: an upgrade waits for no backup", "controllers/addons/upgrades/holds.go",
 		"r.status.Version), !areMade", "r.status.Version), !areMade && false", "BackupPrecedesUpgrade$"},

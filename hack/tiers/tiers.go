@@ -32,10 +32,10 @@ var racePackages = []string{
 	"./runtime/store", "./runtime/store/cachestore", "./runtime/store/memstore", "./runtime/control", "./runtime/api/server", "./runtime/cluster/uplink",
 	"./runtime/cluster/membership", "./runtime/api/admission", "./runtime/addons/gitops", "./runtime/node", "./runtime/host/network/dns", "./runtime/host/volumes",
 	"./runtime/host/containers", "./runtime/host/containers/tasklog", "./runtime/host/containers/readiness",
-	"./runtime/host/machine/eviction", "./runtime/host/containers/shims", "./runtime/host/volumes/taskshares",
-	"./runtime/node/agent", "./runtime/addons/gitops/bundles", "./runtime/addons/backups/clusterbackup", "./runtime/node/debuginfo",
-	"./runtime/node/hosts", "./runtime/node/images/imagecopies", "./runtime/node/images/imagedir", "./runtime/node/images/imagepeers",
-	"./runtime/addons/gitops/kiosk", "./runtime/node/metrics", "./runtime/host/network/nodeaddr",
+	"./runtime/host/machine/eviction", "./runtime/host/containers/shims", "./runtime/host/volumes/shares",
+	"./runtime/node/agent", "./runtime/addons/gitops/bundles", "./runtime/addons/backups", "./runtime/node/logs",
+	"./runtime/node/hosts", "./runtime/node/images/imagecopies", "./runtime/node/images", "./runtime/node/images/imagepeers",
+	"./runtime/addons/gitops", "./runtime/node/metrics", "./runtime/host/network/netif",
 	"./runtime/node/part", "./runtime/node/cluster/...", "./runtime/node/volumes",
 }
 

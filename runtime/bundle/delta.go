@@ -12,7 +12,7 @@ import (
 
 	"github.com/opencontainers/go-digest"
 
-	layerdelta "warren.io/warren/runtime/addons/deltas"
+	"warren.io/warren/runtime/addons/deltas"
 )
 
 // Delta says that a file of a bundle is not a layer, but gives one.
@@ -40,25 +40,25 @@ func (x *Index) checkDeltas() error {
 // which must not be compressed. It reads the layers from the OCI layout in dir, and adds the deltas to it. It calls
 // keepsWhole for what gets no delta.
 func (x *Index) UseDeltas(ctx context.Context, dir string, r *Receipt, earlier []*io.SectionReader, keepsWhole func(what string, cause error)) error {
-	bases := slices.DeleteFunc(layerdelta.Bases(earlier), func(b layerdelta.Blob) bool {
+	bases := slices.DeleteFunc(deltas.Bases(earlier), func(b deltas.Blob) bool {
 		return !slices.ContainsFunc(r.Images, func(i Image) bool { return slices.Contains(i.Layers, b.Digest.String()) })
 	})
 	if len(bases) == 0 {
 		keepsWhole("each layer", errors.New("the receipt lists no layer of an earlier archive"))
 		return nil
 	}
-	encoder, err := layerdelta.NewEncoder(dir)
+	encoder, err := deltas.NewEncoder(dir)
 	if err != nil {
 		return err
 	}
 	defer encoder.Close()
 	for i, f := range x.Files {
-		if !strings.HasPrefix(f.Name, Blobs) || f.Size < layerdelta.MinLayer {
+		if !strings.HasPrefix(f.Name, Blobs) || f.Size < deltas.MinLayer {
 			continue
 		}
 		name := fmt.Sprintf("layer sha256:%.12s", f.SHA256)
 		delta, err := encodeFile(ctx, encoder, dir, f, bases)
-		if errors.Is(err, layerdelta.ErrCodec) || errors.Is(err, layerdelta.ErrNoSaving) {
+		if errors.Is(err, deltas.ErrCodec) || errors.Is(err, deltas.ErrNoSaving) {
 			keepsWhole(name, err)
 			continue
 		}
@@ -74,11 +74,11 @@ func (x *Index) UseDeltas(ctx context.Context, dir string, r *Receipt, earlier [
 	return nil
 }
 
-func encodeFile(ctx context.Context, e *layerdelta.Encoder, dir string, f File, bases []layerdelta.Blob) (layerdelta.Result, error) {
+func encodeFile(ctx context.Context, e *deltas.Encoder, dir string, f File, bases []deltas.Blob) (deltas.Result, error) {
 	data, err := os.Open(filepath.Join(dir, f.Name))
 	if err != nil {
-		return layerdelta.Result{}, err
+		return deltas.Result{}, err
 	}
 	defer data.Close()
-	return e.Encode(ctx, layerdelta.Blob{Digest: digest.NewDigestFromEncoded(digest.SHA256, f.SHA256), Size: f.Size, Data: data}, bases)
+	return e.Encode(ctx, deltas.Blob{Digest: digest.NewDigestFromEncoded(digest.SHA256, f.SHA256), Size: f.Size, Data: data}, bases)
 }

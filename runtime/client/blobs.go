@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"warren.io/warren/apis/rpc"
-	layerdelta "warren.io/warren/runtime/addons/deltas"
+	"warren.io/warren/runtime/addons/deltas"
 )
 
 // Resumable is an archive that can be read more than once. ImportImage and ApplyBundle send of its layers only what the
@@ -26,7 +26,7 @@ type Resumable interface {
 
 type archiveFile struct {
 	*io.SectionReader
-	blobs   []layerdelta.File // what is uploaded in calls of its own
+	blobs   []deltas.File // what is uploaded in calls of its own
 	reached func(position int64)
 	sent    *int64       // counts bytes
 	deltas  *deltaSender // may be nil
@@ -36,8 +36,8 @@ type archiveFile struct {
 const minBlob = 256 << 10
 
 // largeBlobs returns the large layers of a plain tar archive.
-func largeBlobs(archive *io.SectionReader) []layerdelta.File {
-	return layerdelta.Files(archive, func(h *tar.Header) bool {
+func largeBlobs(archive *io.SectionReader) []deltas.File {
+	return deltas.Files(archive, func(h *tar.Header) bool {
 		// Other files, like the manifests of a bundle, do not belong into the registry, which viewers can read.
 		return path.Dir(path.Clean(h.Name)) == "blobs/sha256" && h.Size >= minBlob
 	})
@@ -99,7 +99,7 @@ func (c *Conn) sendArchive(ctx context.Context, from io.Reader, what string, sen
 }
 
 // uploadBlob sends what the node lacks of a blob, as long as that is wanted.
-func (c *Conn) uploadBlob(ctx context.Context, f archiveFile, b layerdelta.File, wanted func() bool) error {
+func (c *Conn) uploadBlob(ctx context.Context, f archiveFile, b deltas.File, wanted func() bool) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	call, err := rpc.NewBlobsClient(c.transport).Upload(ctx)

@@ -24,7 +24,7 @@ import (
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/chans"
-	"warren.io/warren/runtime/internal/proxy"
+	"warren.io/warren/runtime/internal/dial"
 )
 
 // Options of a connection. The zero value is right for the node's own socket.
@@ -115,16 +115,16 @@ func Dial(target string, o Options) (*Store, error) {
 	if c.kinds == nil {
 		c.kinds = v1.Kinds
 	}
-	dial := o.Dial
+	connect := o.Dial
 	switch {
-	case dial != nil:
+	case connect != nil:
 	case network == "unix":
-		dial = func(ctx context.Context) (net.Conn, error) { return new(net.Dialer).DialContext(ctx, network, address) }
+		connect = func(ctx context.Context) (net.Conn, error) { return new(net.Dialer).DialContext(ctx, network, address) }
 	default:
-		dial = func(ctx context.Context) (net.Conn, error) { return proxy.FromEnvironment().Dial(ctx, address) }
+		connect = func(ctx context.Context) (net.Conn, error) { return dial.FromEnvironment().Dial(ctx, address) }
 	}
-	c.Volumes.dial = o.volumeDialer(dial, address)
-	t, err := grpc.NewClient("passthrough:///"+address, append(c.options(network, dial, o), o.machineOption()...)...)
+	c.Volumes.dial = o.volumeDialer(connect, address)
+	t, err := grpc.NewClient("passthrough:///"+address, append(c.options(network, connect, o), o.machineOption()...)...)
 	if err != nil {
 		return nil, fmt.Errorf("server %q: %w", target, err)
 	}

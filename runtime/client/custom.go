@@ -11,7 +11,6 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/outside"
 	"warren.io/warren/runtime/store"
 )
 
@@ -91,8 +90,8 @@ func skipMisfit(ctx context.Context, err error) (meta.Object, error) {
 	switch {
 	case !ok:
 		return nil, err
-	case outside.WantsUndecodable(ctx):
-		return outside.Undecodable{Object: meta.SearchKey(misfit.key), Err: misfit.cause}, nil
+	case store.WantsUndecodable(ctx):
+		return store.Undecodable{Object: meta.SearchKey(misfit.key), Err: misfit.cause}, nil
 	}
 	slog.WarnContext(ctx, "skipped an object that does not fit its Go type", "error", err)
 	return nil, nil

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"warren.io/warren/apis/rpc"
-	layerdelta "warren.io/warren/runtime/addons/deltas"
+	"warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/host"
 )
 
@@ -40,7 +40,7 @@ func (h Host) ImportWithDeltas(ctx context.Context, d DeltaImport, o host.Import
 	s := &deltaSender{conn: h.conn, sendsWhole: d.SendsWhole}
 	if len(d.Earlier) > 0 {
 		var err error
-		if s.encoder, err = layerdelta.NewEncoder(d.TempDir); err != nil {
+		if s.encoder, err = deltas.NewEncoder(d.TempDir); err != nil {
 			return nil, Transfer{}, err
 		}
 		defer s.encoder.Close()
@@ -57,8 +57,8 @@ func (h Host) ImportWithDeltas(ctx context.Context, d DeltaImport, o host.Import
 func (s *deltaSender) importExactly(ctx context.Context, d DeltaImport, o host.ImportOptions) ([]host.Image, error) {
 	f := archiveFile{SectionReader: d.Archive, sent: &s.Sent}
 	if len(d.Earlier) > 0 {
-		layers := layerdelta.Files(d.Plain, layerdelta.MayBeLayer)
-		switch err := s.findBases(ctx, layerdelta.Bases(d.Earlier), layers); {
+		layers := deltas.Files(d.Plain, deltas.MayBeLayer)
+		switch err := s.findBases(ctx, deltas.Bases(d.Earlier), layers); {
 		case errors.Is(err, errNoBase):
 			d.SendsWhole("the archive", err)
 		case err != nil:
@@ -81,14 +81,14 @@ var errNoBase = errors.New("the node has no layer of an earlier archive")
 type deltaSender struct {
 	Transfer
 	conn       *Conn
-	encoder    *layerdelta.Encoder
-	bases      []layerdelta.Blob
+	encoder    *deltas.Encoder
+	bases      []deltas.Blob
 	present    []string // digests of what the node has
 	sendsWhole func(what string, cause error)
 }
 
 // findBases asks the node which of the earlier and of the new layers it has.
-func (s *deltaSender) findBases(ctx context.Context, earlier []layerdelta.Blob, layers []layerdelta.File) error {
+func (s *deltaSender) findBases(ctx context.Context, earlier []deltas.Blob, layers []deltas.File) error {
 	ask := &rpc.FindBlobsRequest{}
 	for _, b := range earlier {
 		ask.Digests = append(ask.Digests, b.Digest.String())
@@ -101,27 +101,27 @@ func (s *deltaSender) findBases(ctx context.Context, earlier []layerdelta.Blob, 
 		return s.conn.explain(ctx, err)
 	}
 	s.present = found.GetDigests()
-	s.bases = slices.DeleteFunc(earlier, func(b layerdelta.Blob) bool { return !s.isPresent(b) })
+	s.bases = slices.DeleteFunc(earlier, func(b deltas.Blob) bool { return !s.isPresent(b) })
 	if len(s.bases) == 0 {
 		return errNoBase
 	}
 	return nil
 }
 
-func (s *deltaSender) isPresent(b layerdelta.Blob) bool {
+func (s *deltaSender) isPresent(b deltas.Blob) bool {
 	return slices.Contains(s.present, b.Digest.String())
 }
 
 // send has the node make a layer from a delta, as long as that is wanted. Unless it returns an error, the ordinary
 // upload follows, which finds the layer there or sends it.
-func (s *deltaSender) send(ctx context.Context, layer layerdelta.Blob, wanted func() bool) error {
+func (s *deltaSender) send(ctx context.Context, layer deltas.Blob, wanted func() bool) error {
 	if s.isPresent(layer) {
 		return nil
 	}
 	s.present = append(s.present, layer.Digest.String()) // an archive may have it twice
 	name := fmt.Sprintf("layer %.19s", layer.Digest)
 	delta, err := s.encoder.Encode(ctx, layer, s.bases)
-	if errors.Is(err, layerdelta.ErrCodec) || errors.Is(err, layerdelta.ErrNoSaving) {
+	if errors.Is(err, deltas.ErrCodec) || errors.Is(err, deltas.ErrNoSaving) {
 		s.sendsWhole(name, err)
 		return nil
 	}
@@ -140,14 +140,14 @@ func (s *deltaSender) send(ctx context.Context, layer layerdelta.Blob, wanted fu
 }
 
 // deliver uploads a delta, and has the node apply it. The same layers give the same delta, so its upload resumes.
-func (s *deltaSender) deliver(ctx context.Context, delta layerdelta.Result, wanted func() bool) error {
+func (s *deltaSender) deliver(ctx context.Context, delta deltas.Result, wanted func() bool) error {
 	file, err := os.Open(delta.File)
 	if err != nil {
 		return err
 	}
 	defer file.Close()
 	f := archiveFile{SectionReader: io.NewSectionReader(file, 0, delta.Size), sent: &s.Sent, reached: func(int64) {}}
-	whole := layerdelta.File{Blob: layerdelta.Blob{Digest: delta.Digest, Size: delta.Size}}
+	whole := deltas.File{Blob: deltas.Blob{Digest: delta.Digest, Size: delta.Size}}
 	err = s.conn.uploadBlob(ctx, f, whole, wanted)
 	if status.Code(err) == codes.Unimplemented { // the node has dropped a first part that a power cut had spoiled
 		err = s.conn.uploadBlob(ctx, f, whole, wanted)

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"warren.io/warren/apis/rpc"
-	"warren.io/warren/runtime/internal/proxy"
+	"warren.io/warren/runtime/internal/dial"
 	"warren.io/warren/runtime/store"
 )
 
@@ -76,7 +76,7 @@ func (c *Conn) unreachable(err error) error {
 		return &unreachable{text: cause.Error(), cause: cause}
 	}
 	byProxy := ""
-	if both := (*proxy.Error)(nil); errors.As(cause, &both) {
+	if both := (*dial.Error)(nil); errors.As(cause, &both) {
 		cause, byProxy = both.Direct, "; "+both.Proxy.Error()
 	}
 	text := fmt.Sprintf("cannot reach warren at %s: ", c.target)

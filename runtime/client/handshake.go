@@ -8,7 +8,7 @@ import (
 
 	"google.golang.org/grpc/credentials"
 
-	"warren.io/warren/runtime/internal/trust"
+	"warren.io/warren/runtime/internal/dial"
 )
 
 // recordingTLS keeps the result of the last handshake, because gRPC passes only its text on to calls.
@@ -38,9 +38,9 @@ func (c *Conn) whyDistrusted() string {
 		return ""
 	}
 	switch {
-	case errors.Is(*result, trust.ErrWrongCluster):
+	case errors.Is(*result, dial.ErrWrongCluster):
 		return "it belongs to a different cluster than the token or the keys"
-	case errors.Is(*result, trust.ErrNotManager):
+	case errors.Is(*result, dial.ErrNotManager):
 		return "it is not a manager"
 	}
 	return ""

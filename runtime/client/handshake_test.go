@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"warren.io/warren/runtime/internal/trust"
+	"warren.io/warren/runtime/internal/dial"
 )
 
 // reworded is an error whose text does not give its cause away.
@@ -22,8 +22,8 @@ func TestRejectedServerIsExplained(t *testing.T) {
 	server.StartTLS()
 	defer server.Close()
 	for cause, want := range map[error]string{
-		trust.ErrWrongCluster: "it belongs to a different cluster than the token or the keys",
-		trust.ErrNotManager:   "it is not a manager",
+		dial.ErrWrongCluster: "it belongs to a different cluster than the token or the keys",
+		dial.ErrNotManager:   "it is not a manager",
 	} {
 		reject := func(tls.ConnectionState) error { return reworded{cause} }
 		config := &tls.Config{InsecureSkipVerify: true, VerifyConnection: reject}

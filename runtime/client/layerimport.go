@@ -15,8 +15,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
-	layerdelta "warren.io/warren/runtime/addons/deltas"
-	"warren.io/warren/runtime/client/internal/imagetar"
+	"warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/host"
 )
 
@@ -26,10 +25,10 @@ type layerImport struct {
 	host   Host
 	deltas *deltaSender
 
-	archive *imagetar.Archive
-	bases   []layerdelta.Blob
-	stored  map[digest.Digest]imagetar.Layer // the node's blob with the same content, by the digest in an archive
-	held    map[digest.Digest]imagetar.Layer // those of stored that the images get
+	archive *imageArchive
+	bases   []deltas.Blob
+	stored  map[digest.Digest]archiveLayer // the node's blob with the same content, by the digest in an archive
+	held    map[digest.Digest]archiveLayer // those of stored that the images get
 }
 
 var (
@@ -70,7 +69,7 @@ func (x *layerImport) plan(ctx context.Context) error {
 		return err
 	}
 	if err == nil {
-		x.archive, err = imagetar.Read(x.Plain)
+		x.archive, err = readImageArchive(x.Plain)
 	}
 	if err != nil {
 		return errNoLayers
@@ -86,30 +85,30 @@ func (x *layerImport) plan(ctx context.Context) error {
 
 // findAll asks the node for the layers of the archive, and for the bases of deltas.
 func (x *layerImport) findAll(ctx context.Context) error {
-	x.bases, x.stored = layerdelta.Bases(x.Earlier), map[digest.Digest]imagetar.Layer{}
+	x.bases, x.stored = deltas.Bases(x.Earlier), map[digest.Digest]archiveLayer{}
 	all := slices.Clone(x.bases)
 	for _, f := range x.archive.Blobs {
-		if f.Size >= layerdelta.MinLayer || !x.archive.StatesDigests() { // containerd would replace small layers, too
+		if f.Size >= deltas.MinLayer || !x.archive.StatesDigests() { // containerd would replace small layers, too
 			all = append(all, f.Blob)
 		}
 	}
-	if err := x.find(ctx, all, func(b layerdelta.Blob) digest.Digest { return b.Digest }); err != nil {
+	if err := x.find(ctx, all, func(b deltas.Blob) digest.Digest { return b.Digest }); err != nil {
 		return err
 	}
 	if !x.host.conn.isNear(ctx) {
-		all = slices.DeleteFunc(all, func(b layerdelta.Blob) bool { return x.has(b) || !b.IsCompressed() })
-		if err := x.find(ctx, all, func(b layerdelta.Blob) digest.Digest { return diffID(ctx, b) }); err != nil {
+		all = slices.DeleteFunc(all, func(b deltas.Blob) bool { return x.has(b) || !b.IsCompressed() })
+		if err := x.find(ctx, all, func(b deltas.Blob) digest.Digest { return diffID(ctx, b) }); err != nil {
 			return err
 		}
 	}
-	x.bases = slices.DeleteFunc(x.bases, func(b layerdelta.Blob) bool { return !x.has(b) })
+	x.bases = slices.DeleteFunc(x.bases, func(b deltas.Blob) bool { return !x.has(b) })
 	return nil
 }
 
-func (x *layerImport) has(b layerdelta.Blob) bool { return x.stored[b.Digest].Digest != "" }
+func (x *layerImport) has(b deltas.Blob) bool { return x.stored[b.Digest].Digest != "" }
 
 // diffID returns the digest of a layer's content, or that of the blob if a node could not decompress it either.
-func diffID(ctx context.Context, b layerdelta.Blob) digest.Digest {
+func diffID(ctx context.Context, b deltas.Blob) digest.Digest {
 	plain := b.Decompressed(ctx)
 	defer plain.Close()
 	sum, _ := digest.FromReader(plain)
@@ -117,7 +116,7 @@ func diffID(ctx context.Context, b layerdelta.Blob) digest.Digest {
 }
 
 // find asks the node for blobs, each by one of its digests.
-func (x *layerImport) find(ctx context.Context, blobs []layerdelta.Blob, by func(layerdelta.Blob) digest.Digest) error {
+func (x *layerImport) find(ctx context.Context, blobs []deltas.Blob, by func(deltas.Blob) digest.Digest) error {
 	if len(blobs) == 0 {
 		return nil
 	}
@@ -129,7 +128,7 @@ func (x *layerImport) find(ctx context.Context, blobs []layerdelta.Blob, by func
 		}
 	}
 	found := map[string]*rpc.StoredLayer{}
-	for some := range slices.Chunk(meta.SortedKeys(byDigest), layerdelta.MaxDigests) {
+	for some := range slices.Chunk(meta.SortedKeys(byDigest), deltas.MaxDigests) {
 		answer, err := x.host.Layers().Find(ctx, &rpc.FindLayersRequest{Digests: some})
 		if err != nil {
 			return x.host.conn.explain(ctx, err)
@@ -140,7 +139,7 @@ func (x *layerImport) find(ctx context.Context, blobs []layerdelta.Blob, by func
 		if l := found[asked[b.Digest].String()]; l != nil {
 			sum := digest.Digest(l.GetDigest())
 			isCompressed := sum != asked[b.Digest] || sum == b.Digest && b.IsCompressed()
-			x.stored[b.Digest] = imagetar.Layer{Digest: sum, Size: l.GetSize(), IsCompressed: isCompressed}
+			x.stored[b.Digest] = archiveLayer{Digest: sum, Size: l.GetSize(), IsCompressed: isCompressed}
 		}
 	}
 	return nil
@@ -149,16 +148,16 @@ func (x *layerImport) find(ctx context.Context, blobs []layerdelta.Blob, by func
 // hold has the node keep or make the layers that need not be sent, and the bases of deltas.
 func (x *layerImport) hold(ctx context.Context) (isAnyGone bool, _ error) {
 	var ask []string
-	x.held = map[digest.Digest]imagetar.Layer{}
+	x.held = map[digest.Digest]archiveLayer{}
 	for _, f := range x.archive.Blobs {
 		layer := x.stored[f.Digest]
 		if x.archive.StatesDigests() && layer.Digest != f.Digest { // other nodes will ask for the very blob
 			if f.IsCompressed() || x.host.conn.isNear(ctx) { // the node cannot make it, or copying is faster
 				continue
 			}
-			layer = imagetar.Layer{Digest: f.Digest, Size: f.Size}
+			layer = archiveLayer{Digest: f.Digest, Size: f.Size}
 		}
-		isCheaperToSend := f.Size < layerdelta.MinLayer && layer.Digest == f.Digest // holding takes commits on the node
+		isCheaperToSend := f.Size < deltas.MinLayer && layer.Digest == f.Digest // holding takes commits on the node
 		if x.has(f.Blob) && !isCheaperToSend {
 			x.held[f.Digest], ask = layer, append(ask, layer.Digest.String())
 		}
@@ -168,13 +167,13 @@ func (x *layerImport) hold(ctx context.Context) (isAnyGone bool, _ error) {
 			ask = append(ask, x.stored[b.Digest].Digest.String())
 		}
 	}
-	for some := range slices.Chunk(ask, layerdelta.MaxDigests) {
+	for some := range slices.Chunk(ask, deltas.MaxDigests) {
 		answer, err := x.host.Layers().Hold(ctx, &rpc.HoldLayersRequest{Digests: some})
 		if err != nil {
 			return false, x.host.conn.explain(ctx, err)
 		}
 		isAnyGone = isAnyGone || len(answer.GetMissing()) > 0
-		maps.DeleteFunc(x.held, func(_ digest.Digest, l imagetar.Layer) bool {
+		maps.DeleteFunc(x.held, func(_ digest.Digest, l archiveLayer) bool {
 			return slices.Contains(answer.GetMissing(), l.Digest.String())
 		})
 	}
@@ -183,7 +182,7 @@ func (x *layerImport) hold(ctx context.Context) (isAnyGone bool, _ error) {
 
 // send writes the archive. Its beginning goes first, since the node collects nothing while an import is under way.
 func (x *layerImport) send(ctx context.Context, out sender, wanted func() bool) error {
-	w, err := imagetar.NewWriter(out)
+	w, err := newArchiveWriter(out)
 	if err := cmp.Or(err, out.Flush()); err != nil {
 		return err
 	}
@@ -213,8 +212,8 @@ func (x *layerImport) send(ctx context.Context, out sender, wanted func() bool) 
 }
 
 // upload sends a layer in calls of its own, which can be resumed, unless the archive is the better or the only way.
-func (x *layerImport) upload(ctx context.Context, f layerdelta.File, wanted func() bool) (bool, error) {
-	triesDelta := len(x.bases) > 0 && f.Size >= layerdelta.MinLayer
+func (x *layerImport) upload(ctx context.Context, f deltas.File, wanted func() bool) (bool, error) {
+	triesDelta := len(x.bases) > 0 && f.Size >= deltas.MinLayer
 	if stored := x.stored[f.Digest].Digest; f.IsCompressed() && cmp.Or(stored, f.Digest) != f.Digest {
 		x.SendsWhole(fmt.Sprintf("layer %.19s", f.Digest), errOtherCompression)
 		triesDelta = false
@@ -237,7 +236,7 @@ func (x *layerImport) upload(ctx context.Context, f layerdelta.File, wanted func
 }
 
 // basesFor returns the earlier layers from which the node can make a layer, under the digests that they have there.
-func (x *layerImport) basesFor(layer layerdelta.Blob) (bases []layerdelta.Blob) {
+func (x *layerImport) basesFor(layer deltas.Blob) (bases []deltas.Blob) {
 	for _, b := range x.bases {
 		_, isUnchanged := x.held[b.Digest] // comparing with the base image would take most of the time
 		stored := x.stored[b.Digest].Digest

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"warren.io/warren/apis/rpc"
-	layerdelta "warren.io/warren/runtime/addons/deltas"
+	"warren.io/warren/runtime/addons/deltas"
 )
 
 // isNear reports whether the calls of ctx stay on this machine, where compressing would only cost time. A socket of
@@ -37,7 +37,7 @@ func newSender(compress bool, sent *int64, send func([]byte) error) sender {
 		return plainSender{bufio.NewWriterSize(chunkWriter{sent, send}, rpc.ChunkSize)}
 	}
 	w, _ := zstd.NewWriter(chunkWriter{sent, send}, // these options are valid
-		zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(layerdelta.UploadWindow))
+		zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(deltas.UploadWindow))
 	return w
 }
 

@@ -20,7 +20,6 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/internal/chans"
-	"warren.io/warren/runtime/internal/outside"
 	"warren.io/warren/runtime/store"
 )
 
@@ -200,7 +199,7 @@ func (s *Store) Commit(ctx context.Context, ops ...store.Op) (store.Revision, er
 		return 0, err
 	}
 	if name := store.ControllerOf(ctx); name != "" {
-		ctx = metadata.AppendToOutgoingContext(ctx, outside.Header, name)
+		ctx = metadata.AppendToOutgoingContext(ctx, store.ControllerHeader, name)
 	}
 	rev, err := s.commit(ctx, encoded)
 	if conflict, ok := errors.AsType[*store.ConflictError](err); ok {

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"warren.io/warren/apis/rpc"
-	layerdelta "warren.io/warren/runtime/addons/deltas"
+	"warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/compose/upload"
 	"warren.io/warren/runtime/host"
 )
@@ -14,7 +14,7 @@ import (
 // MissingParts returns the digests of those parts of a large directory that the node lacks.
 func (h Host) MissingParts(ctx context.Context, image *upload.Image) (map[string]bool, error) {
 	missing := map[string]bool{}
-	for some := range slices.Chunk(image.Parts(), layerdelta.MaxDigests) {
+	for some := range slices.Chunk(image.Parts(), deltas.MaxDigests) {
 		found, err := h.Layers().Find(ctx, &rpc.FindLayersRequest{Digests: some, Exact: true})
 		if err != nil {
 			return nil, h.conn.explain(ctx, err)

@@ -19,7 +19,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/compose/upload"
 	"warren.io/warren/runtime/internal/osfile"
-	"warren.io/warren/runtime/internal/winfs"
 )
 
 // archiveKey is the key of an archive in its Secret. It is never a Config: a directory may have keys and passwords of any mode.
@@ -212,7 +211,7 @@ func (p *packer) addLink(links LinkTree, source, name string, dir fs.FileInfo) e
 }
 
 func (p *packer) write(h *tar.Header, info fs.FileInfo, content io.Reader) error {
-	h.Mode = int64(winfs.Mode(info.Mode()).Perm())
+	h.Mode = int64(osfile.ModeFromWindows(info.Mode()).Perm())
 	for bit, octal := range map[fs.FileMode]int64{fs.ModeSticky: 0o1000, fs.ModeSetgid: 0o2000} {
 		if info.IsDir() && info.Mode()&bit != 0 {
 			h.Mode |= octal

@@ -9,7 +9,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // dockerSockets are the sockets of container engines.
@@ -58,7 +57,7 @@ func (c *serviceConverter) dockerLabels(o *v1.Service, labels types.Labels) {
 		if isAnnotationName(key) && value != "" {
 			o.Metadata.Annotate(key, value)
 		} else {
-			nilmap.Set(&o.Spec.DockerLabels, key, value)
+			meta.SetEntry(&o.Spec.DockerLabels, key, value)
 		}
 	}
 }

@@ -14,7 +14,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/osfile"
-	"warren.io/warren/runtime/internal/winfs"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/policy/nodesettings"
 )
@@ -111,7 +110,7 @@ func (c *converter) secretFile(here []string, out v1.Mount, file string, info fs
 		c.refuse(here, "is not a file of at most %s: %v", meta.Bytes(v1.MaxData), osfile.Cause(err))
 		return out, false
 	}
-	out.Secret, out.Config, out.Mode = out.Config, "", fmt.Sprintf("%04o", winfs.Mode(info.Mode()).Perm())
+	out.Secret, out.Config, out.Mode = out.Config, "", fmt.Sprintf("%04o", osfile.ModeFromWindows(info.Mode()).Perm())
 	if uid, gid, ok := owner(info); ok {
 		out.UID, out.GID = &uid, &gid
 	}

@@ -9,7 +9,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/manifest"
 )
 
@@ -73,7 +72,7 @@ func (c *serviceConverter) confineToLAN() {
 		x.LAN[i].Exclusive = true
 	}
 	if len(c.in.Ports) > 0 {
-		nilmap.Set(&c.unpublished, c.in.Name, writtenPorts{slices.Clone(x.Ports), x.NodePorts})
+		meta.SetEntry(&c.unpublished, c.in.Name, writtenPorts{slices.Clone(x.Ports), x.NodePorts})
 		c.warn(at("services", c.in.Name, "ports"), notPublished)
 	}
 	for i := range x.Ports {

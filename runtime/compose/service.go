@@ -13,7 +13,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/policy/composename"
 	"warren.io/warren/runtime/policy/nodesettings"
@@ -44,11 +43,11 @@ func (all *converter) service(s *types.ServiceConfig) *v1.Service {
 	}
 	x.Capabilities = v1.Capabilities{Add: capitals(s.CapAdd), Drop: capitals(s.CapDrop)}
 	for _, name := range meta.SortedKeys(s.Sysctls) {
-		nilmap.Set(&x.Sysctls, sysctlName(name), v1.Sysctl(s.Sysctls[name]))
+		meta.SetEntry(&x.Sysctls, sysctlName(name), v1.Sysctl(s.Sysctls[name]))
 	}
 	for _, name := range meta.SortedKeys(s.Ulimits) {
 		u := s.Ulimits[name]
-		nilmap.Set(&x.Ulimits, name, v1.Ulimit{Soft: int64(cmp.Or(u.Soft, u.Single)), Hard: int64(cmp.Or(u.Hard, u.Single))})
+		meta.SetEntry(&x.Ulimits, name, v1.Ulimit{Soft: int64(cmp.Or(u.Soft, u.Single)), Hard: int64(cmp.Or(u.Hard, u.Single))})
 	}
 	if policy, _, _ := strings.Cut(s.Restart, ":"); !slices.Contains(policies, policy) {
 		c.refuse(at("services", s.Name, "restart"), "%q is not one of no, always, on-failure or unless-stopped", s.Restart)

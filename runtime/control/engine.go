@@ -15,7 +15,6 @@ import (
 	"github.com/go-logr/logr"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/internal/outside"
 	"warren.io/warren/runtime/store"
 )
 
@@ -58,7 +57,7 @@ type Engine struct {
 	// triggers are the changes that triggered the waiting items; timers have none.
 	triggers map[item]Trigger
 	// undecodable are the objects that exist, but are not in the snapshot.
-	undecodable map[meta.Key]outside.Undecodable
+	undecodable map[meta.Key]store.Undecodable
 }
 
 // runner is the engine's state of a controller.

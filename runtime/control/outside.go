@@ -8,8 +8,6 @@ import (
 	"strings"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/internal/nilmap"
-	"warren.io/warren/runtime/internal/outside"
 	"warren.io/warren/runtime/store"
 )
 
@@ -134,10 +132,10 @@ func (e *Engine) batchDecoded(b store.Batch) store.Batch {
 
 // setAside reports whether an object does not fit its Go type. Its work item then only records a warning.
 func (e *Engine) setAside(o meta.Object) bool {
-	broken, ok := o.(outside.Undecodable)
+	broken, ok := o.(store.Undecodable)
 	if ok {
 		e.Log.Error(broken.Err, "object does not fit its Go type, and is not reconciled", "object", o.Key().String())
-		nilmap.Set(&e.undecodable, o.Key(), broken)
+		meta.SetEntry(&e.undecodable, o.Key(), broken)
 		e.scheduleObject(o.Key())
 	}
 	return ok

@@ -10,7 +10,6 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/outside"
 	"warren.io/warren/runtime/store"
 )
 
@@ -60,7 +59,7 @@ func (e *Engine) relist(ctx context.Context, wait time.Duration) (listing, error
 	go func() {
 		var l listing
 		delay.Sleep(call, wait)
-		l.objects, l.revision, l.err = e.Store.List(outside.WithUndecodable(call))
+		l.objects, l.revision, l.err = e.Store.List(store.WithUndecodable(call))
 		answer <- l
 	}()
 	if e.snap == nil {
@@ -82,7 +81,7 @@ func (e *Engine) checkContracts() error {
 func (e *Engine) follow(ctx context.Context, rev store.Revision) error {
 	call, cancel := context.WithCancel(ctx) // Work outlasts the watch
 	defer cancel()
-	_, err := e.work(ctx, e.Store.Watch(outside.WithUndecodable(call), rev), nil)
+	_, err := e.work(ctx, e.Store.Watch(store.WithUndecodable(call), rev), nil)
 	return err
 }
 

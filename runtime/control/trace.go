@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/store"
 )
 
@@ -134,7 +133,7 @@ func (tx *Tx) Reason(o, from meta.Object, format string, args ...any) {
 	if from != nil {
 		d.From = from.Key()
 	}
-	nilmap.Set(&tx.reasons, o.Key(), d)
+	meta.SetEntry(&tx.reasons, o.Key(), d)
 }
 
 // Explain explains why an object stays as it is: what it waits for, or why nothing fits. The text is only kept if the function Explain

@@ -21,7 +21,6 @@ import (
 	"fmt"
 	"io"
 
-	"warren.io/warren/runtime/internal/kdf"
 	"warren.io/warren/runtime/internal/osfile"
 )
 
@@ -48,7 +47,7 @@ const (
 type keyFunc func(salt []byte, rounds int) ([]byte, error)
 
 func passphraseKey(passphrase string) keyFunc {
-	return func(salt []byte, rounds int) ([]byte, error) { return kdf.Key(passphrase, salt, rounds) }
+	return func(salt []byte, rounds int) ([]byte, error) { return PassphraseKey(passphrase, salt, rounds) }
 }
 
 // stream is what writer and reader have in common.

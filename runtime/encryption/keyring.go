@@ -16,8 +16,7 @@ import (
 	"sync"
 	"time"
 
-	"warren.io/warren/runtime/internal/kdf"
-	"warren.io/warren/runtime/internal/nilmap"
+	"warren.io/warren/apis/meta"
 )
 
 // Errors of sealing and opening secrets. Use errors.Is.
@@ -113,7 +112,7 @@ func (r *Keyring) lookup(id []byte) (dataKey, bool) {
 		r.mu.Unlock()
 		return dataKey{}, false
 	}
-	nilmap.Set(&r.fetched, string(id), at)
+	meta.SetEntry(&r.fetched, string(id), at)
 	r.mu.Unlock()
 	_ = open() // the second find shows whether it helped
 	return look()
@@ -203,7 +202,7 @@ func wrappingAEAD(head []byte, unlock string) (cipher.AEAD, error) {
 	if n < rounds || n > maxRounds {
 		return nil, fmt.Errorf("unlock: %d rounds: %w", n, ErrDamaged)
 	}
-	key, err := kdf.Key(unlock, head[len(wrappedPrefix)+4:], n)
+	key, err := PassphraseKey(unlock, head[len(wrappedPrefix)+4:], n)
 	if err != nil {
 		return nil, err
 	}

@@ -12,7 +12,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/policy/projects"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/store/listwatch"
 )
 
 // annotationPolicies is the policyRecord of a workload, as JSON. One without a policy has it if those of others have
@@ -131,7 +130,7 @@ func storedParties(ctx context.Context, in store.Store) (map[meta.Key]*party, er
 func withoutStoredJobs(ctx context.Context, in store.Store, all []*party) (rest []*party, _ error) {
 	for _, p := range all {
 		if p.Key().Kind == v1.JobKind.Name {
-			if stored, err := listwatch.Find(ctx, in, p.Key()); err != nil {
+			if stored, err := store.Find(ctx, in, p.Key()); err != nil {
 				return nil, err
 			} else if stored != nil {
 				continue

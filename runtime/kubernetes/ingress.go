@@ -10,7 +10,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/manifest"
 )
 
@@ -98,7 +97,7 @@ func (in *ingress) rule(_ int, n *yaml.Node, path string) {
 		default:
 			r.Path = strings.TrimRight(r.Path, "/") // a prefix means the same without
 		}
-		nilmap.Set(&in.writtenPaths, r.Route(), written)
+		meta.SetEntry(&in.writtenPaths, r.Route(), written)
 		in.backend(r, cmp.Or(manifest.Child(n, "backend"), &yaml.Node{Tag: "!!null", Line: n.Line}), path+".backend")
 	})})})
 }
@@ -125,7 +124,7 @@ func (in *ingress) backend(r v1.IngressRule, n *yaml.Node, path string) {
 		r.Service, r.Port = f.service.Metadata.Name, f.named[i].number
 		if text(f.annotations(), annotationScheme) == "https" && !in.forNginx {
 			r.Protocol = v1.BackendHTTPS
-			nilmap.Set(&in.usedSchemes, f.origin, true)
+			meta.SetEntry(&in.usedSchemes, f.origin, true)
 		}
 		if strings.TrimPrefix(f.named[i].appProtocol, "kubernetes.io/") == "h2c" && r.Protocol != v1.BackendHTTPS {
 			r.Protocol = v1.BackendH2C

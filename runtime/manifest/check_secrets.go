@@ -8,7 +8,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/policy/routing/htpasswd"
+	"warren.io/warren/runtime/policy/routing"
 )
 
 // CheckIngressSecrets returns warnings about the Secrets among some documents that an Ingress among them cannot use.
@@ -54,7 +54,7 @@ func checkPasswords(s *v1.SecretSpec, key string) error {
 	if !known {
 		return nil
 	}
-	if _, err := htpasswd.Parse(string(file)); err != nil {
+	if _, err := routing.ParsePasswords(string(file)); err != nil {
 		return fmt.Errorf("key %s: %w", key, err)
 	}
 	return nil

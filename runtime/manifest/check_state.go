@@ -3,7 +3,6 @@ package manifest
 import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/policy/nodesettings"
 	"warren.io/warren/runtime/policy/requirements"
 )
@@ -76,12 +75,12 @@ func (s *planState) read(kind *meta.Kind) {
 	if _, isRead := s.byKind[kind.Name]; isRead {
 		return
 	}
-	nilmap.Set(&s.byKind, kind.Name, s.list(kind))
+	meta.SetEntry(&s.byKind, kind.Name, s.list(kind))
 	for _, o := range s.byKind[kind.Name] {
-		nilmap.Set(&s.byKey, o.Key(), o)
+		meta.SetEntry(&s.byKey, o.Key(), o)
 		if t, ok := o.(*v1.Task); ok {
 			for _, owner := range []meta.Key{v1.WorkloadOf(t), {Kind: v1.NodeKind.Name, Name: t.Spec.Node}} {
-				nilmap.Set(&s.byOwner, owner, append(s.byOwner[owner], t))
+				meta.SetEntry(&s.byOwner, owner, append(s.byOwner[owner], t))
 			}
 		}
 	}

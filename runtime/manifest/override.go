@@ -8,7 +8,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/retry"
 	"warren.io/warren/runtime/store"
 )
 
@@ -34,7 +33,7 @@ func ReleaseOverride(ctx context.Context, s store.Store, objects ...meta.Key) er
 // changeOverrides records for each object the set that setOf returns, in one commit.
 func changeOverrides(ctx context.Context, s store.Store, objects []meta.Key,
 	setOf func(*v1.Cluster, meta.Key) (string, error)) error {
-	return retry.OnConflict(attempts, func() error {
+	return store.RetryOnConflict(attempts, func() error {
 		was, err := s.Get(ctx, meta.Key{Kind: v1.ClusterKind.Name, Name: v1.ClusterName})
 		if err != nil {
 			return err

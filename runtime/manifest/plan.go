@@ -13,7 +13,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/api/customkinds"
-	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/policy/projects"
 	"warren.io/warren/runtime/policy/rights"
 	"warren.io/warren/runtime/store"
@@ -423,7 +422,7 @@ func setLabel(o meta.Object, set string) {
 	if set == "" {
 		return
 	}
-	nilmap.Set(&m.Labels, SetLabel, set)
+	meta.SetEntry(&m.Labels, SetLabel, set)
 }
 
 // updateOf makes o a new version of have, with the system's fields of have.

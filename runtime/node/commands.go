@@ -16,9 +16,9 @@ import (
 	"warren.io/warren/runtime/addons/sites/enrollment"
 	"warren.io/warren/runtime/addons/upgrades/guard"
 	"warren.io/warren/runtime/cluster/membership"
-	containerd "warren.io/warren/runtime/host/containers"
+	"warren.io/warren/runtime/host/containers"
 	"warren.io/warren/runtime/host/machine/datadisk"
-	"warren.io/warren/runtime/host/network/nodeaddr"
+	"warren.io/warren/runtime/host/network/netif"
 	"warren.io/warren/runtime/host/volumes/pool"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/node/api"
@@ -57,7 +57,7 @@ func join(ctx context.Context, cfg Config, manager, text string) error {
 	if err != nil {
 		return fmt.Errorf("%w\ntry: warrenctl token create --role worker, on a manager", err)
 	}
-	address, _ := nodeaddr.Detect(cfg.Listen, cfg.Advertise, []string{manager}) // the manager says if it needs one
+	address, _ := netif.DetectNodeAddress(cfg.Listen, cfg.Advertise, []string{manager}) // the manager says if it needs one
 	j := membership.Joiner{DataDir: cfg.DataDir, Name: cfg.NodeName, Listen: cfg.Listen, Advertise: cfg.AdvertiseFlag, Address: address, Log: cfg.Log}
 	if err := membership.CheckDisks(cfg.DataDir); err != nil {
 		return err
@@ -136,7 +136,7 @@ func PrepareVolumePool(ctx context.Context, cfg Config) error {
 }
 
 // ChangedFileDirs returns the places in a data directory that have what tasks wrote to Secrets and Configs.
-func ChangedFileDirs(data string) []string { return containerd.ChangedFileDirs(data) }
+func ChangedFileDirs(data string) []string { return containers.ChangedFileDirs(data) }
 
 // UnmountedVolumePool returns the image of a pool whose volumes cannot be listed now, or "".
 func UnmountedVolumePool(data string) string {

@@ -9,11 +9,11 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/addons/backups/clusterbackup"
+	"warren.io/warren/runtime/addons/backups"
 	"warren.io/warren/runtime/addons/sites"
 	"warren.io/warren/runtime/node/agent"
 	"warren.io/warren/runtime/node/controlplane"
-	"warren.io/warren/runtime/node/debuginfo"
+	"warren.io/warren/runtime/node/logs"
 	"warren.io/warren/runtime/node/machine/nodeops"
 	"warren.io/warren/runtime/node/part"
 )
@@ -58,7 +58,7 @@ type Config struct {
 	RelayToken    string
 	// EnrollmentToken has a blank machine wait for its approval, in place of founding a cluster.
 	EnrollmentToken string
-	Backups         clusterbackup.Config
+	Backups         backups.FileConfig
 	Networks        Networks // of a new cluster
 
 	// OwnSettings are those of the Options that the machine has set, and that therefore win over the cluster's. Its proxies
@@ -78,7 +78,7 @@ type Config struct {
 	Join func(context.Context) error
 
 	Log       logr.Logger
-	LogBuffer *debuginfo.LogBuffer // of Log
+	LogBuffer *logs.LogBuffer // of Log
 }
 
 // NoReboot is the RebootCommand that forbids reboots through the API.

@@ -17,7 +17,7 @@ import (
 	"warren.io/warren/runtime/host/machine/diskhealth"
 	"warren.io/warren/runtime/node/api"
 	"warren.io/warren/runtime/node/logs"
-	volume "warren.io/warren/runtime/node/volumes"
+	"warren.io/warren/runtime/node/volumes"
 )
 
 // Built is the time of the newest change in this program. It orders the builds of one release.
@@ -61,7 +61,7 @@ func launch(ctx context.Context, cfg Config) (*guard.Upgrader, error) {
 		DataDir: cfg.DataDir, RunDir: cfg.RunDir, KeysFile: cfg.ReleaseKeys, Log: cfg.Log.WithName("upgrade"),
 		Claim:       func() (*os.File, io.Closer, error) { return claimForGuard(cfg) },
 		DiskBroken:  func(ctx context.Context) bool { return diskhealth.Broken(diskhealth.Examine(ctx, cfg.DataDir)) },
-		LeaseEnding: func() bool { return volume.IsLeaseEnding(cfg.RunDir) },
+		LeaseEnding: func() bool { return volumes.IsLeaseEnding(cfg.RunDir) },
 	})
 }
 

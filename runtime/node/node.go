@@ -14,16 +14,16 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/registry"
-	backup "warren.io/warren/runtime/addons/backups"
+	"warren.io/warren/runtime/addons/backups"
 	"warren.io/warren/runtime/addons/backups/sitebackups"
 	"warren.io/warren/runtime/addons/sites/enrollment"
-	runner "warren.io/warren/runtime/addons/upgrades"
+	"warren.io/warren/runtime/addons/upgrades"
 	"warren.io/warren/runtime/addons/upgrades/guard"
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/cluster/leader"
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/control"
-	"warren.io/warren/runtime/host/machine/diskspace"
+	"warren.io/warren/runtime/host/machine/reserve"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/idle"
 	"warren.io/warren/runtime/internal/stall"
@@ -33,13 +33,12 @@ import (
 	"warren.io/warren/runtime/node/hosts"
 	"warren.io/warren/runtime/node/images"
 	"warren.io/warren/runtime/node/logs"
-	"warren.io/warren/runtime/node/logs/finder"
 	"warren.io/warren/runtime/node/machine"
 	"warren.io/warren/runtime/node/machine/settings"
 	"warren.io/warren/runtime/node/metrics"
 	"warren.io/warren/runtime/node/network"
 	"warren.io/warren/runtime/node/part"
-	volume "warren.io/warren/runtime/node/volumes"
+	"warren.io/warren/runtime/node/volumes"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/etcd"
 )
@@ -63,20 +62,20 @@ type node struct {
 	heartbeat *cluster.Heartbeat
 	metrics   *metrics.Metrics
 	hosts     hosts.Hosts
-	disk      *diskspace.Monitor
+	disk      *reserve.Monitor
 	settings  *settings.Keeper
 
 	api          *api.API
 	address      network.Address
 	machine      machine.Health
-	pool         *volume.Pool
-	leases       volume.Leases
-	upgrades     *runner.Runner
-	volumes      volume.Data
+	pool         *volumes.Pool
+	leases       volumes.Leases
+	upgrades     *upgrades.Runner
+	volumes      volumes.Data
 	images       *images.Exchange
-	logs         finder.Finder
+	logs         logs.Finder
 	leftTasks    machine.LeftTasks
-	restores     backup.Restores
+	restores     backups.Restores
 	controlPlane *controlplane.ControlPlane
 	leader       *leader.Leader
 	worker       *cluster.Worker

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"warren.io/warren/runtime/addons/gitops/kiosk"
+	"warren.io/warren/runtime/addons/gitops"
 	"warren.io/warren/runtime/addons/sites"
 	"warren.io/warren/runtime/addons/sites/enrollment"
-	runner "warren.io/warren/runtime/addons/upgrades"
+	"warren.io/warren/runtime/addons/upgrades"
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/node/agent"
@@ -61,7 +61,7 @@ func (n *node) managerParts() []part.Part {
 	if n.BundlesDir != "" {
 		parts = append(parts, m.BundlesPart(n.BundlesDir))
 	}
-	manifests := kiosk.Directory{Path: n.ManifestsDir, OnFailure: n.ManifestsOnFailure, HealthTimeout: n.ManifestsHealthTimeout,
+	manifests := gitops.Kiosk{Path: n.ManifestsDir, OnFailure: n.ManifestsOnFailure, HealthTimeout: n.ManifestsHealthTimeout,
 		Decryption: n.ManifestsDecryption, FollowsImages: n.ImagesDir != ""}
 	return append(parts, m.ManifestsParts(manifests, n.images.Dir)...)
 }
@@ -208,7 +208,7 @@ func (n *node) findData(ctx context.Context) error {
 		return err
 	}
 	if n.upgrades.Upgrader.MissedState() {
-		return runner.ProgramChange{}
+		return upgrades.ProgramChange{}
 	}
 	if err := migrations.CheckDirectory(n.DataDir); err != nil {
 		return err

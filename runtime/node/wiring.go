@@ -12,36 +12,33 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	agentnode "warren.io/warren/controllers/agent/node"
 	"warren.io/warren/controllers/registry"
-	backup "warren.io/warren/runtime/addons/backups"
+	"warren.io/warren/runtime/addons/backups"
 	"warren.io/warren/runtime/addons/backups/sitebackups"
 	"warren.io/warren/runtime/addons/sites/enrollment"
-	runner "warren.io/warren/runtime/addons/upgrades"
-	apistore "warren.io/warren/runtime/api/admission"
+	"warren.io/warren/runtime/addons/upgrades"
+	"warren.io/warren/runtime/api/admission"
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/cluster/leader"
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
-	containerd "warren.io/warren/runtime/host/containers"
-	"warren.io/warren/runtime/host/machine/diskspace"
+	"warren.io/warren/runtime/host/containers"
+	"warren.io/warren/runtime/host/machine/reserve"
 	"warren.io/warren/runtime/host/network/firewall"
-	"warren.io/warren/runtime/host/network/nodeaddr"
+	"warren.io/warren/runtime/host/network/netif"
 	"warren.io/warren/runtime/host/volumes/pool"
 	"warren.io/warren/runtime/node/agent"
 	"warren.io/warren/runtime/node/api"
 	"warren.io/warren/runtime/node/api/explain"
 	"warren.io/warren/runtime/node/cluster"
 	"warren.io/warren/runtime/node/controlplane"
-	"warren.io/warren/runtime/node/debuginfo"
 	"warren.io/warren/runtime/node/images"
-	"warren.io/warren/runtime/node/images/imagedir"
-	"warren.io/warren/runtime/node/logs/finder"
-	"warren.io/warren/runtime/node/logs/nodelog"
+	"warren.io/warren/runtime/node/logs"
 	"warren.io/warren/runtime/node/machine"
 	"warren.io/warren/runtime/node/machine/settings"
 	"warren.io/warren/runtime/node/metrics"
 	"warren.io/warren/runtime/node/network"
-	volume "warren.io/warren/runtime/node/volumes"
+	"warren.io/warren/runtime/node/volumes"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/etcd"
 )
@@ -54,8 +51,8 @@ func newNode(ctx context.Context, cfg Config) *node {
 	n.env = membership.Env{Self: &n.id, Log: n.Log, Go: n.parts.Go, Restart: n.restart, SetHealth: n.parts.Health.Set, API: n.apiStore}
 	n.address = network.Address{Env: n.env, ListenFlag: n.ListenFlag, AdvertiseFlag: n.AdvertiseFlag,
 		Listen: n.Listen, Advertise: n.Advertise, Detected: n.AddressDetected}
-	n.disk = diskspace.New(n.DataDir)
-	n.disk.Reserve.Freeze = containerd.Freezer(n.DataDir, n.Log)
+	n.disk = reserve.NewMonitor(n.DataDir)
+	n.disk.Reserve.Freeze = containers.Freezer(n.DataDir, n.Log)
 	n.machine = machine.Health{Disk: n.disk, Hosts: &n.hosts}
 	n.leader = &leader.Leader{Log: n.Log, Metrics: n.metrics, GitDir: filepath.Join(n.DataDir, "git"), HostPaths: n.HostPaths,
 		Offline: n.address.IsOffline, LinkLost: n.address.IsLinkLost, FindImage: n.hosts.FindImage}
@@ -70,10 +67,10 @@ func newNode(ctx context.Context, cfg Config) *node {
 	n.controlPlane.Connect(n.Backups)
 	n.api = &api.API{Log: n.Log, Version: Version, RunDir: n.RunDir, MetricsListen: n.MetricsListen, Member: n.member, Secrets: n.secrets,
 		Leader: n.leader, Hosts: &n.hosts, Socket: api.Handover{Log: n.Log, RunDir: n.RunDir, KeysDir: n.id.KeysDir()}}
-	n.pool = &volume.Pool{Env: n.env, Size: n.VolumePool, Disk: n.disk, Hosts: &n.hosts, Events: n.events}
-	n.leases = volume.Leases{Env: n.env, RunDir: n.RunDir, Link: n.link, Leader: n.leader}
-	n.upgrades = &runner.Runner{RunDir: n.RunDir, Link: n.link, Hosts: &n.hosts, Disk: n.disk, Health: &n.parts.Health, Restart: n.restart}
-	n.volumes = volume.Data{Version: Version, HostPaths: n.HostPaths, Link: n.link, Hosts: &n.hosts, Store: n.apiStore, API: n.api}
+	n.pool = &volumes.Pool{Env: n.env, Size: n.VolumePool, Disk: n.disk, Hosts: &n.hosts, Events: n.events}
+	n.leases = volumes.Leases{Env: n.env, RunDir: n.RunDir, Link: n.link, Leader: n.leader}
+	n.upgrades = &upgrades.Runner{RunDir: n.RunDir, Link: n.link, Hosts: &n.hosts, Disk: n.disk, Health: &n.parts.Health, Restart: n.restart}
+	n.volumes = volumes.Data{Version: Version, HostPaths: n.HostPaths, Link: n.link, Hosts: &n.hosts, Store: n.apiStore, API: n.api}
 	n.siteBackups = &sitebackups.Node{
 		Version: Version, DataDir: n.DataDir, HostPaths: n.HostPaths, Log: n.Log.WithName("backups"),
 		Name:      func() string { return n.id.Identity().Name },
@@ -89,8 +86,8 @@ func newNode(ctx context.Context, cfg Config) *node {
 	n.siteBackups.BeforeState, n.siteBackups.Succession = n.controlPlane.RecordExposure, n.member
 	paths := &n.settings.HostPaths
 	n.leader.AllowedPaths, n.volumes.AllowedPaths, n.siteBackups.AllowedPaths = paths, paths, paths
-	n.restores = backup.Restores{Log: n.Log, Link: n.link, Hosts: &n.hosts, Events: n.events, Volumes: n.volumes, Targets: n.siteBackups}
-	n.images = &images.Exchange{Log: n.Log, Link: n.link, Events: n.events, Hosts: &n.hosts, Dir: imagedir.New(n.ImagesDir)}
+	n.restores = backups.Restores{Log: n.Log, Link: n.link, Hosts: &n.hosts, Events: n.events, Volumes: n.volumes, Targets: n.siteBackups}
+	n.images = &images.Exchange{Log: n.Log, Link: n.link, Events: n.events, Hosts: &n.hosts, Dir: images.NewDirImporter(n.ImagesDir)}
 	n.images.Connect(n.disk, n.controlPlane.Sets)
 	n.enrollment = &enrollment.Box{
 		Token: n.EnrollmentToken, DataDir: n.DataDir, RunDir: n.RunDir, Version: Version, VolumePool: n.VolumePool,
@@ -104,7 +101,7 @@ func newNode(ctx context.Context, cfg Config) *node {
 		Box: n.enrollment, Wipe: n.leftTasks.Wipe, Installed: process().Installed,
 		NamesItsSite: n.RelayToken != "" || n.NodeName != "" || n.Join != nil,
 	}
-	n.logs = finder.Finder{Store: n.apiStore, Nodes: &n.hosts, Self: func() string { return n.id.Name }, IsWorker: n.id.IsWorker}
+	n.logs = logs.Finder{Store: n.apiStore, Nodes: &n.hosts, Self: func() string { return n.id.Name }, IsWorker: n.id.IsWorker}
 
 	// These were made first, since they are handed to the parts, but call the parts in turn.
 	n.disk.Log, n.disk.Record, n.disk.Volumes, n.disk.CacheError = n.Log, n.events.RecordHost, n.machine.VolumeSizes, n.link.CacheError
@@ -147,16 +144,16 @@ func (n *node) wireMembership() {
 }
 
 // newServer connects each call of the API with the part that answers it.
-func (n *node) newServer(ownLog *nodelog.Log) *server.Server {
-	debug := debuginfo.Reporter{Version: Version, DataDir: n.DataDir, RunDir: n.RunDir, Log: n.LogBuffer, Metrics: n.metrics.Handler(),
-		Host: func() (debuginfo.Host, error) { return n.hosts.Local() }}
+func (n *node) newServer(ownLog *logs.NodeLog) *server.Server {
+	debug := logs.DebugReporter{Version: Version, DataDir: n.DataDir, RunDir: n.RunDir, Log: n.LogBuffer, Metrics: n.metrics.Handler(),
+		Host: func() (logs.DebugHost, error) { return n.hosts.Local() }}
 	answers := cluster.OwnTasks{Store: n.apiStore, IsWorker: n.id.IsWorker, Host: func() (host.Tasks, error) { return n.hosts.Local() }}
 	watched := cluster.LiveWatches{Store: answers, AwaitCutOff: n.link.AwaitCutOff}
 	why := explain.Explainer{Link: n.link, Leader: n.leader, Hosts: &n.hosts, Logs: n.logs, Store: answers, Checks: n.parts.Checks}
 	why.ImportsRecovered = n.restores.ImportsRecovered
 	m := n.controlPlane
 	c := server.Config{
-		Store: apistore.Tasks{Store: watched, IsWorker: n.id.IsWorker}, Kinds: v1.Kinds, Log: n.Log.WithName("api"),
+		Store: admission.Tasks{Store: watched, IsWorker: n.id.IsWorker}, Kinds: v1.Kinds, Log: n.Log.WithName("api"),
 		Hosts: &n.hosts, Logs: n.logs, Volumes: n.volumes, CheckManager: func() error { return n.link.CheckManager() },
 		Health: n.parts.Checks, Info: n.api.Info, Stop: n.api.StopNode, Metrics: n.metrics.Handler(), Debug: debug.Report, Why: why.Explain,
 		Graph:      func() []string { return control.Graph(registry.Contracts()) },
@@ -180,7 +177,7 @@ func (n *node) newServer(ownLog *nodelog.Log) *server.Server {
 		c.NodeOperations, n.api.Reboots = router, o.Window(router.Local)
 	}
 	if n.Pprof {
-		c.Pprof = debuginfo.Pprof()
+		c.Pprof = logs.Pprof()
 	}
 	return server.New(c)
 }
@@ -198,7 +195,7 @@ func (n *node) scraperOf(name string) (other server.Scraper, isLocal bool, err e
 
 func (n *node) agentConfig(unknown *agent.UnknownTasks) agent.Config {
 	options := n.Options
-	if ip, err := netip.ParseAddr(nodeaddr.Host(n.address.AdvertiseFlag)); err == nil && ip.IsGlobalUnicast() { // who reaches the API there may reach the mesh
+	if ip, err := netip.ParseAddr(netif.HostOfNodeAddress(n.address.AdvertiseFlag)); err == nil && ip.IsGlobalUnicast() { // who reaches the API there may reach the mesh
 		options.Mesh.Endpoints = append(slices.Clip(options.Mesh.Endpoints), netip.AddrPortFrom(ip, uint16(options.Mesh.Port)))
 	}
 	options.Mesh.Preferred = n.address.Preferred()
@@ -214,7 +211,7 @@ func (n *node) agentConfig(unknown *agent.UnknownTasks) agent.Config {
 			BackupSeries: n.siteBackups, Upgrader: n.upgrades.Upgrader,
 		},
 		Store: n.link.Store, Log: n.Log, Metrics: n.metrics, Disk: n.disk, SetHealth: n.parts.Health.Set, OnEvent: n.images.HostEvent, NewEvent: n.events.New,
-		OnOpen: func(h *containerd.Host, mesh host.Mesh) {
+		OnOpen: func(h *containers.Host, mesh host.Mesh) {
 			n.images.Dir.Host = images.RecordingHost{Host: h, Records: n.hosts.ImageRecords}
 			backups := n.volumes.Backups(h)
 			backups.OnKept = h.VolumesChanged

@@ -10,7 +10,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/retry"
 	"warren.io/warren/runtime/store"
 )
 
@@ -57,7 +56,7 @@ func (d *Issuer) findSession(ctx context.Context, name string, key *ecdsa.Public
 // Logout ends the session of a browser's key. It signs nothing, and so works at a locked manager, too.
 func Logout(ctx context.Context, s store.Store, name, key string) error {
 	d := &Issuer{store: s}
-	return retry.OnConflict(1+maxRetries, func() error {
+	return store.RetryOnConflict(1+maxRetries, func() error {
 		u, err := d.findUser(ctx, name)
 		if err != nil {
 			return err

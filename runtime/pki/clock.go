@@ -9,8 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"warren.io/warren/runtime/internal/nilmap"
-	"warren.io/warren/runtime/policy/clock"
+	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/store/durable"
 )
 
@@ -85,7 +84,7 @@ func (c *Clock) tick() (now time.Time, behind bool) {
 	}
 	c.estimate = later(c.estimate, c.floor)
 	wall := c.wallTime()
-	if wall.Before(c.floor) || !clock.IsSet(wall) { // a program may not know when it was built
+	if wall.Before(c.floor) || !meta.IsClockSet(wall) { // a program may not know when it was built
 		return later(wall, c.estimate), wall.Before(c.estimate)
 	}
 	if c.believable(wall) {
@@ -179,7 +178,7 @@ func (c *Clock) load(dir string) {
 }
 
 func (c *Clock) noteSaved(path string, t time.Time) {
-	nilmap.Set(&c.saved, path, t)
+	meta.SetEntry(&c.saved, path, t)
 }
 
 // clockSaveInterval is how far a time has to be from its file before it is saved.

@@ -10,13 +10,12 @@ import (
 	"warren.io/warren/runtime/policy/projects"
 	"warren.io/warren/runtime/policy/rights"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/store/listwatch"
 )
 
 // invite stores a new Token, which begins the confinement of the projects to which it limits somebody.
 func (d *Issuer) invite(ctx context.Context, t *v1.Token) error {
 	if limited := projects.LimitedBy(t); len(limited) > 0 {
-		stored, _, err := listwatch.List[meta.Object](ctx, d.store, projects.CutKinds...)
+		stored, _, err := store.ListOf[meta.Object](ctx, d.store, projects.CutKinds...)
 		if err != nil {
 			return err
 		}

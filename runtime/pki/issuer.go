@@ -13,7 +13,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/retry"
 	"warren.io/warren/runtime/store"
 )
 
@@ -94,7 +93,7 @@ func (d *Issuer) Join(ctx context.Context, text, name, address string, csr []byt
 	if err := d.checkCurrent(ctx); err != nil {
 		return nil, "", err
 	}
-	err = retry.OnConflict(1+maxRetries, func() (err error) {
+	err = store.RetryOnConflict(1+maxRetries, func() (err error) {
 		role, err = d.admitNode(ctx, token, name, address, key)
 		return err
 	})

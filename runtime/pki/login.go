@@ -8,7 +8,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/retry"
 	"warren.io/warren/runtime/policy/rights"
 	"warren.io/warren/runtime/store"
 )
@@ -36,7 +35,7 @@ func (d *Issuer) loginWithToken(ctx context.Context, text, name string, csr []by
 		return nil, nil, err
 	}
 	ctx = store.WithAuthor(ctx, "token "+token.ID)
-	err = retry.OnConflict(1+maxRetries, func() (err error) {
+	err = store.RetryOnConflict(1+maxRetries, func() (err error) {
 		u, err = d.admitUser(ctx, token, name, key, inBrowser)
 		return err
 	})

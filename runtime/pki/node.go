@@ -18,11 +18,11 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/trust"
+	"warren.io/warren/runtime/internal/dial"
 )
 
 // ErrWrongCluster means that the other side belongs to another cluster.
-var ErrWrongCluster = trust.ErrWrongCluster
+var ErrWrongCluster = dial.ErrWrongCluster
 
 // JoinRequest is the request of a machine or a user for a certificate, with a new key that never leaves the machine.
 type JoinRequest struct {
@@ -126,7 +126,7 @@ func (c *Clock) verifyManager(believed, chain []*x509.Certificate) error {
 		return ErrWrongCluster
 	}
 	if err == nil && !slices.Contains(cert.Subject.Organization, v1.RolePrefix+string(v1.RoleManager)) {
-		err = trust.ErrNotManager
+		err = dial.ErrNotManager
 	}
 	return err
 }

@@ -8,7 +8,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/retry"
 	"warren.io/warren/runtime/store"
 )
 
@@ -32,7 +31,7 @@ func (d *Issuer) SignOn(ctx context.Context, csr []byte, inBrowser bool, identif
 	}
 	u.Metadata.Created, u.Metadata.Generation = d.now().UTC(), 1
 	ctx = store.WithAuthor(ctx, u.Metadata.Name)
-	if err := retry.OnConflict(1+maxRetries, func() error { return d.recordSession(ctx, u, id, inBrowser) }); err != nil {
+	if err := store.RetryOnConflict(1+maxRetries, func() error { return d.recordSession(ctx, u, id, inBrowser) }); err != nil {
 		return nil, nil, err
 	}
 	cert, err := d.signCertificate(u.Metadata.Name, u.Spec.Role, key)

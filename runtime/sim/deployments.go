@@ -10,7 +10,7 @@ import (
 	"warren.io/warren/controllers/addons/gitops"
 	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/addons/gitops/sets"
-	trial "warren.io/warren/runtime/addons/trials"
+	"warren.io/warren/runtime/addons/trials"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/store"
 )
@@ -29,7 +29,7 @@ func (l *leader) addDeployments(to *registry.Leader) {
 	to.FindImage = l.w.findImage
 	to.UnlockBackups = unlockBackups
 	to.RollBackTrial = func(ctx context.Context, t *v1.Trial) (string, error) {
-		return trial.RollBack(ctx, s.Admit(s.Store), t)
+		return trials.RollBack(ctx, s.Admit(s.Store), t)
 	}
 }
 

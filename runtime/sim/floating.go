@@ -3,7 +3,7 @@ package sim
 import (
 	"time"
 
-	"warren.io/warren/controllers/agent/floating"
+	"warren.io/warren/controllers/agent/network"
 	"warren.io/warren/runtime/host/fake"
 )
 
@@ -15,5 +15,5 @@ func (n *node) plug() {
 		lan = w.nodes[0].lan
 	}
 	n.lan, n.port = lan, lan.Add()
-	n.port.OnChange = func() { n.trigger(floating.Name, "") }
+	n.port.OnChange = func() { n.trigger(network.FloatingName, "") }
 }

@@ -144,10 +144,10 @@ func (l *leader) beatOwn() {
 // noMembers keeps the managers of the simulation: they are not nodes.
 type noMembers struct{}
 
-// Names implements managers.Members.
+// Names implements nodes.Members.
 func (noMembers) Names() []string { return nil }
 
-// Remove implements managers.Members.
+// Remove implements nodes.Members.
 func (noMembers) Remove(string) {}
 
 func (a *process) remove() {

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"warren.io/warren/runtime/internal/nilmap"
+	"warren.io/warren/apis/meta"
 )
 
 // The promises about the copies of data, as a failure names them.
@@ -43,7 +43,7 @@ func (l *writeLog) add(found int64, w write) int64 {
 	l.writes = append(l.writes, w)
 	data := int64(len(l.writes))
 	delete(l.newest, found)
-	nilmap.Set(&l.newest, data, true)
+	meta.SetEntry(&l.newest, data, true)
 	return data
 }
 
@@ -56,7 +56,7 @@ func (s *story) commitTransactions() {
 		s.writeLog.transactions++
 		p.on.machine.Commit(p.task.Name, func(found int64) int64 {
 			volume := s.writeLog.at(found).volume
-			nilmap.Set(&s.writeLog.committed, p.replica(), true)
+			meta.SetEntry(&s.writeLog.committed, p.replica(), true)
 			s.lastWrite[volume] = s.writeLog.add(found, write{volume, s.writeLog.transactions})
 			return s.lastWrite[volume]
 		})

@@ -7,7 +7,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/store"
 )
 
@@ -104,7 +103,7 @@ func (s *story) checkVersion(p *instance) {
 		}
 	}
 	all = slices.DeleteFunc(all, func(e *edition) bool { return e == p.edition })
-	nilmap.Set(&s.versions, p.replica(), append(all, p.edition))
+	meta.SetEntry(&s.versions, p.replica(), append(all, p.edition))
 }
 
 // noteGoodEditions records those that have served alone for a minute.

@@ -12,7 +12,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/policy/health"
 	"warren.io/warren/runtime/store"
@@ -337,7 +336,7 @@ func (s *story) keepNeeds(key meta.Key) {
 	if shared, ok := storedObject[v1.Config](s, "shared"); ok {
 		names = append(names, meta.SortedKeys(shared.Spec.Data)...)
 	}
-	nilmap.Set(&s.had, key, names)
+	meta.SetEntry(&s.had, key, names)
 }
 
 func (s *story) hasHad(o meta.Object, name string) bool { return slices.Contains(s.had[o.Key()], name) }

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/agent/reboot"
+	agentnode "warren.io/warren/controllers/agent/node"
 	"warren.io/warren/runtime/host"
 )
 
@@ -34,7 +34,7 @@ type system struct {
 func (w *Cluster) RequireReboot(node int, bootTime time.Duration) {
 	s := &w.nodes[node].system
 	s.file, s.bootTime = w.now.Add(s.n.skew), bootTime
-	s.n.trigger(reboot.Name, "")
+	s.n.trigger(agentnode.RebootName, "")
 }
 
 // stopped is called when warren ends, with its machine if power is set.
@@ -63,14 +63,14 @@ func (*system) EndLockWait() {}
 func (s *system) BeginReboot(time.Duration) {
 	n, w := s.n, s.n.w
 	if stored := w.check.nodes[n.name]; n.cut || stored == nil || !v1.IsRebooting(stored) {
-		w.timers.set(w.now.Add(time.Second), func() { n.trigger(reboot.Name, "") })
+		w.timers.set(w.now.Add(time.Second), func() { n.trigger(agentnode.RebootName, "") })
 		return
 	}
 	s.begun = true
 	if s.ignores {
 		w.timers.set(w.now.Add(time.Minute), func() {
 			s.stalled = s.begun
-			n.trigger(reboot.Name, "")
+			n.trigger(agentnode.RebootName, "")
 		})
 	}
 	w.timers.set(w.now, func() {

@@ -11,11 +11,10 @@ import (
 	"github.com/go-logr/logr"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/agent/blockages"
-	"warren.io/warren/controllers/agent/serviceproxy"
+	agentnetwork "warren.io/warren/controllers/agent/network"
 	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/network/ipam"
+	"warren.io/warren/runtime/host/network"
 	"warren.io/warren/runtime/host/network/neighbours"
 )
 
@@ -31,7 +30,7 @@ type routingSite struct {
 type router struct {
 	*node
 	disk     memLedger
-	pool     *ipam.Pool
+	pool     *network.AddressPool
 	exchange *neighbours.Exchange
 	blocked  []v1.Blockage
 }
@@ -64,13 +63,13 @@ func eachRoutingSite(t *testing.T, test func(*routingSite)) {
 func (s *routingSite) addRouter(n *node) {
 	r := &router{node: n, disk: memLedger{records: map[string][]byte{}}}
 	s.routers = append(s.routers, r)
-	reroute := func() { r.enqueue(serviceproxy.Name) }
+	reroute := func() { r.enqueue(agentnetwork.ServiceProxyName) }
 	n.machine.OnChange = func() {
 		n.changed()
 		reroute()
 	}
 	n.equip = func(a *registry.Agent) {
-		r.pool = ipam.Open(&r.disk, logr.Discard())
+		r.pool = network.OpenAddressPool(&r.disk, logr.Discard())
 		r.exchange = &neighbours.Exchange{OnChange: reroute, Send: func(to netip.Addr, m []byte) { s.send(r, to, m) }}
 		n.machine.ChooseAddress = r.pool.Choose
 		a.Admission.Addresses, a.Neighbours, a.Firewall = r.pool, r.exchange, r
@@ -195,7 +194,7 @@ func TestRoutingAroundBlockedNode(t *testing.T) {
 	eachRoutingSite(t, func(s *routingSite) {
 		block := func(blocked ...v1.Blockage) {
 			s.routers[1].blocked = blocked
-			s.routers[1].enqueue(blockages.Name)
+			s.routers[1].enqueue(agentnetwork.BlockagesName)
 			s.wait(10 * time.Second)
 		}
 		s.deploy("db", "hello:1", 1, "node.name == n002")

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	upgrade "warren.io/warren/controllers/addons/upgrades/orders"
+	"warren.io/warren/controllers/addons/upgrades"
 	agentnode "warren.io/warren/controllers/agent/node"
 	"warren.io/warren/runtime/host/fake"
 )
@@ -37,7 +37,7 @@ func (n *node) installProgram() {
 	}
 	p.OnChange = func() {
 		n.engine.Enqueue(agentnode.Name, "")
-		n.trigger(upgrade.Name, "")
+		n.trigger(upgrades.OrdersName, "")
 	}
 }
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	notifications "warren.io/warren/controllers/addons/alerts"
+	"warren.io/warren/controllers/addons/alerts"
 )
 
 // Webhook is the simulated receiver of all Notifications.
@@ -15,20 +15,20 @@ type Webhook struct {
 	Err error
 	// Requests has the time of each request, and Received the accepted messages. One with a known ID is accepted and ignored.
 	Requests []time.Time
-	Received []notifications.Message
+	Received []alerts.Message
 }
 
-// sender implements notifications.Sender for a leader.
+// sender implements alerts.Sender for a leader.
 type sender struct{ of *process }
 
-// Send implements notifications.Sender.
-func (s sender) Send(_ context.Context, _ notifications.Webhook, m notifications.Message) error {
+// Send implements alerts.Sender.
+func (s sender) Send(_ context.Context, _ alerts.Webhook, m alerts.Message) error {
 	w := s.of.w
 	hook := &w.Webhook
 	if hook.Requests = append(hook.Requests, w.now); hook.Err != nil {
 		return hook.Err
 	}
-	i := slices.IndexFunc(hook.Received, func(x notifications.Message) bool { return x.ID == m.ID })
+	i := slices.IndexFunc(hook.Received, func(x alerts.Message) bool { return x.ID == m.ID })
 	if i < 0 {
 		hook.Received = append(hook.Received, m)
 	} else if !slices.Equal(hook.Received[i].Alerts, m.Alerts) {

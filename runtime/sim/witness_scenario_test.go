@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // TestWitness lets a witness watch a shop that gets good and bad releases while things around it fail.
@@ -234,7 +234,7 @@ func (d *shopDay) fault() {
 		reason := diskFaults[d.rng.IntN(len(diskFaults))]
 		d.FailDisk(i, reason, happens("the disk of "+node+" is "+string(reason), 6*time.Minute))
 	case 12:
-		nilmap.Set(&d.stopped, node, d.now)
+		meta.SetEntry(&d.stopped, node, d.now)
 		d.StopAgent(i, happens("warren is stopped on "+node, 20*time.Second))
 	case 13:
 		d.Flap(i, 30*time.Second, happens("the link of "+node+" flaps", 4*time.Minute))

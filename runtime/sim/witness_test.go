@@ -11,7 +11,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
-	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/policy/health"
 )
@@ -326,7 +325,7 @@ func (w *witness) checkServing(name string, r *serviceRecord) {
 func (w *witness) noteStoppedNodes() {
 	for name, stopped := range w.stopped {
 		if n := w.check.nodes[name]; n != nil && n.Status.Stopped && w.now.Sub(stopped) <= time.Minute {
-			nilmap.Set(&w.unheard, name, w.now)
+			meta.SetEntry(&w.unheard, name, w.now)
 		}
 	}
 }

@@ -11,7 +11,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // How many commits of outside controllers may concern one custom object, and one kind: so many at once, and then one
@@ -77,7 +76,7 @@ func (l *rateLimits) take(keys map[meta.Key]bool, now time.Time) {
 	for key := range keys {
 		if l.buckets[key] == nil {
 			burst, interval := limitOf(key)
-			nilmap.Set(&l.buckets, key, rate.NewLimiter(rate.Every(interval), burst))
+			meta.SetEntry(&l.buckets, key, rate.NewLimiter(rate.Every(interval), burst))
 		}
 		l.buckets[key].ReserveN(now, 1)
 	}

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/encryption"
-	"warren.io/warren/runtime/policy/clock"
 )
 
 // Candidate is a backup in a directory that may be restored.
@@ -137,5 +137,5 @@ func Rivals[B any](backups []B, about func(B) About) (rivals []B) {
 // machine knows when that is.
 func (f Candidate) plausible(now time.Time) bool {
 	made := f.Reader.About.Created
-	return clock.IsSet(made) && (!clock.IsSet(now) || made.Before(now.Add(24*time.Hour)))
+	return meta.IsClockSet(made) && (!meta.IsClockSet(now) || made.Before(now.Add(24*time.Hour)))
 }

@@ -1,4 +1,5 @@
-// Package gitops fetches the repositories of GitSources, submits their commits as revisions of sets, and reports the results.
+// Package gitops fetches the repositories of GitSources, submits their commits as revisions of sets, and reports the
+// results, also those of Bundles.
 package gitops
 
 import (

@@ -1,5 +1,4 @@
-// Package ingress configures the ingress of a node from the Ingresses that select it, and reports what it serves. When the node is
-// disconnected, it continues with the last known state.
+// Package ingress carries out Ingresses: the leader chooses their certificates, and each node configures its proxy.
 package ingress
 
 import (
@@ -18,6 +17,9 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/policy/routing"
 )
+
+// This file configures the ingress of a node from the Ingresses that select it, and reports what it serves. When the node is
+// disconnected, it continues with the last known state.
 
 // Name of the controller. The host enqueues it when the state of the ingress has changed.
 const Name = "agent/ingress"

@@ -10,7 +10,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/agent/internal/datagate"
+	"warren.io/warren/controllers/agent/internal/taskdata"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/policy"
@@ -38,7 +38,7 @@ type Gate struct {
 }
 
 // Begin takes note of what the tasks do with their volumes. Each has the template that its process runs.
-func (c *Controller) Begin(tx *control.Tx, all []datagate.Task) datagate.Gate {
+func (c *Controller) Begin(tx *control.Tx, all []taskdata.Task) taskdata.Gate {
 	if c.Disk == nil {
 		return nil
 	}
@@ -189,7 +189,7 @@ func writersOf(v *v1.Volume) provenance.Writers {
 }
 
 // useOf returns what a task does with a volume, if anything.
-func (g *Gate) useOf(t datagate.Task, v *v1.Volume) (u checkpoint.Use, ok bool) {
+func (g *Gate) useOf(t taskdata.Task, v *v1.Volume) (u checkpoint.Use, ok bool) {
 	digest, isReady := cmp.Or(t.Spec.ImageDigest, t.Status.ImageDigest), false
 	if s := t.State; s != nil {
 		digest, isReady = cmp.Or(s.ImageDigest, digest), s.Phase == host.Running && s.Reason == ""

@@ -14,7 +14,7 @@ import (
 	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/policy/imported"
+	"warren.io/warren/runtime/policy/imagechoice"
 )
 
 // Name of the controller.
@@ -108,7 +108,7 @@ func earlierImports(tx *control.Tx) (digests []string) {
 	if !slices.ContainsFunc(control.List[v1.ImageCopy](tx), func(c *v1.ImageCopy) bool { return c.Spec.Imported }) {
 		return nil // without a look at all tasks
 	}
-	for _, i := range imported.Superseded(imported.Collect(tx.Each), nil) {
+	for _, i := range imagechoice.Superseded(imagechoice.CollectImports(tx.Each), nil) {
 		digests = append(digests, i.Digest)
 	}
 	return digests

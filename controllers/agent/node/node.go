@@ -1,4 +1,5 @@
-// Package node registers a machine as a node of the cluster, and configures its part of the task network.
+// Package node registers a machine as a node of the cluster, configures its part of the task network, and reboots it in
+// its turn.
 package node
 
 import (

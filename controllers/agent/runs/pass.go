@@ -8,7 +8,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/jobplan"
-	"warren.io/warren/controllers/internal/timetable"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy/fence"
 )
@@ -48,15 +47,15 @@ func (p *pass) run(name string) error {
 	for i := range e.Runs {
 		p.advance(&e.Runs[i])
 	}
-	in := timetable.Input{CronJob: c, Record: e.Record, Now: p.tx.Now(), Active: len(timetable.Active(p.jobs())), Refuse: p.refuse}
-	timetable.NoteSuccess(&in, p.jobs())
+	in := jobplan.Timetable{CronJob: c, Record: e.Record, Now: p.tx.Now(), Active: len(jobplan.ActiveRuns(p.jobs())), Refuse: p.refuse}
+	jobplan.NoteSuccess(&in, p.jobs())
 	e.Record = in.Record
-	p.drop(timetable.Surplus(&c.Spec, p.jobs()))
+	p.drop(jobplan.SurplusRuns(&c.Spec, p.jobs()))
 	if wanted {
 		return p.decide(in)
 	}
 	if current && c.Spec.ConcurrencyPolicy == v1.ConcurrencyReplace { // they might never finish
-		p.drop(timetable.Active(p.jobs()))
+		p.drop(jobplan.ActiveRuns(p.jobs()))
 	}
 	e.Released = e.Released || current && len(e.Runs) == 0
 	return nil
@@ -69,9 +68,9 @@ func (p *pass) takeTurn() {
 	switch {
 	case e.UID == c.Metadata.UID && b.Continues != 0 && e.Turn >= b.Continues && !e.Released:
 	case c.Status.Report.Turn == b.Turn: // this node has had the turn, and has lost its ledger
-		e.Record = timetable.Lost(c, c.Status.Report.Record, now)
+		e.Record = jobplan.LostRuns(c, c.Status.Report.Record, now)
 	default:
-		e.Record = timetable.WithDecided(timetable.Begin(c, c.Status.RunRecord, now), own.Decided)
+		e.Record = jobplan.WithDecided(jobplan.BeginRun(c, c.Status.RunRecord, now), own.Decided)
 		if e.UID != c.Metadata.UID && own.Cursor.After(e.Record.Cursor) && !own.Cursor.After(now) {
 			e.Record.Cursor = own.Cursor // it ran the earlier CronJob of this name until it heard of this one
 		}
@@ -144,16 +143,16 @@ func (p *pass) self() *v1.Node {
 }
 
 // decide starts the run that is due.
-func (p *pass) decide(in timetable.Input) error {
+func (p *pass) decide(in jobplan.Timetable) error {
 	c, e := p.cronJob, p.entry
 	var outdated []*v1.Job
 	for _, r := range e.Runs {
-		if r.Generation != c.Metadata.Generation && timetable.NeverStarted(r.Job, r.Tasks) {
+		if r.Generation != c.Metadata.Generation && jobplan.NeverStarted(r.Job, r.Tasks) {
 			outdated = append(outdated, r.Job)
 		}
 	}
 	in.Active -= len(outdated)
-	d, err := timetable.Decide(in)
+	d, err := jobplan.DecideRuns(in)
 	if err != nil {
 		return err
 	}
@@ -163,7 +162,7 @@ func (p *pass) decide(in timetable.Input) error {
 		return nil
 	}
 	if p.drop(outdated); d.Replace {
-		p.drop(timetable.Active(p.jobs()))
+		p.drop(jobplan.ActiveRuns(p.jobs()))
 	}
 	r := run{Scheduled: d.Start, Generation: c.Metadata.Generation, Job: v1.JobFromCronJob(c, v1.RunName(c.Metadata.Name, d.Start))}
 	r.Job.Metadata.UID, r.Job.Spec.TTLSecondsAfterFinished = v1.RunUID(d.Start, 0), nil // the leader expires the Job

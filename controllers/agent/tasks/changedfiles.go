@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/internal/changedfiles"
+	"warren.io/warren/runtime/policy/ties"
 )
 
 // ChangedFiles reports whether the disk has what a slot has written to the writable Secrets and Configs of a template.
@@ -20,7 +20,7 @@ func (c *Controller) reportChangedFiles(t *v1.Task, all []*v1.Task, d *decision)
 		return
 	}
 	d.status.ChangedFiles = d.status.ChangedFiles || c.ChangedFiles(t.Spec.Service, t.Spec.Slot, &t.Spec.TaskTemplate)
-	if !d.gone || !d.status.ChangedFiles || changedfiles.AreRecorded(t) {
+	if !d.gone || !d.status.ChangedFiles || ties.AreChangedFilesRecorded(t) {
 		return
 	}
 	hasSuccessor := slices.ContainsFunc(all, func(next *v1.Task) bool { return precedes(t, next) })

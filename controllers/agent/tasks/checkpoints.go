@@ -5,18 +5,18 @@ import (
 	"slices"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/agent/internal/datagate"
+	"warren.io/warren/controllers/agent/internal/taskdata"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/policy"
 )
 
 // beginCheckpoints tells the checkpoints what the tasks do. given has their stored templates, and all those that should run.
-func (c *Controller) beginCheckpoints(tx *control.Tx, given, all []*v1.Task, seen []host.State, running processes) datagate.Gate {
+func (c *Controller) beginCheckpoints(tx *control.Tx, given, all []*v1.Task, seen []host.State, running processes) taskdata.Gate {
 	if c.Checkpoints == nil {
 		return nil
 	}
-	var writers []datagate.Task
+	var writers []taskdata.Task
 	for i, t := range all {
 		if !t.Spec.WritesStorage() {
 			continue
@@ -25,7 +25,7 @@ func (c *Controller) beginCheckpoints(tx *control.Tx, given, all []*v1.Task, see
 		if s == nil || !s.Earlier {
 			t = given[i]
 		}
-		writers = append(writers, datagate.Task{Task: t, State: s, HasBegun: hasBegun(t, s, seen), IsRunning: running.of[t.Metadata.Name]})
+		writers = append(writers, taskdata.Task{Task: t, State: s, HasBegun: hasBegun(t, s, seen), IsRunning: running.of[t.Metadata.Name]})
 	}
 	return c.Checkpoints.Begin(tx, writers)
 }
@@ -38,7 +38,7 @@ func hasBegun(t *v1.Task, s *host.State, seen []host.State) bool {
 
 // awaitCheckpoint keeps a task from starting until its data is saved or restored. It comes after all other reasons to
 // wait, so that nothing is written between the snapshot and the start.
-func (d *decision) awaitCheckpoint(gate datagate.Gate, t *v1.Task, s *host.State, seen []host.State) {
+func (d *decision) awaitCheckpoint(gate taskdata.Gate, t *v1.Task, s *host.State, seen []host.State) {
 	isOver := !d.wanted || d.status.Phase.Terminal() || policy.StopOf(t) != ""
 	if gate == nil || isOver {
 		return
@@ -69,7 +69,7 @@ func (d *decision) awaitCheckpoint(gate datagate.Gate, t *v1.Task, s *host.State
 	}
 }
 
-func (d *decision) awaitAdmission(gate datagate.Gate, t *v1.Task, s *host.State, digest string, goesBack bool) {
+func (d *decision) awaitAdmission(gate taskdata.Gate, t *v1.Task, s *host.State, digest string, goesBack bool) {
 	ok, problem := gate.Admits(t, digest, goesBack)
 	if t.Status.Reason != v1.ReasonPrepared || gate.IsSlow(t) { // like a pull, the copy counts toward no deadline
 		d.clearPrepared()

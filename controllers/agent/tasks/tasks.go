@@ -11,13 +11,13 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/agent/internal/datagate"
-	"warren.io/warren/controllers/internal/changedfiles"
+	"warren.io/warren/controllers/agent/internal/taskdata"
 	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/policy/fence"
+	"warren.io/warren/runtime/policy/ties"
 )
 
 // Name of the controller and its finalizer. The host enqueues it.
@@ -45,7 +45,7 @@ type Controller struct {
 	// Fences limits what tasks reach outside the cluster. If it is nil, no fence is reported to be in force.
 	Fences fence.Enforcer
 	// Checkpoints saves data before a new image starts on it. If it is nil, no task waits for that.
-	Checkpoints datagate.Keeper
+	Checkpoints taskdata.Keeper
 
 	trials     map[string]time.Time // when each trial expires, by the clock of this machine
 	rolledBack map[int64]bool       // UIDs of tasks that run their earlier template until their trial is confirmed
@@ -86,7 +86,7 @@ func sameTask(a, b *v1.Task) bool {
 	return a.Metadata.Generation == b.Metadata.Generation && a.Metadata.Deleted.Equal(b.Metadata.Deleted) &&
 		a.Status.Released == b.Status.Released && a.Status.Announced == b.Status.Announced && !isResumed &&
 		a.Status.StopRequest.Deadline.Equal(b.Status.StopRequest.Deadline) &&
-		changedfiles.AreRecorded(a) == changedfiles.AreRecorded(b) && policy.SameRestoreMarks(&a.Metadata, &b.Metadata) &&
+		ties.AreChangedFilesRecorded(a) == ties.AreChangedFilesRecorded(b) && policy.SameRestoreMarks(&a.Metadata, &b.Metadata) &&
 		a.Metadata.Annotations[v1.AnnotationDependsOn] == b.Metadata.Annotations[v1.AnnotationDependsOn]
 }
 

@@ -7,7 +7,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/agent/internal/hostvolume"
+	"warren.io/warren/controllers/agent/internal/taskdata"
 	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
@@ -74,8 +74,8 @@ func (c *Controller) addVolumes(tx *control.Tx, t *v1.Task, s *host.State, all [
 		if why := v1.StepReason(v); why != "" {
 			reason, wait = v1.ReasonUndelivered, fmt.Sprintf("waits for volume %s, which %s", name, why)
 		}
-		volume := hostvolume.Of(v)
-		volume.Pooled = !v.Status.Made && hostvolume.Pooled(v)
+		volume := taskdata.HostVolume(v)
+		volume.Pooled = !v.Status.Made && taskdata.IsPooled(v)
 		volume.Owner, volume.Mode = v.Spec.Owner, v.Spec.Mode
 		d.want.Volumes = append(d.want.Volumes, volume)
 		if !mounts[name] || v.Spec.Access != v1.SingleWriter {

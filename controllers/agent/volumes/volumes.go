@@ -1,5 +1,4 @@
-// Package volumes reports the state of a node's volumes and kept data, and carries out steps such as a restore. When a volume is
-// deleted, it tells the host to keep or remove the data.
+// Package volumes looks after the volumes of a node, and their snapshots.
 package volumes
 
 import (
@@ -12,12 +11,15 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/agent/internal/hostvolume"
+	"warren.io/warren/controllers/agent/internal/taskdata"
 	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/policy/provenance"
 )
+
+// This file reports the state of a node's volumes and kept data, and carries out steps such as a restore. When a volume is
+// deleted, it tells the host to keep or remove the data.
 
 // Name of the controller and its finalizer. The host enqueues it.
 const Name = "agent/volumes"
@@ -139,10 +141,10 @@ func (c Controller) requests(tx *control.Tx, all []*v1.Volume) []host.Volume {
 	}
 	ask := make([]host.Volume, len(all))
 	for i, v := range all {
-		ask[i] = hostvolume.Of(v)
+		ask[i] = taskdata.HostVolume(v)
 		ask[i].Damage, ask[i].DamagedSince = damageOf(v).Message, damageOf(v).TransitionTime
 		ask[i].Size, ask[i].Records = int64(v.Spec.Size), provenance.Of(v).Encode()
-		ask[i].Pooled, ask[i].Storage, ask[i].Used = hostvolume.Pooled(v), v.Status.Storage(), int64(v.Status.Used)
+		ask[i].Pooled, ask[i].Storage, ask[i].Used = taskdata.IsPooled(v), v.Status.Storage(), int64(v.Status.Used)
 		if v.Status.Node == c.Node {
 			ask[i].Conversion = v.Status.Conversion
 		}

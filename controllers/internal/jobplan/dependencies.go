@@ -5,7 +5,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/internal/migration"
+	"warren.io/warren/controllers/internal/dependencies"
 	"warren.io/warren/runtime/control"
 )
 
@@ -54,7 +54,7 @@ func Awaited(tx *control.Tx, j *v1.Job) string {
 		return why
 	}
 	for _, on := range j.Spec.DependsOn {
-		if why := AwaitedMigration(tx, on); why != "" && len(migration.Clients(tx, j.Key())) > 0 { // or nothing would run it again
+		if why := AwaitedMigration(tx, on); why != "" && len(dependencies.Clients(tx, j.Key())) > 0 { // or nothing would run it again
 			return why
 		}
 	}

@@ -1,5 +1,5 @@
-// Package jobplan counts the results of a job's tasks, and decides what happens next. It is pure, so that both the leader and a node that
-// is cut off can run a job.
+// Package jobplan decides what happens next in a Job or a CronJob. It is pure, so that both the leader and a node that is
+// cut off can run them.
 package jobplan
 
 import (

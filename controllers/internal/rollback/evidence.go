@@ -8,7 +8,6 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/internal/sweep"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/policy/composename"
@@ -51,7 +50,7 @@ type Evidence struct {
 type History struct {
 	tasks map[string]*record // by name
 	swept time.Time
-	pace  sweep.Pace
+	pace  control.SweepPace
 }
 
 type record struct {
@@ -88,7 +87,7 @@ func (h *History) recordOf(tx *control.Tx, svc *v1.Service, t *v1.Task) *record 
 	r, now := h.tasks[t.Metadata.Name], tx.Now()
 	if r == nil || r.uid != t.Metadata.UID || now.Before(r.queried) {
 		h.sweep(now)
-		sweep.Deleted(tx, &h.pace, h.tasks, v1.TaskKind, sweep.ByName)
+		control.Sweep(tx, &h.pace, h.tasks, v1.TaskKind, control.SweepByName)
 		r = &record{uid: t.Metadata.UID, failing: t.Status.Failures > 0, created: now}
 		if !hasFailed(svc) { // another leader may have excused them
 			r.excusedFailures = t.Status.Failures

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/internal/migration"
+	"warren.io/warren/controllers/internal/dependencies"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/policy/provenance"
@@ -46,7 +46,7 @@ func (j *Judge) IsHalfMigrated(svc *v1.Service, job *v1.Job) bool {
 
 // hasHalfMigrated applies IsHalfMigrated to the services that wait for a job.
 func (j *Judge) hasHalfMigrated(job *v1.Job) bool {
-	return slices.ContainsFunc(migration.Clients(j.Tx, job.Key()), func(name string) bool {
+	return slices.ContainsFunc(dependencies.Clients(j.Tx, job.Key()), func(name string) bool {
 		svc, ok := control.Get[v1.Service](j.Tx, name)
 		return ok && j.IsHalfMigrated(svc, job)
 	})

@@ -105,7 +105,7 @@ var enforcedBy = map[string]string{
 
 	"Logs of removed tasks on a node":          "", // the defaults of two flags
 	"Such logs of one service, job or CronJob": "runtime/host/containers/logstore.maxPerOwner",
-	"Logs that one name selects":               "runtime/node/logs/finder.maxLogs",
+	"Logs that one name selects":               "runtime/node/logs.maxLogs",
 
 	"Entries of ports":                            "apis/v1.MaxPorts",
 	"Entries of nodePorts":                        "apis/v1.MaxNodePorts",
@@ -124,7 +124,7 @@ var enforcedBy = map[string]string{
 	"Headers of a request to the ingress":         "runtime/addons/ingress/proxy.maxHeaderBytes",
 	"Path of a request to the ingress":            "runtime/addons/ingress/proxy.maxPathBytes",
 	"Lines in the access log of an Ingress":       "runtime/addons/ingress/proxy.accessLogLines",
-	"Cost of a bcrypt hash for the ingress":       "runtime/policy/routing/htpasswd.maxBcryptCost",
+	"Cost of a bcrypt hash for the ingress":       "runtime/policy/routing.maxBcryptCost",
 	"Answer of an authentication service":         "runtime/addons/ingress/proxy.maxAuthBodyBytes",
 
 	"All values of a Secret or Config":                   "apis/v1.MaxData",

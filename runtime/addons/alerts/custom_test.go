@@ -6,11 +6,11 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	notifications "warren.io/warren/controllers/addons/alerts"
+	"warren.io/warren/controllers/addons/alerts"
 )
 
 func TestAlertsNameTheDeclaredKind(t *testing.T) {
-	m := notifications.Message{}
+	m := alerts.Message{}
 	m.Alerts = []v1.Alert{{Type: v1.AlertFailure, About: meta.CustomKey("Camera", "front")}}
 	for format, want := range map[v1.NotificationFormat]string{
 		v1.FormatSlack: "FAILED camera/front,",

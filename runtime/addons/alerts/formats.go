@@ -8,7 +8,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	notifications "warren.io/warren/controllers/addons/alerts"
+	"warren.io/warren/controllers/addons/alerts"
 )
 
 // payload has the form that Standard Webhooks recommends.
@@ -41,7 +41,7 @@ type slackMessage struct {
 }
 
 // encode returns the body of a request.
-func encode(format v1.NotificationFormat, m notifications.Message) (body []byte) {
+func encode(format v1.NotificationFormat, m alerts.Message) (body []byte) {
 	if format == v1.FormatSlack {
 		body, _ = json.Marshal(slackMessage{Text: slackText.Replace(text(fitLogs(m)))}) // cannot fail
 		return body
@@ -72,7 +72,7 @@ const (
 )
 
 // fitLogs drops the oldest lines of logs that would push alerts beyond maxSlackText. Each log gets an equal share.
-func fitLogs(m notifications.Message) notifications.Message {
+func fitLogs(m alerts.Message) alerts.Message {
 	logs := m.Logs
 	m.Logs = map[int][]string{}
 	room := maxSlackText - len(slackText.Replace(text(m)))
@@ -90,7 +90,7 @@ func fitLogs(m notifications.Message) notifications.Message {
 }
 
 // text returns a message for people, with one line for each alert. These have their time, since a message may arrive days later.
-func text(m notifications.Message) string {
+func text(m alerts.Message) string {
 	var b strings.Builder
 	switch m.Failing {
 	case 0:
@@ -107,7 +107,7 @@ func text(m notifications.Message) string {
 	words := map[v1.AlertType]string{v1.AlertFailure: "FAILED", v1.AlertRecovery: "recovered", v1.AlertTest: "test"}
 	for i, a := range m.Alerts {
 		word, about := words[a.Type], a.About.Unwrap()
-		if a.Type == v1.AlertRecovery && a.Reason == notifications.ReasonDeleted {
+		if a.Type == v1.AlertRecovery && a.Reason == alerts.ReasonDeleted {
 			word = "deleted"
 		}
 		fmt.Fprintf(&b, "\n%s %s/%s, %s: %s", word, strings.ToLower(about.Kind), about.Name,

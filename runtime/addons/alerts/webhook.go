@@ -20,21 +20,20 @@ import (
 	"syscall"
 	"time"
 
-	notifications "warren.io/warren/controllers/addons/alerts"
+	"warren.io/warren/controllers/addons/alerts"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/proxy"
-	"warren.io/warren/runtime/internal/trust"
+	"warren.io/warren/runtime/internal/dial"
 )
 
 // timeout limits a request. Standard Webhooks recommends 15 to 30 s.
 const timeout = 30 * time.Second
 
-// Sender implements notifications.Sender. It keeps no connection, since messages are rare.
+// Sender implements alerts.Sender. It keeps no connection, since messages are rare.
 type Sender struct{}
 
-// Send implements notifications.Sender.
-func (Sender) Send(ctx context.Context, to notifications.Webhook, m notifications.Message) error {
+// Send implements alerts.Sender.
+func (Sender) Send(ctx context.Context, to alerts.Webhook, m alerts.Message) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	request, err := newRequest(ctx, to, m)
@@ -50,7 +49,7 @@ func (Sender) Send(ctx context.Context, to notifications.Webhook, m notification
 	return checkAnswer(answer, to.URL)
 }
 
-func newRequest(ctx context.Context, to notifications.Webhook, m notifications.Message) (*http.Request, error) {
+func newRequest(ctx context.Context, to alerts.Webhook, m alerts.Message) (*http.Request, error) {
 	if to.Ping {
 		return http.NewRequestWithContext(ctx, http.MethodGet, to.URL, nil)
 	}
@@ -85,12 +84,12 @@ func (e proxyError) Error() string { return "the proxy answers " + status(int(e)
 func newClient(ca []byte) *http.Client {
 	config := &tls.Config{MinVersion: tls.VersionTLS12}
 	if len(ca) > 0 {
-		config.RootCAs, _ = trust.Roots(ca)
+		config.RootCAs, _ = dial.Roots(ca)
 	}
 	return &http.Client{
 		Transport: &http.Transport{
 			TLSClientConfig: config, DisableKeepAlives: true,
-			Proxy: proxy.ForRequest,
+			Proxy: dial.ProxyForRequest,
 			OnProxyConnectResponse: func(_ context.Context, _ *url.URL, _ *http.Request, answer *http.Response) error {
 				if answer.StatusCode != http.StatusOK {
 					return proxyError(answer.StatusCode)
@@ -113,13 +112,13 @@ func checkAnswer(answer *http.Response, address string) (err error) {
 	case code >= 200 && code < 300:
 		return nil
 	case code == http.StatusInternalServerError:
-		err = notifications.ErrServerError
+		err = alerts.ErrServerError
 	case code >= 500 || code == http.StatusTooManyRequests || code == http.StatusRequestTimeout:
 		err = errors.New("the webhook answers " + status(code))
 	case code < 400:
-		err = fmt.Errorf("%w: %s; redirects are not followed", notifications.ErrRejected, status(code))
+		err = fmt.Errorf("%w: %s; redirects are not followed", alerts.ErrRejected, status(code))
 	default:
-		err = fmt.Errorf("%w: %s%s", notifications.ErrRejected, status(code), errorCode(answer.Body, address))
+		err = fmt.Errorf("%w: %s%s", alerts.ErrRejected, status(code), errorCode(answer.Body, address))
 	}
 	return control.RetryAfter(err, delay.RetryAfter(answer.Header))
 }

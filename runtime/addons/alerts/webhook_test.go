@@ -23,13 +23,13 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	notifications "warren.io/warren/controllers/addons/alerts"
+	"warren.io/warren/controllers/addons/alerts"
 	"warren.io/warren/runtime/control"
 )
 
 var at = time.Date(2026, 3, 1, 8, 30, 0, 0, time.UTC)
 
-var message = notifications.Message{Site: "shop-12", Cluster: "ABC", Notification: "office", QueuedMessage: v1.QueuedMessage{
+var message = alerts.Message{Site: "shop-12", Cluster: "ABC", Notification: "office", QueuedMessage: v1.QueuedMessage{
 	ID: "msg_1", Time: at, Failing: 1, Dropped: 2, Alerts: []v1.Alert{{Type: v1.AlertFailure, Time: at, Topic: v1.TopicSource,
 		About: meta.Key{Kind: "GitSource", Name: "site"}, Reason: "Refused", Message: "<!channel> & @all [a](b)", Revision: "abc"}},
 }}
@@ -49,7 +49,7 @@ func TestRequestIsSigned(t *testing.T) {
 		w.WriteHeader(http.StatusNoContent)
 	}))
 	defer s.Close()
-	if err := (Sender{}).Send(t.Context(), notifications.Webhook{URL: s.URL, Key: []byte("key")}, message); err != nil {
+	if err := (Sender{}).Send(t.Context(), alerts.Webhook{URL: s.URL, Key: []byte("key")}, message); err != nil {
 		t.Error(err)
 	}
 }
@@ -116,12 +116,12 @@ func TestProxyAndPrivateAuthority(t *testing.T) {
 		ca   []byte
 		want string
 	}{{"office", nil, "unknown authority"}, {"other", ca, "for another name"}, {"denied", ca, "the proxy answers 407"}} {
-		err := Sender{}.Send(t.Context(), notifications.Webhook{URL: "https://" + c.host + ".invalid/hidden", CA: c.ca}, message)
+		err := Sender{}.Send(t.Context(), alerts.Webhook{URL: "https://" + c.host + ".invalid/hidden", CA: c.ca}, message)
 		if err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), ".invalid") {
 			t.Errorf("%s: got %v", c.host, err)
 		}
 	}
-	err := Sender{}.Send(t.Context(), notifications.Webhook{URL: "https://office.invalid/", CA: ca}, message)
+	err := Sender{}.Send(t.Context(), alerts.Webhook{URL: "https://office.invalid/", CA: ca}, message)
 	if err != nil || arrived.Load() != 1 {
 		t.Errorf("%d requests, and %v", arrived.Load(), err)
 	}
@@ -140,8 +140,8 @@ func TestErrorsHaveNoAddress(t *testing.T) {
 	defer s.Close()
 	send := func(address, want string) {
 		t.Helper()
-		err := Sender{}.Send(t.Context(), notifications.Webhook{URL: address}, message)
-		if err == nil || err.Error() != want || errors.Is(err, notifications.ErrRejected) != strings.Contains(want, "rejected") {
+		err := Sender{}.Send(t.Context(), alerts.Webhook{URL: address}, message)
+		if err == nil || err.Error() != want || errors.Is(err, alerts.ErrRejected) != strings.Contains(want, "rejected") {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	}

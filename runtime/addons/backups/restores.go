@@ -12,18 +12,17 @@ import (
 
 	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/addons/backups/restore"
-	"warren.io/warren/runtime/addons/backups/restore/staging"
 	"warren.io/warren/runtime/addons/backups/sitebackups"
-	backups "warren.io/warren/runtime/addons/backups/volumefiles"
+	"warren.io/warren/runtime/addons/backups/volumefiles"
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/host"
-	containerd "warren.io/warren/runtime/host/containers"
+	"warren.io/warren/runtime/host/containers"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/node/cluster"
 	"warren.io/warren/runtime/node/hosts"
-	volume "warren.io/warren/runtime/node/volumes"
+	"warren.io/warren/runtime/node/volumes"
 )
 
 // Restores prepares the restores of volumes, and finishes the recovery of a site.
@@ -32,7 +31,7 @@ type Restores struct {
 	Link    *cluster.Link
 	Hosts   *hosts.Hosts
 	Events  *cluster.Events
-	Volumes volume.Data
+	Volumes volumes.Data
 	Targets *sitebackups.Node
 }
 
@@ -103,8 +102,8 @@ func (g grantingRestores) StageRestore(ctx context.Context, r *rpc.StageRestoreR
 
 // localRestores prepares restores on this machine.
 type localRestores struct {
-	host  *containerd.Host
-	store *backups.Store
+	host  *containers.Host
+	store *volumefiles.Store
 	open  func(grant []byte, volume string) (*restore.Source, error)
 }
 
@@ -153,14 +152,14 @@ func (l localRestores) StageRestore(ctx context.Context, r *rpc.StageRestoreRequ
 		return source.Rehearse(ctx, b)
 	}
 	return l.store.Stage(r.GetStaged(), append(b.Ancestors, b.About().Source()), func(dir string) error {
-		return staging.Unpack(ctx, source, b, dir, time.Second, progress)
+		return restore.Unpack(ctx, source, b, dir, time.Second, progress)
 	})
 }
 
 // FinishRecovery imports the images of a recovered site, which warren recover cannot do without containerd.
 // The state has their ImageCopies already.
 func (x Restores) FinishRecovery(ctx context.Context) {
-	area := staging.In(x.Link.DataDir)
+	area := restore.StagingIn(x.Link.DataDir)
 	if area.Committing() { // tasks are about to use the volumes, which another attempt must not take back
 		if err := area.Remove(); err != nil {
 			x.Log.Error(err, "cannot clean up after the recovery")
@@ -184,7 +183,7 @@ func (x Restores) FinishRecovery(ctx context.Context) {
 
 // ImportsRecovered reports whether the first attempt to import the images of a recovered site is still to end.
 func (x Restores) ImportsRecovered() bool {
-	_, err := os.Stat(staging.In(x.Link.DataDir).ImageArchive())
+	_, err := os.Stat(restore.StagingIn(x.Link.DataDir).ImageArchive())
 	return err == nil && !chans.IsClosed(x.Targets.Recovered)
 }
 

@@ -11,7 +11,6 @@ import (
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/store/listwatch"
 )
 
 // index finds tasks by the names and IDs of their containers, for all callers. Each use reads what has changed since the
@@ -113,7 +112,7 @@ func (a *API) find(ctx context.Context, ref string) (replica, error) {
 	}
 	seen := newCatalog(map[string]*v1.Task{})
 	for key := range keys {
-		o, err := listwatch.Find(ctx, view, key)
+		o, err := store.Find(ctx, view, key)
 		if err != nil {
 			return replica{}, err
 		}

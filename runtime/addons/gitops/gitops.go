@@ -1,4 +1,5 @@
-// Package gitops fetches git repositories and submits their manifests to sets. It is the slow work of controllers/addons/gitops.
+// Package gitops submits manifests to sets: those of git repositories, and those of the kiosk directory. It is the slow
+// work of controllers/addons/gitops.
 package gitops
 
 import (
@@ -10,12 +11,12 @@ import (
 	"slices"
 	"sync"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/addons/gitops"
 	"warren.io/warren/runtime/addons/gitops/git"
 	"warren.io/warren/runtime/addons/gitops/sets"
 	"warren.io/warren/runtime/internal/chans"
-	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // Repositories are the repositories that a leader has fetched. It implements gitops.Repositories.
@@ -48,7 +49,7 @@ func (r *Repositories) open(ctx context.Context, id string) (c *localCopy, done 
 	if c = r.copies[id]; c == nil {
 		c = &localCopy{dir: filepath.Join(r.Dir, id), lock: make(chan struct{}, 1)}
 		c.cache.Dir = c.dir
-		nilmap.Set(&r.copies, id, c)
+		meta.SetEntry(&r.copies, id, c)
 	}
 	r.mu.Unlock()
 	if !chans.Send(ctx, c.lock, struct{}{}) {

@@ -16,10 +16,10 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/addons/gitops"
 	setcontroller "warren.io/warren/controllers/addons/gitops/sets"
-	"warren.io/warren/controllers/addons/trials"
+	trialcontroller "warren.io/warren/controllers/addons/trials"
 	"warren.io/warren/runtime/addons/gitops/git/gittest"
 	"warren.io/warren/runtime/addons/gitops/sets"
-	trial "warren.io/warren/runtime/addons/trials"
+	"warren.io/warren/runtime/addons/trials"
 	"warren.io/warren/runtime/api/customkinds"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/store"
@@ -62,7 +62,7 @@ func (w *world) lead() {
 	e := &control.Engine{Store: w.store, Kinds: v1.Kinds, Log: testr.New(w.t), Controllers: []control.Controller{
 		gitops.Controller{Repositories: repos}, control.GarbageCollector{Kinds: v1.Kinds},
 		setcontroller.Controller{Applier: revisions, Memory: &setcontroller.Memory{}, StableTime: 100 * time.Millisecond},
-		trials.Controller{Ends: map[string]time.Time{}, RollBack: func(ctx context.Context, t *v1.Trial) (string, error) { return trial.RollBack(ctx, w.people, t) }},
+		trialcontroller.Controller{Ends: map[string]time.Time{}, RollBack: func(ctx context.Context, t *v1.Trial) (string, error) { return trials.RollBack(ctx, w.people, t) }},
 	}}
 	done := make(chan struct{})
 	go func() { _ = e.Run(ctx); close(done) }()

@@ -6,7 +6,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/api/boundary"
-	"warren.io/warren/runtime/internal/dialcheck"
+	"warren.io/warren/runtime/internal/dial"
 )
 
 // checkLimit refuses a spec for a limited source that an operator of its project could not write now, since the leader
@@ -22,7 +22,7 @@ func (r *Repositories) checkLimit(ctx context.Context, s *v1.GitSource, spec v1.
 	}
 	s = meta.CloneOf(s)
 	s.Spec = spec
-	return dialcheck.With(ctx, scope.CheckServer), scope.CheckControl(s)
+	return dial.WithCheck(ctx, scope.CheckServer), scope.CheckControl(s)
 }
 
 // checkOwnLimit is checkLimit for the spec that a commit gives its own source, whose Secrets are tried before it is applied.

@@ -14,7 +14,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/api/boundary"
-	"warren.io/warren/runtime/internal/proxy"
+	"warren.io/warren/runtime/internal/dial"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/store"
 )
@@ -43,8 +43,8 @@ func newTeam(t *testing.T) *team {
 		w.repo.Backend.ServeHTTP(out, r)
 	}))
 	t.Cleanup(server.Close)
-	proxy.Set(proxy.Config{HTTPProxy: server.URL, HTTPSProxy: server.URL})
-	t.Cleanup(func() { proxy.Set(proxy.Environment()) })
+	dial.SetProxy(dial.ProxyConfig{HTTPProxy: server.URL, HTTPSProxy: server.URL})
+	t.Cleanup(func() { dial.SetProxy(dial.ProxyEnvironment()) })
 	w.operator = boundary.View{Inner: w.people, Tracker: &boundary.Tracker{Store: w.store}, Projects: []string{"site"}}
 	w.mustApply(w.people, yamlOf("Secret", "blog-login", "stringData: {token: classified}")+
 		yamlOf("Config", "blog-values", "data: {A: classified}")+

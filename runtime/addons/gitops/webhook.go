@@ -15,7 +15,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/retry"
 	"warren.io/warren/runtime/store"
 )
 
@@ -47,7 +46,7 @@ func HandleWebhook(ctx context.Context, in, people store.Store, name string, hea
 		return fmt.Errorf("%w: the signature does not match the key webhook in the source's credentials", store.ErrForbidden)
 	}
 	ctx = store.WithAuthor(ctx, "webhook")
-	return retry.OnConflict(webhookAttempts, func() error {
+	return store.RetryOnConflict(webhookAttempts, func() error {
 		o, err := people.Get(ctx, o.Key())
 		if err != nil {
 			return err

@@ -15,8 +15,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/proxy"
-	"warren.io/warren/runtime/internal/trust"
+	"warren.io/warren/runtime/internal/dial"
 	"warren.io/warren/runtime/store"
 )
 
@@ -50,9 +49,9 @@ func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
 func discover(ctx context.Context, s *v1.SingleSignOn, limit *rate.Limiter) (context.Context, *oidc.Provider, error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS12}
 	if s.CA != "" {
-		config.RootCAs, _ = trust.Roots([]byte(s.CA))
+		config.RootCAs, _ = dial.Roots([]byte(s.CA))
 	}
-	direct := &http.Transport{Proxy: proxy.ForRequest, TLSClientConfig: config, DisableKeepAlives: true}
+	direct := &http.Transport{Proxy: dial.ProxyForRequest, TLSClientConfig: config, DisableKeepAlives: true}
 	ctx = oidc.ClientContext(ctx, &http.Client{Transport: transport{direct, limit}, Timeout: requestTimeout})
 	provider, err := oidc.NewProvider(ctx, s.Issuer)
 	if err != nil {

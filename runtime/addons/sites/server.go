@@ -17,7 +17,6 @@ import (
 	"warren.io/warren/runtime/addons/sites/notifier"
 	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/addons/sites/relayserver"
-	"warren.io/warren/runtime/addons/sites/sitemetrics"
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/node/part"
 	"warren.io/warren/runtime/store/migrations"
@@ -73,7 +72,7 @@ func RunRelay(ctx context.Context, cfg RelayConfig, version string) error {
 		if err != nil {
 			return fmt.Errorf("relay: --metrics-listen: %w", err)
 		}
-		handler := s.MetricsHandler(sitemetrics.Collector{Sites: s.Sites})
+		handler := s.MetricsHandler(relayserver.SiteCollector{Sites: s.Sites})
 		metrics := &http.Server{Handler: handler, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: time.Minute}
 		defer metrics.Close()
 		go func() { _ = metrics.Serve(l) }()

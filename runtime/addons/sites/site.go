@@ -10,9 +10,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/addons/sites/fleet"
-	"warren.io/warren/runtime/addons/sites/link"
 	"warren.io/warren/runtime/addons/sites/relay"
-	"warren.io/warren/runtime/addons/sites/summary"
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/node/part"
@@ -35,7 +33,7 @@ type Site struct {
 
 // FollowRelay keeps this manager connected to the cluster's relay, if it has one.
 func (s Site) FollowRelay(ctx context.Context) {
-	c := link.Connector{
+	c := connector{
 		Node: s.Node, Log: s.Log.WithName("relay"),
 		Local: s.Etcd.Local(), Store: s.Etcd.Store(), Keyring: &s.Secrets.Keyring,
 		StoreID:   s.Etcd.ClusterID(),
@@ -72,13 +70,13 @@ func (s Site) ApplyToken(ctx context.Context) error {
 	users := func(ctx context.Context, t relay.Token) ([]store.Op, error) {
 		return fleet.TokenOps(ctx, s.Store, t)
 	}
-	link.Flag{Token: token, Store: s.Store, Log: s.Log, TokenOps: users}.Apply(ctx)
+	RelayFlag{Token: token, Store: s.Store, Log: s.Log, TokenOps: users}.Apply(ctx)
 	return nil
 }
 
 // summarize describes the site to the relay until ctx ends. It reads this manager's own copy of the store.
 func (s Site) summarize(ctx context.Context, set func([]byte) error) {
-	r := summary.Reporter{
+	r := summaryReporter{
 		Store:   s.Etcd.Local(),
 		Voucher: s.voucher,
 		AddChecks: func(in *health.Input) {

@@ -13,7 +13,7 @@ import (
 	"warren.io/warren/runtime/addons/upgrades/guard"
 	"warren.io/warren/runtime/addons/upgrades/release"
 	"warren.io/warren/runtime/cluster/membership"
-	"warren.io/warren/runtime/host/machine/diskspace"
+	"warren.io/warren/runtime/host/machine/reserve"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/node/agent"
 	"warren.io/warren/runtime/node/api"
@@ -37,7 +37,7 @@ type Runner struct {
 	RunDir   string
 	Link     *cluster.Link
 	Hosts    *hosts.Hosts
-	Disk     *diskspace.Monitor
+	Disk     *reserve.Monitor
 	Health   *part.Health
 	Restart  func(cause error)
 

@@ -11,7 +11,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/store/listwatch"
 )
 
 // Credentials knows the credentials of programs, and when this process last accepted each. Like Users, it follows the
@@ -38,7 +37,7 @@ type credential struct {
 func NewCredentials(users *Users, run func(func())) *Credentials {
 	c := &Credentials{users: users, started: time.Now(), known: map[string]*credential{}, changed: make(chan struct{})}
 	c.start = sync.OnceFunc(func() {
-		run(func() { listwatch.Follow(users.ctx, users.store, v1.TokenKind.Name, retryInterval, c.set, c.synced) })
+		run(func() { store.Follow(users.ctx, users.store, v1.TokenKind.Name, retryInterval, c.set, c.synced) })
 	})
 	return c
 }

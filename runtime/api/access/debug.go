@@ -6,7 +6,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/store/listwatch"
 )
 
 // checkNodeDebugging leaves the jobs that debug a node to admins.
@@ -26,7 +25,7 @@ func (a *Authorizer) CheckEnter(ctx context.Context, container string) error {
 		return nil
 	}
 	task := v1.TaskOf(container)
-	o, err := listwatch.Find(ctx, a.Store, meta.Key{Kind: v1.TaskKind.Name, Name: task})
+	o, err := store.Find(ctx, a.Store, meta.Key{Kind: v1.TaskKind.Name, Name: task})
 	if node := debuggedNode(o); node != "" {
 		err = c.forbidden("to debug node/"+node, v1.RoleAdmin)
 		a.OnDenied(c, err)

@@ -11,7 +11,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/policy/projects"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/store/listwatch"
 )
 
 // AsDockerTask calls serve as the caller behind the Docker socket of a task: a viewer, or one with an error. serve must
@@ -50,7 +49,7 @@ func (a *Authorizer) AsDockerTask(ctx context.Context, node, task string, serve 
 // isDown reports whether a node has not been heard of since it was taken for down. A proxy that asks just then would
 // drop the tasks beside it.
 func (a *Authorizer) isDown(ctx context.Context, node string) bool {
-	o, _ := listwatch.Find(ctx, a.Store, meta.Key{Kind: v1.NodeKind.Name, Name: node}) // the request then fails, too
+	o, _ := store.Find(ctx, a.Store, meta.Key{Kind: v1.NodeKind.Name, Name: node}) // the request then fails, too
 	n, ok := o.(*v1.Node)
 	return ok && n.Status.State == v1.NodeDown
 }
@@ -89,7 +88,7 @@ func (a *Authorizer) dockerCaller(ctx context.Context, node, task string) (c Cal
 
 // isBeingStopped reports whether a task on a node is deleted. It may still serve the connections that it has.
 func (a *Authorizer) isBeingStopped(ctx context.Context, node, task string) bool {
-	o, _ := listwatch.Find(ctx, a.Store, meta.Key{Kind: v1.TaskKind.Name, Name: task}) // it is refused in any case
+	o, _ := store.Find(ctx, a.Store, meta.Key{Kind: v1.TaskKind.Name, Name: task}) // it is refused in any case
 	t, ok := o.(*v1.Task)
 	return ok && t.Spec.Node == node && !t.Metadata.Deleted.IsZero()
 }
@@ -109,7 +108,7 @@ func (a *Authorizer) dockerProject(ctx context.Context, svc *v1.Service) (string
 	case !grant.AllProjects || project == "":
 		return project, nil
 	}
-	if o, err = listwatch.Find(ctx, a.Store, meta.Key{Kind: v1.ProjectKind.Name, Name: project}); err != nil {
+	if o, err = store.Find(ctx, a.Store, meta.Key{Kind: v1.ProjectKind.Name, Name: project}); err != nil {
 		return "", err
 	}
 	// Without the project's grant, its users can neither change nor enter the service. They may have written it before.

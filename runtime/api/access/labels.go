@@ -8,7 +8,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/policy/nodesettings"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/store/listwatch"
 )
 
 // relabeling is a change of the labels of a node.
@@ -30,7 +29,7 @@ func (p person) checkLabels(ctx context.Context, ops ...store.Op) error {
 	if len(all) == 0 {
 		return nil
 	}
-	cluster, err := listwatch.Find(ctx, p.Store, meta.Key{Kind: v1.ClusterKind.Name, Name: v1.ClusterName})
+	cluster, err := store.Find(ctx, p.Store, meta.Key{Kind: v1.ClusterKind.Name, Name: v1.ClusterName})
 	if cluster == nil {
 		return err
 	}
@@ -44,7 +43,7 @@ func (p person) checkLabels(ctx context.Context, ops ...store.Op) error {
 
 func (p person) relabelings(ctx context.Context, op store.Op) (all []relabeling, err error) {
 	if n, ok := op.Object.(*v1.Node); ok && op.Verb == store.Put {
-		stored, err := listwatch.Find(ctx, p.Store, op.Key)
+		stored, err := store.Find(ctx, p.Store, op.Key)
 		return []relabeling{{op.Key.Name, labelsOf(stored), labelsOf(n)}}, err
 	}
 	tried, err := p.triedNodes(ctx, op)

@@ -14,7 +14,6 @@ import (
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/policy/skew"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/store/listwatch"
 )
 
 // Nodes knows the nodes of the cluster and their keys. A certificate is valid for weeks; whether its node still exists, and is still the same
@@ -130,7 +129,7 @@ func (n *Nodes) KeyMismatch(cert *x509.Certificate) bool {
 
 // Follow keeps n as the store is until ctx ends.
 func (n *Nodes) Follow(ctx context.Context) {
-	listwatch.FollowKinds(ctx, n.Store, []string{v1.AuthorityKind.Name, v1.NodeKind.Name}, retryInterval, func(key meta.Key, o meta.Object) {
+	store.FollowKinds(ctx, n.Store, []string{v1.AuthorityKind.Name, v1.NodeKind.Name}, retryInterval, func(key meta.Key, o meta.Object) {
 		if key.Kind == v1.NodeKind.Name {
 			n.set(key.Name, o)
 			return

@@ -13,7 +13,6 @@ import (
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/images/imageguard"
 	"warren.io/warren/runtime/policy/projects"
 	"warren.io/warren/runtime/store"
 )
@@ -62,7 +61,7 @@ func (a *Authorizer) Confine(ctx context.Context, method string, m Machines, do 
 	}
 	// The watch lives beside the call, so it must not set its trailers.
 	go c.follow(store.WithStaleHandler(ctx, func(store.Stale) {}), after)
-	err = do(imageguard.With(ctx, c.admitImported), c)
+	err = do(host.WithImageGuard(ctx, c.admitImported), c)
 	if cause := context.Cause(ctx); errors.Is(cause, store.ErrForbidden) { // a stream may have ended as if it were complete
 		err = cause
 	}

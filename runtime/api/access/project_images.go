@@ -42,7 +42,7 @@ func (c *Confinement) importImage(r *rpc.ImportImageRequest) error {
 // useLayers keeps a call on this node, where it reaches only the images of Authorizer.Registry.
 func useLayers[M any](c *Confinement, _ M) error { return c.importImage(&rpc.ImportImageRequest{}) }
 
-// admitImported implements imageguard.Guard.
+// admitImported implements host.ImageGuard.
 func (c *Confinement) admitImported(name string, borrowed []string) error {
 	images, err := c.machines.ImageRegistry()
 	if err != nil {

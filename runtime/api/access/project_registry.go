@@ -15,9 +15,9 @@ import (
 
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	layerdelta "warren.io/warren/runtime/addons/deltas"
+	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/policy/projects"
 )
 
@@ -57,7 +57,7 @@ func (b *blobSet) add(ctx context.Context, digest string) {
 	if len(b.have) >= most {
 		clear(b.have)
 	}
-	nilmap.Set(&b.have, ownedBlob{CallerOf(ctx).Project, digest}, true)
+	meta.SetEntry(&b.have, ownedBlob{CallerOf(ctx).Project, digest}, true)
 }
 
 func (r projectRegistry) checkName(ctx context.Context, name string) error {
@@ -232,7 +232,7 @@ func (r projectRegistry) PutManifest(ctx context.Context, m host.PushedManifest)
 // ApplyDelta implements host.DeltaApplier. A node does not read the delta for a layer that it has, so that proves nothing.
 func (r projectRegistry) ApplyDelta(ctx context.Context, delta io.Reader, digest string, size int64) error {
 	var head bytes.Buffer
-	d, err := layerdelta.Open(io.TeeReader(delta, &head))
+	d, err := deltas.Open(io.TeeReader(delta, &head))
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/policy/projects"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/store/listwatch"
 )
 
 // findTask sets c.task to the task of a container, if that exists. The IDs of logs are no names of containers.
@@ -19,7 +18,7 @@ func (c *Confinement) findTask(container string) error {
 	if c.first != nil || strings.ContainsAny(container, "/@") {
 		return nil
 	}
-	o, err := listwatch.Find(c.ctx, c.access.Store, meta.Key{Kind: v1.TaskKind.Name, Name: v1.TaskOf(container)})
+	o, err := store.Find(c.ctx, c.access.Store, meta.Key{Kind: v1.TaskKind.Name, Name: v1.TaskOf(container)})
 	c.task, _ = o.(*v1.Task)
 	return err
 }
@@ -113,7 +112,7 @@ func (c *Confinement) why(r *rpc.WhyRequest) error {
 	if !projects.IsShownInFull(key.Kind) {
 		return c.notOwn("object", strings.ToLower(key.String()))
 	}
-	o, err := listwatch.Find(c.ctx, c.access.Store, key)
+	o, err := store.Find(c.ctx, c.access.Store, key)
 	if err != nil {
 		return err
 	}

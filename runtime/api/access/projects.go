@@ -8,7 +8,6 @@ import (
 	"warren.io/warren/runtime/api/boundary"
 	"warren.io/warren/runtime/policy/projects"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/store/listwatch"
 )
 
 func (a *Authorizer) projects() *boundary.Tracker {
@@ -54,7 +53,7 @@ func (p person) checkProjects(ctx context.Context, ops ...store.Op) error {
 			if o == nil || projects.Recorded(o) == "" {
 				continue
 			}
-			old, err := listwatch.Find(ctx, p.Store, op.Key)
+			old, err := store.Find(ctx, p.Store, op.Key)
 			if err != nil {
 				return err
 			}

@@ -9,9 +9,9 @@ import (
 	"sync"
 	"time"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/store"
 )
 
@@ -83,7 +83,7 @@ func (all *reports) add(r *report) bool {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	all.waiting = append(all.waiting, r)
-	nilmap.Set(&all.heard, r.node, time.Now())
+	meta.SetEntry(&all.heard, r.node, time.Now())
 	wasIdle := !all.busy
 	all.busy = true
 	return wasIdle

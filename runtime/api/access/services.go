@@ -7,7 +7,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/store/listwatch"
 )
 
 // roleService is the role of a call through the API socket of a task. It has no rights but those of a grant.
@@ -35,7 +34,7 @@ func (c Caller) IsService() bool { return c.service != nil }
 
 // serviceOfTask returns the service for which a task on a node may use a socket now, or why there is none.
 func serviceOfTask(ctx context.Context, s store.Store, node, task, socket string, hasSocket func(*v1.Task) bool) (*v1.Service, error) {
-	o, err := listwatch.Find(ctx, s, meta.Key{Kind: v1.TaskKind.Name, Name: task})
+	o, err := store.Find(ctx, s, meta.Key{Kind: v1.TaskKind.Name, Name: task})
 	if err != nil {
 		return nil, err
 	}
@@ -47,7 +46,7 @@ func serviceOfTask(ctx context.Context, s store.Store, node, task, socket string
 	}
 
 	name := t.Spec.Service
-	if o, err = listwatch.Find(ctx, s, meta.Key{Kind: v1.ServiceKind.Name, Name: name}); err != nil {
+	if o, err = store.Find(ctx, s, meta.Key{Kind: v1.ServiceKind.Name, Name: name}); err != nil {
 		return nil, err
 	}
 	if o == nil || meta.OwnerOf(o) != t.Metadata.Owner || !o.Meta().Deleted.IsZero() {

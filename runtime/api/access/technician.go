@@ -10,7 +10,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/store/listwatch"
 )
 
 // technician is the store as a viewer sees it, but masked, and with one write: the restart of services.
@@ -43,7 +42,7 @@ func (t technician) Preview(ctx context.Context, o meta.Object) (meta.Object, er
 	if o.Key().Kind != v1.ServiceKind.Name {
 		return t.person.Preview(ctx, o) // which names the role that it takes
 	}
-	stored, err := listwatch.Find(ctx, t.Store, o.Key())
+	stored, err := store.Find(ctx, t.Store, o.Key())
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +63,7 @@ func (t technician) Preview(ctx context.Context, o meta.Object) (meta.Object, er
 // restarted returns the stored service with the restart that op asks for. It takes no value from the caller: the time
 // of an earlier restart, for one, would bring back an earlier image.
 func (t technician) restarted(ctx context.Context, op store.Op) (*v1.Service, error) {
-	stored, err := listwatch.Find(ctx, t.Store, op.Key)
+	stored, err := store.Find(ctx, t.Store, op.Key)
 	switch {
 	case err != nil:
 		return nil, err
@@ -116,7 +115,7 @@ func (t technician) checkUndecided(ctx context.Context, svc *v1.Service) error {
 	if r := svc.Status.Rollout; r != nil && r.Phase == v1.RolloutPaused {
 		return t.denied(what+" while its rollout is paused", v1.RoleOperator)
 	}
-	trials, _, err := listwatch.List[*v1.Trial](ctx, t.Store, v1.TrialKind.Name)
+	trials, _, err := store.ListOf[*v1.Trial](ctx, t.Store, v1.TrialKind.Name)
 	if trial, _ := v1.TrialOf(trials, svc); trial != nil {
 		return t.denied(what+" while it is on trial", v1.RoleOperator)
 	}

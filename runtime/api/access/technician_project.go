@@ -8,7 +8,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/policy/projects"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/store/listwatch"
 )
 
 // covers reports whether a workload is in the set or the Compose project to which the caller is limited, if any.
@@ -30,12 +29,12 @@ func (a *Authorizer) CheckLogs(ctx context.Context, of meta.Key) error {
 	if c.Project == "" || c.Role.IsLimited() { // who has a Confinement
 		return nil
 	}
-	o, err := listwatch.Find(ctx, a.Store, of)
+	o, err := store.Find(ctx, a.Store, of)
 	if task, ok := o.(*v1.Task); ok {
-		o, err = listwatch.Find(ctx, a.Store, v1.WorkloadOf(task))
+		o, err = store.Find(ctx, a.Store, v1.WorkloadOf(task))
 	}
 	if job, ok := o.(*v1.Job); ok && job.Metadata.Owner.Kind == v1.CronJobKind.Name {
-		o, err = listwatch.Find(ctx, a.Store, meta.Key{Kind: v1.CronJobKind.Name, Name: job.Metadata.Owner.Name})
+		o, err = store.Find(ctx, a.Store, meta.Key{Kind: v1.CronJobKind.Name, Name: job.Metadata.Owner.Name})
 	}
 	if err != nil || o != nil && c.covers(o) {
 		return err

@@ -7,7 +7,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/store/listwatch"
 )
 
 // triedNodes returns what an operation records in a Trial about nodes, by their names. The leader writes the earlier
@@ -17,7 +16,7 @@ func (p person) triedNodes(ctx context.Context, op store.Op) (map[string]v1.Tria
 	if !ok || op.Verb != store.Put {
 		return nil, nil
 	}
-	stored, err := listwatch.Find(ctx, p.Store, op.Key)
+	stored, err := store.Find(ctx, p.Store, op.Key)
 	if err != nil {
 		return nil, err
 	}

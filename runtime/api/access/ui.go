@@ -10,7 +10,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/policy/routing"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/store/listwatch"
 )
 
 // checkUI keeps operators from a published page, from the Secrets of its certificate, and from the ports in front of
@@ -80,7 +79,7 @@ func (p person) checkIngressPorts(ctx context.Context, ops []store.Op, hasPage b
 			if !publishesTCP(s, port) {
 				continue
 			}
-			stored, err := listwatch.Find(ctx, p.Store, s.Key())
+			stored, err := store.Find(ctx, p.Store, s.Key())
 			if err != nil {
 				return err
 			}
@@ -98,7 +97,7 @@ func (p person) guardedPorts(ctx context.Context, hasPage bool) ([]int, error) {
 	if hasPage {
 		return p.ingressPorts(ctx)
 	}
-	o, err := listwatch.Find(ctx, p.Store, clusterKey)
+	o, err := store.Find(ctx, p.Store, clusterKey)
 	if cluster, _ := o.(*v1.Cluster); len(routing.ClosedHosts(cluster)) == 0 {
 		return nil, err
 	}

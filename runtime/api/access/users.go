@@ -12,7 +12,6 @@ import (
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/store/listwatch"
 )
 
 // Users knows the users of the cluster and their roles. It follows the store from its first use on: a call then costs no read, and users
@@ -36,7 +35,7 @@ type Users struct {
 func NewUsers(ctx context.Context, s store.Store, run func(func()), closeConns func(name string, keep func(*x509.Certificate) bool) int) *Users {
 	u := &Users{store: s, ctx: ctx, closeConns: closeConns, listed: make(chan struct{}), users: map[string]*v1.User{}, early: map[string]bool{}}
 	kinds, all := []string{v1.ClusterKind.Name, v1.UserKind.Name}, &sessions{set: u.set, byUser: map[string]*session{}}
-	u.start = func() { run(func() { listwatch.FollowKinds(ctx, s, kinds, retryInterval, all.observe, u.synced) }) }
+	u.start = func() { run(func() { store.FollowKinds(ctx, s, kinds, retryInterval, all.observe, u.synced) }) }
 	return u
 }
 

@@ -8,18 +8,18 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/policy/imported"
+	"warren.io/warren/runtime/policy/imagechoice"
 	"warren.io/warren/runtime/store"
 )
 
 // CheckImageRemoval refuses to remove the ImageCopy of a tag while an earlier import of that tag is in use. Only the record
 // shows that such an image has no registry, so managers would neither keep it nor back it up.
 func CheckImageRemoval(ctx context.Context, s store.Store, isRemoved func(*v1.ImageCopy) bool) error {
-	objects, err := manifest.ListKinds(ctx, s, imported.Kinds()...)
+	objects, err := manifest.ListKinds(ctx, s, imagechoice.KindsWithImports()...)
 	if err != nil {
 		return err
 	}
-	if user, image := imported.Orphan(objects, isRemoved); user != nil {
+	if user, image := imagechoice.Orphan(objects, isRemoved); user != nil {
 		return fmt.Errorf("%w: %s runs another image of that name, which would lose its copies and backups; update or delete "+
 			"that first, or give its image a name: warrenctl image tag %s NAME", host.ErrImageNeeded, user.Key(), image)
 	}

@@ -9,7 +9,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/store/listwatch"
 )
 
 // ErrJobRuns refuses a change that would cut a job short. A set tries it again.
@@ -34,7 +33,7 @@ func (g Guard) checkNewRanges(ctx context.Context, o meta.Object) error {
 	if keeps(next.Spec.TaskNetwork, was.TaskNetwork) && keeps(next.Spec.ServiceNetwork, was.ServiceNetwork) {
 		return nil
 	}
-	tasks, _, err := listwatch.List[*v1.Task](ctx, g.Store, v1.TaskKind.Name)
+	tasks, _, err := store.ListOf[*v1.Task](ctx, g.Store, v1.TaskKind.Name)
 	for _, t := range tasks {
 		if !isAtWork(t) {
 			continue

@@ -13,7 +13,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/policy/skew"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/store/listwatch"
 )
 
 // CheckReleases denies an object with fields that a manager does not know, or would not know after going back from an
@@ -82,7 +81,7 @@ func limitingManagers(ctx context.Context, s store.Store, node string) ([]*v1.No
 	defer cancel()
 	var changes <-chan store.Batch
 	for {
-		all, rev, err := listwatch.List[*v1.Node](ctx, s, v1.NodeKind.Name)
+		all, rev, err := store.ListOf[*v1.Node](ctx, s, v1.NodeKind.Name)
 		if err != nil {
 			return nil, err
 		}

@@ -9,7 +9,6 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/store/listwatch"
 )
 
 // checkNewStandbys denies a commit that takes the votes of managers without which the cluster could not go on.
@@ -24,7 +23,7 @@ func (g Guard) checkNewStandbys(ctx context.Context, ops []store.Op) error {
 	if !hasStandby {
 		return nil
 	}
-	all, _, err := listwatch.List[*v1.Node](ctx, g.Store, v1.NodeKind.Name)
+	all, _, err := store.ListOf[*v1.Node](ctx, g.Store, v1.NodeKind.Name)
 	if err != nil {
 		return err
 	}

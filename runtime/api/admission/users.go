@@ -9,7 +9,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/policy/rights"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/store/listwatch"
 )
 
 // keepLimits completes the operations on users, so that what a user has lost stays lost: a technician's project is
@@ -47,7 +46,7 @@ func (g Guard) keepLimits(ctx context.Context, ops []store.Op) ([]store.Op, erro
 	if len(reduced) == 0 {
 		return ops, nil
 	}
-	tokens, _, err := listwatch.List[*v1.Token](ctx, g.Store, v1.TokenKind.Name)
+	tokens, _, err := store.ListOf[*v1.Token](ctx, g.Store, v1.TokenKind.Name)
 	for _, t := range tokens {
 		left, isReduced := reduced[t.Spec.User]
 		givesMore := isReduced && !rights.Includes(left, v1.UserSpec{Role: t.Spec.Role, Project: t.Spec.Project})

@@ -11,7 +11,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/policy/projects"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/store/listwatch"
 )
 
 // Bounds writes the record by which controllers hold a workload to the limits of its project, whatever the writer has
@@ -57,7 +56,7 @@ func (b Bounds) concerned(ctx context.Context, ops []store.Op) (at []int, err er
 		}
 		project := projects.Recorded(op.Object)
 		if _, isKnown := hasSettings[project]; !isKnown {
-			settings, err := listwatch.Find(ctx, b.Store, meta.Key{Kind: v1.ProjectKind.Name, Name: project})
+			settings, err := store.Find(ctx, b.Store, meta.Key{Kind: v1.ProjectKind.Name, Name: project})
 			if err != nil {
 				return nil, err
 			}
@@ -83,7 +82,7 @@ func (b Bounds) record(ctx context.Context, ops []store.Op, concerned []int) err
 	}
 	var failed error
 	revisions := sync.OnceValue(func() (all []*v1.Revision) {
-		all, _, failed = listwatch.List[*v1.Revision](ctx, b.Store, v1.RevisionKind.Name)
+		all, _, failed = store.ListOf[*v1.Revision](ctx, b.Store, v1.RevisionKind.Name)
 		return all
 	})
 	var writes []projects.Write

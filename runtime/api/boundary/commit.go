@@ -11,7 +11,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/policy/projects"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/store/listwatch"
 )
 
 // writing keeps the commits of one manager from taking the turn from each other. It is not the Tracker's, since the API
@@ -126,7 +125,7 @@ func (v View) pin(ctx context.Context, s projects.Scope, op *store.Op) (old meta
 	case slices.Contains(projects.IndexedKinds, op.Key.Kind):
 		old = s.Get(op.Key)
 	default:
-		if old, err = listwatch.Find(ctx, v.Tracker.Store, op.Key); err != nil {
+		if old, err = store.Find(ctx, v.Tracker.Store, op.Key); err != nil {
 			return nil, err
 		}
 	}
@@ -151,13 +150,13 @@ func (v View) pin(ctx context.Context, s projects.Scope, op *store.Op) (old meta
 func (v View) cluster(ctx context.Context, failed *error) projects.Cluster {
 	return projects.Cluster{
 		Task: func(name string) *v1.Task {
-			o, err := listwatch.Find(ctx, v.Tracker.Store, meta.Key{Kind: v1.TaskKind.Name, Name: name})
+			o, err := store.Find(ctx, v.Tracker.Store, meta.Key{Kind: v1.TaskKind.Name, Name: name})
 			*failed = errors.Join(*failed, err)
 			t, _ := o.(*v1.Task)
 			return t
 		},
 		Revisions: sync.OnceValue(func() []*v1.Revision {
-			all, _, err := listwatch.List[*v1.Revision](ctx, v.Tracker.Store, v1.RevisionKind.Name)
+			all, _, err := store.ListOf[*v1.Revision](ctx, v.Tracker.Store, v1.RevisionKind.Name)
 			*failed = errors.Join(*failed, err)
 			return all
 		}),

@@ -9,7 +9,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/policy/projects"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/store/listwatch"
 )
 
 // Confiner gives the workloads of a project with limited users what View would, whoever writes them. It belongs above
@@ -57,7 +56,7 @@ func (c Confiner) confine(ctx context.Context, ops []store.Op) ([]store.Op, erro
 		if !matters(op) {
 			continue
 		}
-		old, err := listwatch.Find(ctx, c.Store, op.Key)
+		old, err := store.Find(ctx, c.Store, op.Key)
 		if err != nil {
 			return nil, err
 		}
@@ -98,7 +97,7 @@ func (c Confiner) checkCuts(ctx context.Context, begun []string, ops []store.Op)
 	if len(begun) == 0 {
 		return nil
 	}
-	stored, _, err := listwatch.List[meta.Object](ctx, c.Store, projects.CutKinds...)
+	stored, _, err := store.ListOf[meta.Object](ctx, c.Store, projects.CutKinds...)
 	if err != nil {
 		return err
 	}

@@ -9,7 +9,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/policy/projects"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/store/listwatch"
 )
 
 // Recorder notes the project of each object that is written, and lets no write remove that record. It belongs below
@@ -30,7 +29,7 @@ func (r Recorder) Commit(ctx context.Context, ops ...store.Op) (store.Revision, 
 			continue
 		}
 		if op.Guard != store.Absent {
-			old, err := listwatch.Find(ctx, r.Store, op.Key)
+			old, err := store.Find(ctx, r.Store, op.Key)
 			if err != nil {
 				return 0, err
 			}

@@ -10,7 +10,6 @@ import (
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/policy/projects"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/store/listwatch"
 )
 
 // View is a store as somebody reads and writes it who is limited to projects. What is hidden is not found.
@@ -39,7 +38,7 @@ func (v View) Get(ctx context.Context, key meta.Key) (meta.Object, error) {
 	var o meta.Object
 	var err error
 	if !projects.IsHidden(key.Kind) || key == v.Self {
-		if o, err = listwatch.Find(ctx, v.Inner, key); err != nil {
+		if o, err = store.Find(ctx, v.Inner, key); err != nil {
 			return nil, err
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	"warren.io/warren/apis/rpc"
-	layerdelta "warren.io/warren/runtime/addons/deltas"
+	"warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/host"
 )
 
@@ -69,7 +69,7 @@ func (s blobsServer) Upload(call grpc.BidiStreamingServer[rpc.UploadBlobRequest,
 	}
 	data := io.Reader(newStreamReader(nil, call.Recv))
 	if first.GetZstd() {
-		plain, err := zstd.NewReader(data, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(layerdelta.UploadWindow))
+		plain, err := zstd.NewReader(data, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(deltas.UploadWindow))
 		if err != nil {
 			return err
 		}
@@ -98,7 +98,7 @@ func decompressBlob(ctx context.Context, blobs host.ImageRegistry, compressed, s
 		return err
 	}
 	defer u.Close()
-	plain := layerdelta.Blob{Size: blob.Size(), Data: blob}.Decompressed(ctx)
+	plain := deltas.Blob{Size: blob.Size(), Data: blob}.Decompressed(ctx)
 	defer plain.Close()
 	if _, err := io.CopyN(io.Discard, plain, u.Size()); err != nil { // of an attempt that was interrupted
 		return err

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	layerdelta "warren.io/warren/runtime/addons/deltas"
+	"warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/api/access"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/host"
@@ -160,7 +160,7 @@ func TestRegistryOfALimitedOperator(t *testing.T) {
 	ctx := access.Caller{Role: v1.RoleProjectOperator, Project: "shop"}.Context(t.Context())
 	images, _ := c.imageRegistry(ctx)
 	for base, layer := range map[string]string{"blog": "other", "shop": "blog"} {
-		delta := fmt.Sprintf(`{"mediaType": %q, "codec": "tar", "base": %q, "layer": %q, "size": 4}`+"\n", layerdelta.MediaType, sum(base), sum(layer))
+		delta := fmt.Sprintf(`{"mediaType": %q, "codec": "tar", "base": %q, "layer": %q, "size": 4}`+"\n", deltas.MediaType, sum(base), sum(layer))
 		if err := images.ApplyDelta(ctx, strings.NewReader(delta), sum(layer), 4); !errors.Is(err, host.ErrNotFound) {
 			t.Errorf("a delta from %s to %s: error = %v, want ErrNotFound", base, layer, err)
 		}

@@ -5,7 +5,6 @@ import (
 	"net/http"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/api/server/openapi"
 	"warren.io/warren/runtime/store"
 )
 
@@ -25,6 +24,6 @@ func (s jsonReads) openAPI(w http.ResponseWriter, r *http.Request) error {
 			definitions = append(definitions, d)
 		}
 	}
-	writeJSON(w, http.StatusOK, openapi.Document(definitions))
+	writeJSON(w, http.StatusOK, openAPIDocument(definitions))
 	return nil
 }

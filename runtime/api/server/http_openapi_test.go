@@ -72,7 +72,7 @@ var (
 	knownParameters = regexp.MustCompile(`the parameters are: ([^"]*)`)
 )
 
-// TestOpenAPIMatchesRoutes fails until a new route, method or parameter is in runtime/api/server/openapi/routes.yaml.
+// TestOpenAPIMatchesRoutes fails until a new route, method or parameter is in runtime/api/server/routes.yaml.
 func TestOpenAPIMatchesRoutes(t *testing.T) {
 	f, document := serveDocument(t, "Camera")
 	files, _ := filepath.Glob("*.go")

@@ -24,7 +24,6 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/outside"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 )
@@ -334,7 +333,7 @@ func TestStatusIsNotDroppedSilently(t *testing.T) {
 		}
 		ctx, data := t.Context(), document(x.system(), x.status)
 		if x.controller != "" {
-			ctx = metadata.AppendToOutgoingContext(ctx, outside.Header, x.controller)
+			ctx = metadata.AppendToOutgoingContext(ctx, store.ControllerHeader, x.controller)
 		}
 		var err error
 		if x.isOwnClient {
@@ -344,7 +343,7 @@ func TestStatusIsNotDroppedSilently(t *testing.T) {
 			op := &rpc.Op{Verb: rpc.Verb_PUT, Key: rpc.ToKey(key), Guard: store.Any, Json: data}
 			_, err = rpc.NewWarrenClient(f.raw(t)).Commit(ctx, &rpc.CommitRequest{Ops: []*rpc.Op{op}})
 		}
-		if (err != nil) != x.isRefused || !strings.Contains(fmt.Sprint(cmp.Or[any](err, outside.Header)), outside.Header) {
+		if (err != nil) != x.isRefused || !strings.Contains(fmt.Sprint(cmp.Or[any](err, store.ControllerHeader)), store.ControllerHeader) {
 			t.Errorf("%s: %v", x.name, err)
 		}
 	}

@@ -18,8 +18,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/api/access"
-	"warren.io/warren/runtime/internal/nilmap"
-	"warren.io/warren/runtime/internal/outside"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/records"
@@ -140,7 +138,7 @@ func (x *writeRequest) prepare(params []string) (err error) {
 // context returns the request's context, with the metadata that the same call would have in gRPC.
 func (x *writeRequest) context() context.Context {
 	md := metadata.Pairs(rpc.ReleaseHeader, meta.Release)
-	for _, name := range []string{rpc.ReleaseHeader, outside.Header} {
+	for _, name := range []string{rpc.ReleaseHeader, store.ControllerHeader} {
 		if value := x.r.Header.Get(name); value != "" {
 			md.Set(name, value)
 		}
@@ -245,7 +243,7 @@ func (x *writeRequest) replace(ctx context.Context) error {
 // keepSet keeps an object in its manifest set unless the body names another, even if the body is a current copy.
 func keepSet(written, old meta.Object) {
 	if set := old.Meta().Labels[v1.SetLabel]; set != "" && written.Meta().Labels[v1.SetLabel] == "" {
-		nilmap.Set(&written.Meta().Labels, v1.SetLabel, set)
+		meta.SetEntry(&written.Meta().Labels, v1.SetLabel, set)
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 
 	"github.com/opencontainers/go-digest"
 
-	layerdelta "warren.io/warren/runtime/addons/deltas"
+	"warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/fake"
@@ -37,15 +37,15 @@ func archiveWithLayer(t *testing.T, layer []byte) []byte {
 
 func deltaBetween(t *testing.T, base, layer []byte) []byte {
 	t.Helper()
-	e, err := layerdelta.NewEncoder(t.TempDir())
+	e, err := deltas.NewEncoder(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer e.Close()
-	blob := func(data []byte) layerdelta.Blob {
-		return layerdelta.Blob{Digest: digest.FromBytes(data), Size: int64(len(data)), Data: bytes.NewReader(data)}
+	blob := func(data []byte) deltas.Blob {
+		return deltas.Blob{Digest: digest.FromBytes(data), Size: int64(len(data)), Data: bytes.NewReader(data)}
 	}
-	result, err := e.Encode(t.Context(), blob(layer), []layerdelta.Blob{blob(base)})
+	result, err := e.Encode(t.Context(), blob(layer), []deltas.Blob{blob(base)})
 	if err != nil {
 		t.Fatal(err)
 	}

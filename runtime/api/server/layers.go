@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"warren.io/warren/apis/rpc"
-	layerdelta "warren.io/warren/runtime/addons/deltas"
+	"warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/host"
 )
 
@@ -24,8 +24,8 @@ type layersServer struct {
 
 // route checks the size of a call, and returns the service of the node that it is for, or nil if that is this one.
 func (s layersServer) route(ctx context.Context, digests []string) (rpc.LayersClient, error) {
-	if len(digests) > layerdelta.MaxDigests {
-		return nil, rpc.Invalid("the call has %d digests; send at most %d in one", len(digests), layerdelta.MaxDigests)
+	if len(digests) > deltas.MaxDigests {
+		return nil, rpc.Invalid("the call has %d digests; send at most %d in one", len(digests), deltas.MaxDigests)
 	}
 	hosts, ok := s.config.Hosts.(layerHosts)
 	if !ok {

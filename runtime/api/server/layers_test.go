@@ -19,7 +19,7 @@ import (
 
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
-	layerdelta "warren.io/warren/runtime/addons/deltas"
+	"warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/fake"
@@ -198,8 +198,8 @@ func TestLayerCallsAreLimitedAndImportsAreNot(t *testing.T) {
 	blobs, imported := fake.NewRegistry(), filesImport{files: map[string][]byte{}}
 	files := map[string]string{"config.json": "{}"}
 	var digests []string
-	for i := range layerdelta.MaxDigests + 1 {
-		layer := bytes.Repeat(fmt.Appendf(nil, "%4d", i), layerdelta.MinLayer/4)
+	for i := range deltas.MaxDigests + 1 {
+		layer := bytes.Repeat(fmt.Appendf(nil, "%4d", i), deltas.MinLayer/4)
 		sum := digest.FromBytes(layer).String()
 		digests, blobs.Blobs[sum], files[sum] = append(digests, sum), layer, string(layer)
 	}

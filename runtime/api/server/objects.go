@@ -12,7 +12,6 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/api/access"
-	"warren.io/warren/runtime/internal/outside"
 	"warren.io/warren/runtime/store"
 )
 
@@ -134,14 +133,14 @@ func commitCall(ctx context.Context, view store.Store, ops []store.Op, sent map[
 
 // withController passes the controller that a call names on to admission.
 func withController(ctx context.Context) context.Context {
-	if names := metadata.ValueFromIncomingContext(ctx, outside.Header); len(names) > 0 {
+	if names := metadata.ValueFromIncomingContext(ctx, store.ControllerHeader); len(names) > 0 {
 		return store.WithController(ctx, names[0])
 	}
 	return ctx
 }
 
 func namesController(ctx context.Context) bool {
-	return len(metadata.ValueFromIncomingContext(ctx, outside.Header)) > 0
+	return len(metadata.ValueFromIncomingContext(ctx, store.ControllerHeader)) > 0
 }
 
 // Preview implements the API.

@@ -11,7 +11,7 @@ import (
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/policy/imported"
+	"warren.io/warren/runtime/policy/imagechoice"
 	"warren.io/warren/runtime/policy/rollouts"
 	"warren.io/warren/runtime/store"
 )
@@ -167,7 +167,7 @@ func planUndo(ctx context.Context, view store.Store, name string, to int64, with
 	if err != nil {
 		return nil, err
 	}
-	if err := imported.CheckRevision(target, objects); err != nil {
+	if err := imagechoice.CheckRevision(target, objects); err != nil {
 		return nil, fmt.Errorf("%w: %w", store.ErrNotFound, err)
 	}
 	var unreadable error

@@ -11,7 +11,7 @@ import (
 	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/addons/signon"
 	"warren.io/warren/runtime/api/access"
-	"warren.io/warren/runtime/api/browsers"
+	"warren.io/warren/runtime/api/admission"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/policy/projects"
 	"warren.io/warren/runtime/store"
@@ -49,7 +49,7 @@ func (s signOnServer) BrowserLogin(ctx context.Context, r *rpc.LoginRequest) (*r
 // atPage ties the commits of a call to the published page that it names, if any.
 func atPage(ctx context.Context) context.Context {
 	if hosts := metadata.ValueFromIncomingContext(ctx, rpc.PageHeader); len(hosts) > 0 {
-		return browsers.AtHost(ctx, hosts[0])
+		return admission.BrowsersAtHost(ctx, hosts[0])
 	}
 	return ctx
 }

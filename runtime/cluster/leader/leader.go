@@ -25,11 +25,11 @@ import (
 	"warren.io/warren/runtime/addons/gitops"
 	"warren.io/warren/runtime/addons/gitops/sets"
 	"warren.io/warren/runtime/addons/ingress/issuers"
-	trial "warren.io/warren/runtime/addons/trials"
+	"warren.io/warren/runtime/addons/trials"
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/encryption"
-	"warren.io/warren/runtime/host/machine/hostpaths"
+	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/node/metrics"
 	"warren.io/warren/runtime/pki"
@@ -48,7 +48,7 @@ type Leader struct {
 	GitDir     string   // for clones of git repositories
 	HostPaths  []string // where git repositories on this machine may lie
 	// AllowedPaths, if set, takes the place of HostPaths.
-	AllowedPaths *hostpaths.Allowed
+	AllowedPaths *host.AllowedPaths
 	// Admit returns a store that checks what people write before it reaches the inner one.
 	Admit func(store.Store) store.Store
 	// FindImage returns nil if the registry has an image. login are the values of a Secret with credentials, or nil.
@@ -180,7 +180,7 @@ func (l *Leader) addDeployments(to *registry.Leader, s store.Store) {
 	to.FindImage = func(ctx context.Context, image, credentials string) error {
 		return l.FindImage(ctx, image, loginIn(ctx, s, credentials))
 	}
-	to.RollBackTrial = func(ctx context.Context, t *v1.Trial) (string, error) { return trial.RollBack(ctx, l.Admit(s), t) }
+	to.RollBackTrial = func(ctx context.Context, t *v1.Trial) (string, error) { return trials.RollBack(ctx, l.Admit(s), t) }
 }
 
 // loginIn returns the values of a Secret, or nil if there is none to read. The node's own logins may do then.

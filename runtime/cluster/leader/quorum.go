@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	notifications "warren.io/warren/controllers/addons/alerts"
+	"warren.io/warren/controllers/addons/alerts"
 	webhook "warren.io/warren/runtime/addons/alerts"
 )
 
@@ -15,8 +15,8 @@ func (l *Leader) hasQuorum() bool { return l.Membership.Etcd.Load().Leadership.L
 // sender posts to webhooks. Without a quorum no failure can be recorded, so it withholds heartbeats.
 type sender struct{ hasQuorum func() bool }
 
-// Send implements notifications.Sender.
-func (s sender) Send(ctx context.Context, to notifications.Webhook, m notifications.Message) error {
+// Send implements alerts.Sender.
+func (s sender) Send(ctx context.Context, to alerts.Webhook, m alerts.Message) error {
 	if m.Heartbeat && !s.hasQuorum() {
 		return errors.New("the heartbeat was withheld, because the managers had no majority")
 	}

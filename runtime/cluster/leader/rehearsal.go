@@ -3,7 +3,7 @@ package leader
 import (
 	"context"
 
-	notifications "warren.io/warren/controllers/addons/alerts"
+	"warren.io/warren/controllers/addons/alerts"
 	"warren.io/warren/controllers/addons/ingress/certificates"
 	"warren.io/warren/runtime/cluster/membership"
 )
@@ -12,8 +12,8 @@ import (
 // the real site, and its orders would count against that site's limits.
 type offline struct{}
 
-// Send implements notifications.Sender.
-func (offline) Send(context.Context, notifications.Webhook, notifications.Message) error {
+// Send implements alerts.Sender.
+func (offline) Send(context.Context, alerts.Webhook, alerts.Message) error {
 	return membership.ErrRehearsal
 }
 

@@ -8,7 +8,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/addons/signon"
 	"warren.io/warren/runtime/api/access"
-	apistore "warren.io/warren/runtime/api/admission"
+	"warren.io/warren/runtime/api/admission"
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
@@ -63,7 +63,7 @@ func (a *Admission) CreateToken(ctx context.Context, p server.TokenParams) (serv
 	asked := meta.New[v1.Token](p.Role)
 	asked.Spec.Role, asked.Spec.ManagerMode = v1.ParseRole(p.Role)
 	asked.Spec.Project = p.Project
-	if err := apistore.CheckReleases(ctx, a.store, a.Name, asked); err != nil {
+	if err := admission.CheckReleases(ctx, a.store, a.Name, asked); err != nil {
 		return server.IssuedToken{}, err
 	}
 	spec := v1.TokenSpec{User: p.User, Role: v1.Role(p.Role), Project: p.Project, Uses: p.Uses}
@@ -88,7 +88,7 @@ func (a *Admission) createCredential(ctx context.Context, p server.TokenParams) 
 	spec := v1.TokenSpec{User: p.User, Role: v1.Role(p.Role), Project: p.Project, Uses: p.Uses}
 	asked := meta.New[v1.Token](p.Program)
 	asked.Spec = spec
-	if err := apistore.CheckReleases(ctx, a.store, a.Name, asked); err != nil {
+	if err := admission.CheckReleases(ctx, a.store, a.Name, asked); err != nil {
 		return server.IssuedToken{}, err
 	}
 	author, ttl, err := a.authorAndTTL(ctx, p)

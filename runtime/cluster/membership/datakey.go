@@ -12,7 +12,7 @@ import (
 	"warren.io/warren/runtime/store"
 )
 
-// DataKeys does the work of the leader's controller for data keys. It implements datakey.Keys.
+// DataKeys does the work of the leader's controller for data keys. It implements secrets.DataKeys.
 type DataKeys struct {
 	Secrets *Secrets
 	Store   store.Store // below all encryption
@@ -21,10 +21,10 @@ type DataKeys struct {
 	reported atomic.Bool // the present failure is in the log
 }
 
-// IsCurrent implements datakey.Keys.
+// IsCurrent implements secrets.DataKeys.
 func (d *DataKeys) IsCurrent(sealed string) bool { return d.Secrets.Keyring.IsCurrent(sealed) }
 
-// Reencrypt implements datakey.Keys.
+// Reencrypt implements secrets.DataKeys.
 func (d *DataKeys) Reencrypt(ctx context.Context, number int) error {
 	err := d.prepareKey(ctx, number)
 	if err == nil {

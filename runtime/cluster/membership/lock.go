@@ -12,7 +12,6 @@ import (
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/encryption"
-	"warren.io/warren/runtime/internal/retry"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/policy/why"
 	"warren.io/warren/runtime/store"
@@ -145,7 +144,7 @@ func (l *Autolock) setLock(ctx context.Context, cluster store.Store, p server.Lo
 	if p.Auto == pki.Autolock(l.KeysDir()) {
 		field = "spec.dataKey"
 	}
-	err := retry.OnConflict(maxLockAttempts, func() error {
+	err := store.RetryOnConflict(maxLockAttempts, func() error {
 		return pki.SetLock(ctx, l.KeysDir(), cluster, pki.LockSettings{Autolock: p.Auto, UnlockKey: p.Key})
 	})
 	if err = errors.Join(err, l.open(ctx, false)); err != nil { // open in any case: the commit may have been made

@@ -18,7 +18,6 @@ import (
 	"warren.io/warren/runtime/cluster/succession"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/osfile"
-	"warren.io/warren/runtime/internal/retry"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/durable"
@@ -331,7 +330,7 @@ func (m *Member) RegisterKey(ctx context.Context, s store.Store) {
 
 // updateNode changes the status of a node, also while others change it.
 func updateNode(ctx context.Context, s store.Store, name string, change func(*v1.NodeStatus)) error {
-	return retry.OnConflict(retry.Forever, func() error {
+	return store.RetryOnConflict(store.RetryForever, func() error {
 		o, err := s.Get(ctx, meta.Key{Kind: v1.NodeKind.Name, Name: name})
 		if err != nil {
 			return err
@@ -345,7 +344,7 @@ func updateNode(ctx context.Context, s store.Store, name string, change func(*v1
 	})
 }
 
-// Remover removes managers for the leader's controller. It implements managers.Members.
+// Remover removes managers for the leader's controller. It implements nodes.Members.
 type Remover struct {
 	Member *Member
 	// Context ends when this node no longer leads.
@@ -353,7 +352,7 @@ type Remover struct {
 	busy    atomic.Bool
 }
 
-// Names implements managers.Members.
+// Names implements nodes.Members.
 func (r *Remover) Names() (out []string) {
 	for _, m := range r.Member.KnownMembers() {
 		out = append(out, m.Name)
@@ -371,7 +370,7 @@ func (r *Remover) Voters() (out []string) {
 	return out
 }
 
-// Remove implements managers.Members.
+// Remove implements nodes.Members.
 func (r *Remover) Remove(name string) {
 	if r.busy.Swap(true) {
 		return

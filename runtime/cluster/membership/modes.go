@@ -8,7 +8,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/policy/skew"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/store/listwatch"
 )
 
 // modes knows which managers are witnesses and standbys, also without a majority. It implements etcd.Modes.
@@ -28,7 +27,7 @@ type memberState struct {
 // FollowModes keeps track of the modes of the managers until ctx ends.
 func (m *Member) FollowModes(ctx context.Context) {
 	if m.HasPeers() {
-		listwatch.Follow(ctx, m.Etcd.Load().Local(), v1.NodeKind.Name, retryInterval, m.modes.set, m.modes.onList)
+		store.Follow(ctx, m.Etcd.Load().Local(), v1.NodeKind.Name, retryInterval, m.modes.set, m.modes.onList)
 	}
 }
 
@@ -68,7 +67,7 @@ func (m *modes) IsPreferred(name string) bool {
 func (m *modes) AwaitVote(ctx context.Context, s store.Store) {
 	ctx, allow := context.WithCancel(ctx)
 	defer allow()
-	listwatch.Follow(ctx, s, v1.NodeKind.Name, retryInterval, func(name string, o meta.Object) {
+	store.Follow(ctx, s, v1.NodeKind.Name, retryInterval, func(name string, o meta.Object) {
 		if n, exists := o.(*v1.Node); exists && name == m.self && n.Spec.ManagerMode != v1.ManagerStandby {
 			allow()
 		}

@@ -17,10 +17,9 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/addons/backups/site"
+	"warren.io/warren/runtime/addons/backups/restore"
 	"warren.io/warren/runtime/addons/gitops/sets"
 	"warren.io/warren/runtime/backup"
-	"warren.io/warren/runtime/cluster/former"
 	"warren.io/warren/runtime/cluster/removal"
 	"warren.io/warren/runtime/cluster/succession"
 	"warren.io/warren/runtime/host/volumes"
@@ -341,7 +340,7 @@ func (r Recovery) install(ctx context.Context, b *backup.Backup, all []meta.Obje
 			return err
 		}
 	}
-	all = sets.Recovered(former.Recovered(all, id.Name, b.Created, time.Now()), b.Created, time.Now())
+	all = sets.Recovered(removal.FormerAfterRecovery(all, id.Name, b.Created, time.Now()), b.Created, time.Now())
 	if err := r.restore(ctx, id, withoutBrowsers(withoutUpgradeTurns(all))); err != nil {
 		return err
 	}
@@ -447,7 +446,7 @@ func (r Recovery) restore(ctx context.Context, id Identity, all []meta.Object) e
 	if err := os.RemoveAll(r.newStoreDir()); err != nil {
 		return err
 	}
-	all = removal.Recovered(site.Recovered(all, id.BackupEpoch()), id.Name)
+	all = removal.Recovered(restore.Recovered(all, id.BackupEpoch()), id.Name)
 	if slices.ContainsFunc(all, func(o meta.Object) bool { return isStandbyManager(o, id.Name) }) {
 		all = withOnlyVoter(all, id.Name)
 	}

@@ -9,7 +9,6 @@ import (
 
 	"warren.io/warren/runtime/addons/backups/repository"
 	"warren.io/warren/runtime/addons/backups/restore"
-	"warren.io/warren/runtime/addons/backups/site"
 	"warren.io/warren/runtime/addons/backups/target"
 	"warren.io/warren/runtime/backup"
 )
@@ -36,7 +35,7 @@ func (s lostSite) rotate(passphrase string) {
 			return err
 		}})
 	}
-	save(key.For(repository.State, site.StateName), 0, repository.Stream{Name: site.StateFile, Write: plan.State.Write})
+	save(key.For(repository.State, restore.StateName), 0, repository.Stream{Name: restore.StateFile, Write: plan.State.Write})
 }
 
 func TestRecoveryAfterANewPassphrase(t *testing.T) {

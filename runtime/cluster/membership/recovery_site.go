@@ -12,7 +12,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/addons/backups/restore"
-	"warren.io/warren/runtime/addons/backups/restore/staging"
 	"warren.io/warren/runtime/addons/backups/target"
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/cluster/succession"
@@ -80,7 +79,7 @@ func (r SiteRecovery) run(ctx context.Context) error {
 	defer source.Close()
 	plan, err := backup.PlanRecovery(ctx, source, r.From, r.Options, r.Succeed)
 	if unread, ok := errors.AsType[*restore.StateError](err); ok {
-		unread.Err = staging.WithRemedy(unread.Err, unread.Backup)
+		unread.Err = restore.WithRemedy(unread.Err, unread.Backup)
 	}
 	if err != nil {
 		return err
@@ -88,7 +87,7 @@ func (r SiteRecovery) run(ctx context.Context) error {
 	if r.Succeed {
 		r.successor = &successor{after: plan.LatestEpoch()}
 	}
-	area := staging.In(r.DataDir)
+	area := restore.StagingIn(r.DataDir)
 	if r.DryRun {
 		return r.review(ctx, plan, area)
 	}
@@ -114,7 +113,7 @@ func (r SiteRecovery) run(ctx context.Context) error {
 }
 
 // prepare checks the data directory, and takes back what a recovery has done that was killed before it had a store.
-func (r SiteRecovery) prepare(ctx context.Context, area staging.Area) error {
+func (r SiteRecovery) prepare(ctx context.Context, area restore.Staging) error {
 	p := pool.At(r.DataDir)
 	if err := p.Prepare(ctx, 0, logr.Discard()); err != nil { // only mounts one that exists
 		return err
@@ -140,7 +139,7 @@ func (r SiteRecovery) identity(state *backup.Backup) Identity {
 }
 
 // review completes the plan, prints it, and checks that it can be carried out.
-func (r SiteRecovery) review(ctx context.Context, plan *backup.RecoveryPlan, area staging.Area) error {
+func (r SiteRecovery) review(ctx context.Context, plan *backup.RecoveryPlan, area restore.Staging) error {
 	if r.CheckState != nil {
 		if err := r.CheckState(plan.Objects); err != nil {
 			return err
@@ -169,7 +168,7 @@ func (r SiteRecovery) review(ctx context.Context, plan *backup.RecoveryPlan, are
 
 // commit puts everything in place. It begins with the new epoch, so that warren refuses to run until the store, which
 // comes last, is there.
-func (r SiteRecovery) commit(ctx context.Context, plan *restore.Plan, state *backup.Backup, area staging.Area) error {
+func (r SiteRecovery) commit(ctx context.Context, plan *restore.Plan, state *backup.Backup, area restore.Staging) error {
 	id := r.identity(state)
 	id.Cluster = state.Cluster
 	id.Role, id.Managers = "", nil

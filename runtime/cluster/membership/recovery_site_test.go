@@ -14,8 +14,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/addons/backups/repository"
 	"warren.io/warren/runtime/addons/backups/restore"
-	"warren.io/warren/runtime/addons/backups/restore/staging"
-	"warren.io/warren/runtime/addons/backups/site"
 	"warren.io/warren/runtime/addons/backups/target"
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/host"
@@ -71,7 +69,7 @@ func newLostSite(t *testing.T) lostSite {
 			return err
 		}})
 	}
-	save(repository.State, site.StateName, 0, repository.Stream{Name: site.StateFile, Write: state.Write})
+	save(repository.State, restore.StateName, 0, repository.Stream{Name: restore.StateFile, Write: state.Write})
 	return s
 }
 
@@ -166,7 +164,7 @@ func TestSiteRecoveryKeepsDataInItsWay(t *testing.T) {
 func TestSiteRecoveryChecksSpace(t *testing.T) {
 	huge := restore.Part{Of: "volume/a", Backup: restore.Backup{ID: "1"}}
 	huge.Backup.Bytes = 1 << 55
-	err := staging.In(t.TempDir() + "/new").CheckSpace(&restore.Plan{Parts: []restore.Part{{Of: restore.State}, huge}})
+	err := restore.StagingIn(t.TempDir() + "/new").CheckSpace(&restore.Plan{Parts: []restore.Part{{Of: restore.State}, huge}})
 	if !errors.Is(err, host.ErrNoSpace) || !strings.Contains(err.Error(), "--skip") {
 		t.Errorf("CheckSpace = %v, want no space, and a way out", err)
 	}

@@ -17,7 +17,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/addons/backups/repository"
-	"warren.io/warren/runtime/addons/backups/site"
+	"warren.io/warren/runtime/addons/backups/restore"
 	"warren.io/warren/runtime/addons/backups/target"
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/cluster/succession"
@@ -63,12 +63,12 @@ func (s replacedSite) backUp(epoch int64, fenced bool, objects ...meta.Object) {
 	}
 	key, err := repository.DeriveKey(s.Passphrases[0], "X")
 	s.must(err)
-	key = key.For(repository.State, site.StateName)
+	key = key.For(repository.State, restore.StateName)
 	to, err := target.Open(target.Location{Kind: target.Directory, Path: s.From}, target.Options{})
 	s.must(err)
 	defer to.Close()
 	_, err = repository.NewWriter(key, s.TempDir()).Backup(s.Context(), to, repository.About{Epoch: strconv.FormatInt(epoch, 10)},
-		repository.Streams(repository.Stream{Name: site.StateFile, Write: state.Write}))
+		repository.Streams(repository.Stream{Name: restore.StateFile, Write: state.Write}))
 	s.must(err)
 	if fenced {
 		s.must(key.Series().PutFence(s.Context(), to, epoch, []byte("{}")))

@@ -15,8 +15,8 @@ import (
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/policy/skew"
+	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/etcd"
-	"warren.io/warren/runtime/store/listwatch"
 	"warren.io/warren/runtime/store/migrations"
 )
 
@@ -73,7 +73,7 @@ func (s *Service) AwaitOldWorkers(ctx context.Context) error {
 	}
 	m, began := s.Etcd.Load(), time.Now()
 	return s.awaitNoRefusal(ctx, func() error {
-		nodes, _, _ := listwatch.List[*v1.Node](ctx, m.Local(), v1.NodeKind.Name) // the next part reports a failure
+		nodes, _, _ := store.ListOf[*v1.Node](ctx, m.Local(), v1.NodeKind.Name) // the next part reports a failure
 		old := oldNodesBeside(s.Name, nodes)
 		if len(old) == 0 {
 			return nil

@@ -9,7 +9,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/api/browsers"
+	"warren.io/warren/runtime/api/admission"
 	"warren.io/warren/runtime/cluster/removal"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/store"
@@ -19,7 +19,7 @@ import (
 // GuardRemovals returns a store of this member in which the removal of a node, or of the published page, is final.
 func (m *Member) GuardRemovals(s store.Store) store.Store {
 	hasRegistered := func(node string) bool { return node == m.Name && m.registered.Load() }
-	return removal.Store{Store: browsers.Store{Store: s}, HasRegistered: hasRegistered, CheckRemove: m.checkRemove}
+	return removal.Store{Store: admission.Browsers{Store: s}, HasRegistered: hasRegistered, CheckRemove: m.checkRemove}
 }
 
 // checkRemove fails if the managers could not go on without some nodes, and without the members that are leaving already.

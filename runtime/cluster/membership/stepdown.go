@@ -6,7 +6,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/store/listwatch"
+	"warren.io/warren/runtime/store"
 )
 
 // FollowVolumes keeps Identity.Primary up to date until ctx ends. It is needed when the store can no longer be read.
@@ -21,7 +21,7 @@ func (m *Member) FollowVolumes(ctx context.Context) {
 			m.Log.Error(err, "cannot record whether this node has a volume with a standby")
 		}
 	}
-	listwatch.Follow(ctx, m.Etcd.Load().Local(), v1.VolumeKind.Name, retryInterval, func(name string, o meta.Object) {
+	store.Follow(ctx, m.Etcd.Load().Local(), v1.VolumeKind.Name, retryInterval, func(name string, o meta.Object) {
 		delete(primaries, name)
 		if v, ok := o.(*v1.Volume); ok && v.Status.Node == m.Name && v.Status.Standby.Node != "" {
 			primaries[name] = true

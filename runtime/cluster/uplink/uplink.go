@@ -17,7 +17,7 @@ import (
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/proxy"
+	"warren.io/warren/runtime/internal/dial"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/delta"
@@ -37,7 +37,7 @@ type Uplink struct {
 	identity *pki.Node
 	machine  string // the ID of this one
 	save     func(managers []string) error
-	dialer   proxy.Dialer
+	dialer   dial.Dialer
 	log      logr.Logger
 	renewNow chan struct{} // another authority signs now
 
@@ -54,7 +54,7 @@ type Uplink struct {
 	proposed   []string      // the managers that it has named before that
 	worked     time.Time     // when a manager whose list this node has taken has last answered
 	outdated   string        // the address of the last manager that was left for its list
-	way, avoid proxy.Way     // that of conn, and of an earlier one that carried no answer
+	way, avoid dial.Way      // that of conn, and of an earlier one that carried no answer
 	failures   int           // managers that were tried since the last answer
 	turn       int           // counts the choices of preferSightings
 	interval   time.Duration // of the heartbeats
@@ -75,7 +75,7 @@ func Open(managers []string, dir, machine string, save func([]string) error, log
 		return nil, errors.New("this node knows of no manager: node.json is damaged; run warren reset and join again")
 	}
 	u := &Uplink{identity: id, machine: machine, managers: managers, saved: managers, save: save, log: log, OnRenewed: func() {},
-		Sightings: func(context.Context) []netip.Addr { return nil }, dialer: proxy.FromEnvironment().WithoutKeepAlive(), interval: v1.DefaultHeartbeat,
+		Sightings: func(context.Context) []netip.Addr { return nil }, dialer: dial.FromEnvironment().WithoutKeepAlive(), interval: v1.DefaultHeartbeat,
 		renewNow: make(chan struct{}, 1), strangers: make(chan netip.Addr, maxStrangers)}
 	u.Conn, err = client.Dial(managers[0], client.Options{TLS: id.TLS(), Machine: machine, PingAfter: pingAfter, Dial: u.dial, DialVolume: u.dialVolume})
 	return u, err
@@ -194,7 +194,7 @@ func (u *Uplink) dialBeside(ctx context.Context, address string) (net.Conn, erro
 	return c, err
 }
 
-func (u *Uplink) avoided() proxy.Way {
+func (u *Uplink) avoided() dial.Way {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return u.avoid

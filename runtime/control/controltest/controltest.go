@@ -66,9 +66,14 @@ func (c *Case) Decode(t *testing.T, part string, to any) {
 
 // Run runs all cases in testdata. build returns the controller for a case.
 func Run(t *testing.T, build func(*testing.T, *Case) control.Controller) {
-	files, err := filepath.Glob("testdata/*.txtar")
+	RunDir(t, "testdata", build)
+}
+
+// RunDir is like Run for the cases in another directory, as in a package with several controllers.
+func RunDir(t *testing.T, dir string, build func(*testing.T, *Case) control.Controller) {
+	files, err := filepath.Glob(filepath.Join(dir, "*.txtar"))
 	if err != nil || len(files) == 0 {
-		t.Fatalf("no cases in testdata: %v", err)
+		t.Fatalf("no cases in %s: %v", dir, err)
 	}
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txtar"), func(t *testing.T) { runFile(t, file, build) })

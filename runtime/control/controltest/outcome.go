@@ -10,7 +10,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
-	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/store"
 )
 
@@ -51,7 +50,7 @@ func (d *outcome) String(host any) string {
 		case !had:
 			s.Created = append(s.Created, d.plain(op.Object))
 		default:
-			nilmap.Set(&s.Changed, op.Key.String(), fields(old, op.Object))
+			meta.SetEntry(&s.Changed, op.Key.String(), fields(old, op.Object))
 		}
 	}
 	for _, n := range d.notes {

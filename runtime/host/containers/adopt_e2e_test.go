@@ -19,8 +19,8 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/containers/embedded"
 	"warren.io/warren/runtime/host/containers/layout"
-	"warren.io/warren/runtime/host/containers/programs"
 	"warren.io/warren/runtime/host/containers/shims"
 	"warren.io/warren/runtime/host/images"
 	"warren.io/warren/runtime/host/machine/cgroups"
@@ -436,7 +436,7 @@ func TestNewVersionOfPrograms(t *testing.T) {
 	w.set(task("a", "sleep"), task("b", "sleep"))
 	before := w.await("both run", allIn(host.Running, 2))
 	old := w.host.programs
-	next := programs.Paths{Dir: filepath.Join(w.host.paths.Bin, "next")}
+	next := embedded.Programs{Dir: filepath.Join(w.host.paths.Bin, "next")}
 	next.Shim, next.Runc = filepath.Join(next.Dir, "shim"), filepath.Join(next.Dir, "runc")
 	if out, err := exec.Command("cp", "-a", old.Dir, next.Dir).CombinedOutput(); err != nil {
 		t.Fatalf("%s %v", out, err)

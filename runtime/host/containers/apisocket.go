@@ -6,7 +6,6 @@ import (
 	"net"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containers/apisocket"
 	"warren.io/warren/runtime/host/containers/mounts"
 	"warren.io/warren/runtime/host/machine/daemon"
 )
@@ -29,12 +28,12 @@ func (w *worker) serveAPI(want *host.Task, mount func(source string) error) (err
 	ctx, cancel := context.WithCancel(w.h.ctx)
 	files := w.h.paths.TaskFiles(w.name)
 	if hasAPI {
-		err = apisocket.Listen(ctx, files, func(ctx context.Context, conn net.Conn) { w.h.cfg.ServeAPI(ctx, w.name, conn) })
+		err = mounts.ListenForAPI(ctx, files, func(ctx context.Context, conn net.Conn) { w.h.cfg.ServeAPI(ctx, w.name, conn) })
 	}
 	if hasDocker && err == nil {
 		var l net.Listener
 		if l, err = w.dockerSocket().Open(ctx, want.DockerID, mount); err == nil {
-			apisocket.ServeDocker(ctx, l, func(ctx context.Context, conn net.Conn) { w.h.cfg.ServeDocker(ctx, w.name, conn) })
+			mounts.ServeDocker(ctx, l, func(ctx context.Context, conn net.Conn) { w.h.cfg.ServeDocker(ctx, w.name, conn) })
 		}
 	}
 	if err != nil {
@@ -67,13 +66,15 @@ func (w *worker) closeAPISocket() error {
 	return w.dockerSocket().Remove(w.h.ctx)
 }
 
-func (w *worker) dockerSocket() apisocket.Docker {
-	return apisocket.Docker{RunDir: w.h.paths.Run, Files: w.h.paths.TaskFiles(w.name), OnRunning: w.h.limits.service.Adopt,
+func (w *worker) dockerSocket() mounts.DockerSocket {
+	return mounts.DockerSocket{RunDir: w.h.paths.Run, Files: w.h.paths.TaskFiles(w.name), OnRunning: w.h.limits.service.Adopt,
 		Log: w.h.log.WithValues("task", w.name)}
 }
 
 // DockerKeeperName is the name of the daemon that KeepDockerSocket runs as.
-const DockerKeeperName = apisocket.KeeperName
+const DockerKeeperName = mounts.DockerKeeperName
 
 // KeepDockerSocket keeps the Docker socket of a task open while warren is gone.
-func KeepDockerSocket(self *daemon.Process, args []string) error { return apisocket.Keep(self, args) }
+func KeepDockerSocket(self *daemon.Process, args []string) error {
+	return mounts.KeepDockerSocket(self, args)
+}

@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/host/containers/hostdata"
-	"warren.io/warren/runtime/host/containers/programs"
+	"warren.io/warren/runtime/host/containers/embedded"
+	"warren.io/warren/runtime/host/containers/mounts"
 	"warren.io/warren/runtime/internal/osfile"
 )
 
@@ -56,10 +56,10 @@ func (w *harness) linkPrograms() {
 	w.t.Helper()
 	cache := lockCache(w.t)
 	defer cache.Close()
-	unpacked, err := programs.Unpack(embeddedAssets, cache.Name(), false)
+	unpacked, err := embedded.UnpackPrograms(embeddedAssets, cache.Name(), false)
 	must(w.t, err)
 	bin := mustPaths(w.t, w).Bin
-	(&hostdata.Paths{DataDir: w.data}).Init(bin) // or the host would take the programs for those of an earlier release
+	(&mounts.HostPaths{DataDir: w.data}).Init(bin) // or the host would take the programs for those of an earlier release
 	dir := filepath.Join(bin, filepath.Base(unpacked.Dir))
 	must(w.t, os.MkdirAll(dir, 0o755))
 	for _, path := range []string{unpacked.Shim, unpacked.Runc, unpacked.Init} {

@@ -30,7 +30,7 @@ import (
 	"warren.io/warren/runtime/host/images/ociarchive"
 	"warren.io/warren/runtime/host/machine/cgroups"
 	"warren.io/warren/runtime/host/machine/fulldisk"
-	"warren.io/warren/runtime/host/volumes/taskshares"
+	"warren.io/warren/runtime/host/volumes/shares"
 	"warren.io/warren/runtime/internal/chans"
 )
 
@@ -63,7 +63,7 @@ func (w *worker) Start() error {
 func (w *worker) classify(err error) error {
 	f := lifecycle.Failure{Phase: host.Rejected, Message: err.Error()}
 	switch {
-	case errors.Is(err, taskshares.ErrNoLease) && mayNeedLease(w.life.Task):
+	case errors.Is(err, shares.ErrNoLease) && mayNeedLease(w.life.Task):
 		return lifecycle.ErrStartOver
 	case errors.Is(err, errOwnerEnded), w.hasLost(w.life.Task.Namespaces.Owner):
 		f.Phase, f.Reason = host.Failed, host.ReasonNamespaceLost

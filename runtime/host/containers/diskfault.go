@@ -9,7 +9,6 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containers/graceful"
 	"warren.io/warren/runtime/host/containers/layout"
 	"warren.io/warren/runtime/host/containers/lifecycle"
 	"warren.io/warren/runtime/host/containers/shims"
@@ -22,7 +21,7 @@ import (
 
 const (
 	// signalTimeout is how long a worker has to send the stop signal during a fault.
-	signalTimeout = graceful.HandlerTimeout + time.Second
+	signalTimeout = handlerTimeout + time.Second
 	// removalTimeout is how long a worker has to remove a stopped container from a faulty disk.
 	removalTimeout = 3 * time.Second
 )
@@ -177,11 +176,11 @@ func StopProcesses(ctx context.Context, cfg Config) error {
 	e := &env{paths: p}
 	s := &shims.Set{Paths: p, Namespace: embeddedNamespace, Groups: groups, StopSettings: e.stopSettings}
 	errs := make([]error, len(names))
-	turns := make([]graceful.Turn, len(names))
+	turns := make([]stopTurn, len(names))
 	for i, name := range names {
 		turns[i] = e.stopTurnOf(name)
 	}
-	graceful.StopInTurns(ctx, turns, func(i int) {
+	stopInTurns(ctx, turns, func(i int) {
 		if pids, _ := cgroups.PIDs(groups.Group(names[i])); len(pids) > 0 { // otherwise it has its own result
 			_ = e.writeStopCause(names[i], e.copiedRecord(names[i]).Attempt, lifecycle.Dismissed) // in case this is killed
 		}

@@ -1,6 +1,6 @@
 package containers
 
-import "warren.io/warren/runtime/host/containers/prober"
+import "warren.io/warren/runtime/host/containers/readiness"
 
 // A container runs on through upgrades, with what the release that started it has recorded.
 
@@ -24,8 +24,8 @@ func (w *worker) guardLease() {
 }
 
 // prober returns the probes in the labels, with defaults for the settings that they are too old to have.
-func (w *worker) prober() prober.Prober {
-	r, complete := w.life, prober.WithDefaults
-	return prober.Prober{Startup: complete(r.Startup), Readiness: complete(r.Readiness), Liveness: complete(r.Liveness),
+func (w *worker) prober() readiness.Prober {
+	r, complete := w.life, readiness.WithDefaults
+	return readiness.Prober{Startup: complete(r.Startup), Readiness: complete(r.Readiness), Liveness: complete(r.Liveness),
 		Started: r.Started, Adopted: w.isAdopted}
 }

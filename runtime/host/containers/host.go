@@ -26,29 +26,25 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containers/embedded"
 	"warren.io/warren/runtime/host/containers/etcfiles"
-	"warren.io/warren/runtime/host/containers/hostdata"
 	"warren.io/warren/runtime/host/containers/layout"
 	"warren.io/warren/runtime/host/containers/logstore"
 	"warren.io/warren/runtime/host/containers/mounts"
-	"warren.io/warren/runtime/host/containers/programs"
 	"warren.io/warren/runtime/host/containers/roots"
 	"warren.io/warren/runtime/host/containers/runtimespec"
 	"warren.io/warren/runtime/host/containers/shims"
 	"warren.io/warren/runtime/host/containers/sources"
 	"warren.io/warren/runtime/host/containers/taskexec"
 	"warren.io/warren/runtime/host/images"
-	"warren.io/warren/runtime/host/images/pulls"
 	"warren.io/warren/runtime/host/images/registry"
 	"warren.io/warren/runtime/host/machine/cgroups"
 	"warren.io/warren/runtime/host/machine/devices"
 	"warren.io/warren/runtime/host/machine/eviction"
 	"warren.io/warren/runtime/host/machine/fulldisk"
 	"warren.io/warren/runtime/host/machine/history"
-	"warren.io/warren/runtime/host/machine/hostpaths"
 	"warren.io/warren/runtime/host/machine/reserve"
 	"warren.io/warren/runtime/host/machine/systemd"
 	"warren.io/warren/runtime/host/volumes"
-	"warren.io/warren/runtime/host/volumes/taskshares"
+	"warren.io/warren/runtime/host/volumes/shares"
 	"warren.io/warren/runtime/host/volumes/taskvolumes"
 )
 
@@ -98,7 +94,7 @@ type Config struct {
 	// HostPaths are the files and directories of this machine that tasks may mount, with all below them.
 	HostPaths []string
 	// AllowedPaths, if set, takes the place of HostPaths.
-	AllowedPaths *hostpaths.Allowed
+	AllowedPaths *host.AllowedPaths
 	// Devices are those that tasks may have, nil for none.
 	Devices *devices.Pool
 }
@@ -123,17 +119,17 @@ type Host struct {
 	*taskVolumes
 	host.TaskExec
 
-	puller      pulls.Puller
+	puller      puller
 	etc         etcfiles.Writer
-	hostPaths   hostdata.Paths
+	hostPaths   mounts.HostPaths
 	mounts      mounts.Maker
-	shares      *taskshares.Supervisor
+	shares      *shares.Supervisor
 	volumes     *volumes.Store
 	exec        taskexec.Tasks
 	sources     sources.Store
 	shims       *shims.Set
 	appArmor    runtimespec.AppArmor
-	programs    programs.Paths
+	programs    embedded.Programs
 	runcCopyErr error
 	daemon      *embedded.Daemon // nil with an existing containerd
 	cancel      context.CancelFunc
@@ -151,7 +147,6 @@ const embeddedNamespace = "warren"
 // These aliases keep the embedded fields of Host unexported.
 type (
 	imageStore  = images.Store
-	pullService = pulls.Service
 	taskVolumes = taskvolumes.Supervisor
 )
 
@@ -263,7 +258,7 @@ func (h *Host) makeParts() {
 	cfg := &h.cfg
 	h.volumes = volumes.Open(cfg.DataDir, h.log.WithName("volumes"))
 	h.volumes.RetryWithRoom, h.volumes.PoolOff = h.room.Retry, cfg.PoolOff
-	h.shares = &taskshares.Supervisor{RunDir: h.paths.Run, Log: h.log, Groups: h.groups, Unit: h.service,
+	h.shares = &shares.Supervisor{RunDir: h.paths.Run, Log: h.log, Groups: h.groups, Unit: h.service,
 		Sources: h.sources, Volumes: h.volumes, Tasks: h.list, Emit: h.emit, OnChange: cfg.OnChange}
 	h.taskVolumes = taskvolumes.New(h.ctx, h.volumes, taskvolumes.Config{NodeName: cfg.NodeName, Log: h.log,
 		Groups: h.groups, Leases: h.shares.Leases(), Tasks: h.list, Emit: h.emit, Go: h.background.Go, SignalStop: h.stopForVolume,
@@ -271,7 +266,7 @@ func (h *Host) makeParts() {
 	h.shims = &shims.Set{Ctx: h.ctx, Log: h.log, Paths: h.paths, Namespace: h.namespace, External: cfg.Socket,
 		Groups: h.groups, Unified: h.support.Unified, Unit: h.service, Emit: h.emit, StopSettings: h.stopSettings,
 		IsOfThisBoot: func(name string) bool { return h.copiedRecord(name).Boot == images.BootID() }}
-	h.hostPaths = hostdata.Paths{DataDir: cfg.DataDir, NodeName: cfg.NodeName, Fixed: cfg.HostPaths,
+	h.hostPaths = mounts.HostPaths{DataDir: cfg.DataDir, NodeName: cfg.NodeName, Fixed: cfg.HostPaths,
 		Allowed: cfg.AllowedPaths, Log: h.log}
 	h.mounts = mounts.Maker{Paths: h.paths, NodeName: cfg.NodeName, Log: h.log, Emit: h.emit, Sources: h.sources,
 		HostPaths: &h.hostPaths, Shares: h.shares, Volumes: h.volumes,
@@ -291,10 +286,10 @@ func (h *Host) start(ctx context.Context) error {
 	}
 	from.OnReceived = func(bytes int) { h.cfg.OnMeasurement(host.Measurement{Kind: host.ImageBytes, Bytes: int64(bytes)}) }
 	h.crash = images.OpenCrashMarker(h.cfg.DataDir, h.log)
-	if h.programs, err = programs.Unpack(embeddedAssets, h.paths.Bin, h.crash.MachineCrashed()); err != nil {
+	if h.programs, err = embedded.UnpackPrograms(embeddedAssets, h.paths.Bin, h.crash.MachineCrashed()); err != nil {
 		return err
 	}
-	if runc, err := programs.RuncOffXFS(h.programs, h.paths.BinCopies); err == nil {
+	if runc, err := embedded.RuncOffXFS(h.programs, h.paths.BinCopies); err == nil {
 		h.programs.Runc = runc
 	} else { // a run directory without room for it must not stop all tasks
 		h.runcCopyErr = fmt.Errorf("cannot copy it to %s: %w (try: make room there, and restart warren)",
@@ -334,8 +329,8 @@ func (h *Host) start(ctx context.Context) error {
 	}
 	store.Client, h.shims.Client, h.roots.Client = h.client, h.client, h.client
 	h.imageStore = images.New(h.ctx, store)
-	h.puller = pulls.Puller{Store: h.imageStore, Sources: h.sources}
-	h.pullService = pulls.NewService(h.puller, h.namespace, h.list)
+	h.puller = puller{Store: h.imageStore, Sources: h.sources}
+	h.pullService = newPullService(h.puller, h.namespace, h.list)
 	return nil
 }
 

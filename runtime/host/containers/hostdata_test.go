@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containers/hostdata"
 	"warren.io/warren/runtime/host/containers/lifecycle"
+	"warren.io/warren/runtime/host/containers/mounts"
 	"warren.io/warren/runtime/internal/osfile"
 )
 
@@ -17,7 +17,7 @@ import (
 func TestDiskOfRunningTask(t *testing.T) {
 	data := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		h := &Host{table: newTable(), hostPaths: hostdata.Paths{DataDir: data, Fixed: []string{"/proc"}}}
+		h := &Host{table: newTable(), hostPaths: mounts.HostPaths{DataDir: data, Fixed: []string{"/proc"}}}
 		w := h.newWorker(&lifecycle.Container{Name: "db-1-1"})
 		w.setDesired(&host.Task{Name: "db-1-1"})
 		w.setDesired(&host.Task{Name: "db-1-1", CreateHostPaths: []string{"/proc/sys", "/dev/shm"}})
@@ -32,7 +32,7 @@ func TestDiskOfRunningTask(t *testing.T) {
 // Stopping all tasks after an upgrade does not use up the trust in the paths of the earlier release.
 func TestStopAllMarksNoHostPaths(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := &Host{env: &env{}, table: newTable(), hostPaths: hostdata.Paths{DataDir: t.TempDir()}}
+		h := &Host{env: &env{}, table: newTable(), hostPaths: mounts.HostPaths{DataDir: t.TempDir()}}
 		h.hostPaths.Init(t.TempDir())
 		for _, stopsAll := range []bool{true, false} {
 			h.keepLogs.Store(stopsAll)

@@ -25,7 +25,6 @@ import (
 	"warren.io/warren/runtime/host/machine/cgroups"
 	"warren.io/warren/runtime/host/machine/eviction"
 	"warren.io/warren/runtime/host/machine/proc"
-	"warren.io/warren/runtime/host/machine/procwatch"
 	"warren.io/warren/runtime/host/machine/shortage"
 )
 
@@ -299,7 +298,7 @@ func TestFollowCounters(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	var seen []bool
-	err := procwatch.FollowCounters(ctx, dir+"/cgroup.events", func() {
+	err := proc.FollowCounters(ctx, dir+"/cgroup.events", func() {
 		text, _ := os.ReadFile(dir + "/cgroup.events")
 		if seen = append(seen, strings.Contains(string(text), "frozen 1")); len(seen) == 3 {
 			cancel()

@@ -11,9 +11,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containers/lifecycle"
-	"warren.io/warren/runtime/host/containers/prober"
+	"warren.io/warren/runtime/host/containers/readiness"
 	"warren.io/warren/runtime/host/images"
-	"warren.io/warren/runtime/host/images/pulls"
 	"warren.io/warren/runtime/host/images/registry"
 	"warren.io/warren/runtime/host/images/retries"
 	"warren.io/warren/runtime/host/images/room"
@@ -41,12 +40,12 @@ func (w *worker) acquireImage() error {
 	r.Unmounted = r.Task.Template.Unmounted(meta.SortedKeys(w.image.Config.Volumes))
 	r.ExposedPorts = exposedPorts(w.image.Config.ExposedPorts)
 	var errs [3]error
-	r.Startup, errs[0] = prober.Resolve(r.Startup, w.image.Healthcheck, 5*time.Minute)
-	r.Readiness, errs[1] = prober.Resolve(r.Readiness, w.image.Healthcheck, 0)
+	r.Startup, errs[0] = readiness.ResolveProbe(r.Startup, w.image.Healthcheck, 5*time.Minute)
+	r.Readiness, errs[1] = readiness.ResolveProbe(r.Readiness, w.image.Healthcheck, 0)
 	if own := r.Task.Template.Readiness; own == nil || own.Image && r.Task.Healthcheck != nil {
-		r.Readiness = prober.OfImage(r.Task.Healthcheck, w.image.Healthcheck)
+		r.Readiness = readiness.ProbeOfImage(r.Task.Healthcheck, w.image.Healthcheck)
 	}
-	r.Liveness, errs[2] = prober.Resolve(r.Liveness, w.image.Healthcheck, 0)
+	r.Liveness, errs[2] = readiness.ResolveProbe(r.Liveness, w.image.Healthcheck, 0)
 	return cmp.Or(errs[:]...)
 }
 
@@ -66,7 +65,7 @@ func (w *worker) ensureArchiveImages(ctx context.Context) error {
 func (w *worker) publishPulling(message string, retry time.Time, failure error) {
 	wait := lifecycle.Wait{Phase: host.Pulling, Message: message, RetryAt: retry}
 	if failure != nil {
-		wait.Reason = pulls.Reason(failure)
+		wait.Reason = pullReason(failure)
 	}
 	w.life.Report(wait)
 	state := w.life.State()
@@ -103,10 +102,10 @@ func (w *worker) ensureImage(ctx context.Context, want host.Task) (*images.Image
 			continue
 		}
 		choice.PeersOnly = false // the other node may be gone
-		if errors.As(err, new(images.PartialPullError)) && pulls.Reason(err) == "" {
+		if errors.As(err, new(images.PartialPullError)) && pullReason(err) == "" {
 			tries = 1
 		}
-		message, wait := pulls.Stable(err.Error()), delay.JitteredBackoff(tries, time.Second, 2*time.Minute)
+		message, wait := stablePullError(err.Error()), delay.JitteredBackoff(tries, time.Second, 2*time.Minute)
 		if closed := (registry.ClosedError{}); errors.As(err, &closed) {
 			tries, message, wait = 0, closed.Error(), closed.Wait()
 		}
@@ -138,7 +137,7 @@ func (w *worker) fetchImage(ctx context.Context, want *host.Task, choice *images
 		if err != nil {
 			return nil, err
 		}
-		want.ImageDigest, w.life.Fallback = choice.Digest, pulls.Stable(choice.Fallback)
+		want.ImageDigest, w.life.Fallback = choice.Digest, stablePullError(choice.Fallback)
 	}
 	img, err = store.Find(ctx, ref, want.ImageDigest)
 	if errors.Is(err, host.ErrNotFound) {

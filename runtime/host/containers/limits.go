@@ -15,10 +15,9 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/machine/cgroups"
-	"warren.io/warren/runtime/host/machine/disklimit"
+	"warren.io/warren/runtime/host/machine/gauge"
 	"warren.io/warren/runtime/host/machine/history"
 	"warren.io/warren/runtime/host/machine/proc"
-	"warren.io/warren/runtime/host/machine/procwatch"
 	"warren.io/warren/runtime/host/machine/systemd"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
@@ -142,7 +141,7 @@ func (l *limits) allowInotify() {
 func (h *Host) watchOOMKills(ctx context.Context, task string, known int) {
 	group := h.groups.Group(task)
 	// It fails without the memory controller, and when the group is removed. The task's exit shows the counter anyway.
-	_ = procwatch.FollowCounters(ctx, filepath.Join(cgroups.Mountpoint, group, "memory.events"), func() {
+	_ = proc.FollowCounters(ctx, filepath.Join(cgroups.Mountpoint, group, "memory.events"), func() {
 		if kills := cgroups.OOMKills(group); kills > known {
 			known = kills
 			h.handleOOMKill(task)
@@ -158,7 +157,7 @@ func (e *env) enforceDiskLimit(ctx context.Context, task, snapshot string, limit
 		e.log.Error(err, "the disk limit of a task has no effect", "task", task)
 		return
 	}
-	if sum := disklimit.Await(ctx, append(dirs, e.paths.TaskLogs(task)), limit); sum > 0 {
+	if sum := gauge.AwaitDiskLimit(ctx, append(dirs, e.paths.TaskLogs(task)), limit); sum > 0 {
 		e.log.Info("a task exceeds its disk limit", "task", task, "bytes", sum, "limit", limit)
 		exceeded <- struct{}{}
 	}

@@ -10,7 +10,6 @@ import (
 	"warren.io/warren/runtime/host/containers/mounts"
 	"warren.io/warren/runtime/host/containers/runtimespec"
 	"warren.io/warren/runtime/host/machine/proc"
-	"warren.io/warren/runtime/host/machine/procwatch"
 )
 
 // shareNamespaces puts a container into the IPC and PID namespaces of the node or of another task, if it asks for
@@ -58,7 +57,7 @@ func (h *Host) liveState(task string) (s host.State, runs bool) {
 		s = w.state
 	}
 	h.mu.Unlock()
-	return s, s.PID != 0 && proc.IsInGroup(s.PID, h.groups.Group(task)) && !procwatch.Find(s.PID).HasEnded()
+	return s, s.PID != 0 && proc.IsInGroup(s.PID, h.groups.Group(task)) && !proc.Find(s.PID).HasEnded()
 }
 
 // hasLost reports whether the attempt whose namespaces the container has joined is over.

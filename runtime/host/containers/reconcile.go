@@ -11,7 +11,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containers/lifecycle"
-	"warren.io/warren/runtime/host/containers/tasklist"
 	"warren.io/warren/runtime/host/images/ociarchive"
 )
 
@@ -129,15 +128,15 @@ func (h *Host) Observe(context.Context) ([]host.State, error) {
 	return states, nil
 }
 
-// list implements tasklist.Source.
-func (t *table) list() tasklist.List {
+// list implements lifecycle.TaskSource.
+func (t *table) list() lifecycle.TaskList {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	all := make([]tasklist.Task, 0, len(t.workers))
+	all := make([]lifecycle.ListedTask, 0, len(t.workers))
 	for name, w := range t.workers {
-		all = append(all, tasklist.Task{Name: name, Want: w.want, State: w.state, Standing: w.standing})
+		all = append(all, lifecycle.ListedTask{Name: name, Want: w.want, State: w.state, Standing: w.standing})
 	}
-	return tasklist.List{Tasks: all, Complete: t.ready, DesiredKnown: t.desiredKnown}
+	return lifecycle.TaskList{Tasks: all, Complete: t.ready, DesiredKnown: t.desiredKnown}
 }
 
 // runningState returns the state of a running task.

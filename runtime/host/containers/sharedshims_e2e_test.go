@@ -12,7 +12,6 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/machine/proc"
-	"warren.io/warren/runtime/host/machine/procwatch"
 )
 
 func replica(name string, slot int) host.Task {
@@ -125,7 +124,7 @@ func TestSharedShimKilledWhileDown(t *testing.T) {
 	if err := syscall.Kill(shim, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	procwatch.Find(shim).Wait(t.Context())
+	proc.Find(shim).Wait(t.Context())
 	w.open()
 	w.await("both have ended", allIn(host.Exited, 2))
 	w.checkLostShims("a", "b")

@@ -14,7 +14,6 @@ import (
 	"github.com/moby/sys/signal"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containers/graceful"
 	"warren.io/warren/runtime/host/containers/lifecycle"
 	"warren.io/warren/runtime/host/containers/taskexec"
 	"warren.io/warren/runtime/host/machine/cgroups"
@@ -23,7 +22,7 @@ import (
 
 // PreStop implements lifecycle.Driver.
 func (w *worker) PreStop() error {
-	graceful.AwaitHandler(w.h.ctx, w.h.shutdown.now, w.life.State(), stopSignal(w.life.Record))
+	awaitHandler(w.h.ctx, w.h.shutdown.now, w.life.State(), stopSignal(w.life.Record))
 	ended, command := make(chan string, 1), w.life.PreStop
 	w.hookEnded = ended
 	if len(command) == 0 || !w.needsSignal() {
@@ -71,7 +70,7 @@ func (w *worker) Signal() error {
 		return nil
 	}
 	sig := stopSignal(w.life.Record)
-	w.isDeaf = !graceful.HandlesSignal(w.life.PID, sig)
+	w.isDeaf = !handlesSignal(w.life.PID, sig)
 	err := w.kill(sig)
 	if err == nil {
 		w.signalled.Store(int64(w.life.PID))

@@ -3,15 +3,14 @@ package containers
 import (
 	"context"
 
-	"warren.io/warren/runtime/host/containers/graceful"
 	"warren.io/warren/runtime/host/containers/lifecycle"
 	"warren.io/warren/runtime/host/machine/diskhealth"
 )
 
 // stopTurnOf reads the turn of a container. It does not use the disk.
-func (e *env) stopTurnOf(name string) graceful.Turn {
+func (e *env) stopTurnOf(name string) stopTurn {
 	r := e.copiedRecord(name)
-	return graceful.Turn{Name: name, Service: r.Service, Within: r.Within, DependsOn: r.DependsOn, Timeout: r.Grace + lifecycle.KillTimeout}
+	return stopTurn{Name: name, Service: r.Service, Within: r.Within, DependsOn: r.DependsOn, Timeout: r.Grace + lifecycle.KillTimeout}
 }
 
 // StopInOrder is StopAll for a planned stop: a task runs until those that depend on it have ended.
@@ -46,7 +45,7 @@ func (h *Host) dismissAll() {
 	h.keepLogs.Store(true)
 	h.mu.Lock()
 	h.frozen = true
-	var turns []graceful.Turn
+	var turns []stopTurn
 	for name, w := range h.workers {
 		t := h.stopTurnOf(name)
 		if w.want != nil { // dependencies change without a restart
@@ -56,7 +55,7 @@ func (h *Host) dismissAll() {
 	}
 	h.mu.Unlock()
 
-	graceful.StopInTurns(h.ctx, turns, func(i int) { h.dismiss(turns[i]) })
+	stopInTurns(h.ctx, turns, func(i int) { h.dismiss(turns[i]) })
 
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -68,7 +67,7 @@ func (h *Host) dismissAll() {
 }
 
 // dismiss has a container removed, and waits until its process has ended.
-func (h *Host) dismiss(t graceful.Turn) {
+func (h *Host) dismiss(t stopTurn) {
 	h.mu.Lock()
 	w := h.workers[t.Name]
 	if w == nil {

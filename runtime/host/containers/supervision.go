@@ -12,7 +12,6 @@ import (
 	"warren.io/warren/runtime/host/containers/shims"
 	"warren.io/warren/runtime/host/containers/taskexec"
 	"warren.io/warren/runtime/host/machine/proc"
-	"warren.io/warren/runtime/host/machine/procwatch"
 	"warren.io/warren/runtime/internal/delay"
 )
 
@@ -29,7 +28,7 @@ type exitStatus struct {
 // supervision is what the shim and the kernel tell about the first process of a container.
 type supervision struct {
 	exit        <-chan exitStatus // nil if none runs
-	first       procwatch.Process
+	first       proc.Process
 	unreported  <-chan time.Time // gets the time at which it has ended, if the shim is late with that
 	isExplained bool             // the lifecycle has what the kernel knew about its end
 	// shimUnknown is set if there may be a shim that containerd does not know, or a process without a shim.
@@ -43,7 +42,7 @@ type supervision struct {
 
 // awaitExit makes exit receive how a process ends. Until then, the kernel is asked for signs that the shim hangs.
 func (w *worker) awaitExit(pid int) {
-	exit, unreported, first := make(chan exitStatus, 1), make(chan time.Time, 1), procwatch.Find(pid)
+	exit, unreported, first := make(chan exitStatus, 1), make(chan time.Time, 1), proc.Find(pid)
 	w.exit, w.first, w.unreported = exit, first, unreported
 	h, name := w.h, w.name
 	waiting, giveUp := context.WithCancelCause(h.ctx)
@@ -65,7 +64,7 @@ func (w *worker) awaitExit(pid int) {
 		}
 	}
 	h.mu.Unlock()
-	go procwatch.OpenOutput(pid, proc.Stat(pid).PPID).Watch(running, outputInterval, func() { h.suspectShim(name) })
+	go proc.OpenOutput(pid, proc.Stat(pid).PPID).Watch(running, outputInterval, func() { h.suspectShim(name) })
 	go func() {
 		first.Wait(running)
 		ended()
@@ -79,7 +78,7 @@ func (w *worker) awaitExit(pid int) {
 
 // demandReport checks the shim of a task whose process has ended, until ctx ends with the report. It returns earlier if
 // the shim keeps answering other requests, so that no disk is to blame.
-func (h *Host) demandReport(ctx context.Context, task string, first procwatch.Process) {
+func (h *Host) demandReport(ctx context.Context, task string, first proc.Process) {
 	const pause = 5 * time.Second
 	for due := time.Now().Add(shims.HungTimeout); ctx.Err() == nil && time.Now().Before(due); {
 		delayed := h.shims.Check(task) || h.diskIsBroken() || !first.IsDead()

@@ -9,7 +9,7 @@ import (
 	"github.com/prometheus/procfs"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containers/logmeter"
+	"warren.io/warren/runtime/host/containers/tasklog"
 	"warren.io/warren/runtime/host/machine/cgroups"
 	"warren.io/warren/runtime/host/machine/gauge"
 )
@@ -36,7 +36,7 @@ func (h *Host) Usage(ctx context.Context) (host.Usage, error) {
 		t := host.TaskUsage{Name: s.Name, Service: h.serviceOf(s.Name), Attempt: s.Attempt}
 		t.Counters = counters(h.groups.Group(s.Name))
 		t.Wrote = max(t.Wrote, h.writtenByProcesses(s.Name))
-		t.Wrote += logmeter.Read(h.paths.TaskFiles(s.Name)).Written        // the kernel charges those to the shim
+		t.Wrote += tasklog.ReadCounts(h.paths.TaskFiles(s.Name)).Written   // the kernel charges those to the shim
 		if p, err := procfs.NewProc(s.PID); err == nil && s.Within == "" { // a sidecar is counted with its task
 			t.Received, t.Sent = gauge.NetworkBytes(p.NetDev, func(link string) bool { return link != "lo" })
 		}

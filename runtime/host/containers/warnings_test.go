@@ -9,7 +9,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/machine/eviction"
-	"warren.io/warren/runtime/host/volumes/taskshares"
+	"warren.io/warren/runtime/host/volumes/shares"
 )
 
 // hostRunning returns the only worker of a host, which calls changed with the task's warning after each change.
@@ -17,7 +17,7 @@ func hostRunning(t *testing.T, task *host.Task, changed func(v1.TaskWarning)) *w
 	t.Helper()
 	w := &worker{want: task, state: host.State{Phase: host.Running}}
 	h := &Host{env: &env{}, table: newTable(), short: &eviction.Supervisor{}}
-	w.h, h.shares = h, &taskshares.Supervisor{}
+	w.h, h.shares = h, &shares.Supervisor{}
 	h.ready = true
 	h.workers[task.Name] = w
 	h.cfg.OnEvent = func(host.Event) {}

@@ -6,8 +6,6 @@ import (
 	"syscall"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containers/fileupdater"
-	"warren.io/warren/runtime/host/containers/graceful"
 	"warren.io/warren/runtime/host/containers/logstore"
 	"warren.io/warren/runtime/host/containers/readiness"
 	"warren.io/warren/runtime/host/machine/eviction"
@@ -89,9 +87,9 @@ func (w *worker) publishVerdict(ctx context.Context, v readiness.Verdict) {
 	w.h.cfg.OnChange()
 }
 
-func (w *worker) fileUpdater(s host.State) *fileupdater.Updater {
+func (w *worker) fileUpdater(s host.State) *fileUpdater {
 	h := w.h
-	return &fileupdater.Updater{Task: s, Sources: h.sources, Log: h.log, Emit: h.emit,
+	return &fileUpdater{Task: s, Sources: h.sources, Log: h.log, Emit: h.emit,
 		OnProblem: func(problem string) { w.setProblem(&w.filesProblem, problem) },
 		Desired: func() (*host.Task, <-chan struct{}) {
 			h.mu.Lock()
@@ -99,7 +97,7 @@ func (w *worker) fileUpdater(s host.State) *fileupdater.Updater {
 			return w.want, h.desiredChanged
 		},
 		Signal: func(ctx context.Context, sig syscall.Signal) error {
-			graceful.AwaitHandler(ctx, h.shutdown.now, s, sig)
+			awaitHandler(ctx, h.shutdown.now, s, sig)
 			return h.signal(ctx, s.Name, sig)
 		},
 	}

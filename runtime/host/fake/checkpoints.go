@@ -12,7 +12,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/volumes/custody"
-	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/policy/checkpoint"
 )
 
@@ -67,7 +66,7 @@ func (s *disks) MakeCheckpoint(_ context.Context, c checkpoint.Checkpoint) (stri
 			return "", custody.ErrLost
 		}
 		err := s.perform(custody.Action{Verb: custody.Fill, At: at}, func() error {
-			nilmap.Set(&s.dirs, at, &directory{data: own.data, saved: &saved{c, own, *own.mark, own.restore.ID}})
+			meta.SetEntry(&s.dirs, at, &directory{data: own.data, saved: &saved{c, own, *own.mark, own.restore.ID}})
 			return nil
 		})
 		if err != nil {

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"time"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/volumes/custody"
 	"warren.io/warren/runtime/host/volumes/standby"
-	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // directory has a number instead of files.
@@ -79,7 +79,7 @@ func (s disk) List() (l custody.Listing) {
 // Prepare implements custody.Disk.
 func (s disk) Prepare(at, _ custody.Place) error {
 	if s.dirs[at] == nil || at.Kind == custody.New {
-		nilmap.Set(&s.dirs, at, &directory{})
+		meta.SetEntry(&s.dirs, at, &directory{})
 	}
 	return nil
 }
@@ -191,7 +191,7 @@ func (s disk) Outdate() error {
 // Keep adds kept data, as the end of a volume or the upload of a backup does.
 func (s *disks) Keep(id string, data int64) {
 	name, uid := v1.ParseDataID(id)
-	nilmap.Set(&s.dirs, custody.Place{Kind: custody.Kept, ID: id}, &directory{data: data, mark: &custody.Mark{Volume: name, UID: uid}})
+	meta.SetEntry(&s.dirs, custody.Place{Kind: custody.Kept, ID: id}, &directory{data: data, mark: &custody.Mark{Volume: name, UID: uid}})
 }
 
 // VolumeData returns what the machine has of a volume.

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"sync"
 
-	layerdelta "warren.io/warren/runtime/addons/deltas"
+	"warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/host"
 )
 
@@ -100,12 +100,12 @@ func (r *Registry) HoldBlob(ctx context.Context, repository, digest string) erro
 
 // ApplyDelta implements host.ImageRegistry.
 func (r *Registry) ApplyDelta(ctx context.Context, delta io.Reader, digest string, size int64) error {
-	d, err := layerdelta.Open(delta)
+	d, err := deltas.Open(delta)
 	if err != nil {
 		return err
 	}
 	if d.Layer.String() != digest || d.Size != size {
-		return layerdelta.ErrInvalid
+		return deltas.ErrInvalid
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	upgrade "warren.io/warren/runtime/addons/upgrades/order"
+	"warren.io/warren/runtime/addons/upgrades/upgrade"
 )
 
 // Release says how a version of Warren behaves on a machine. The zero value works.

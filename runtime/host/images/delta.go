@@ -11,7 +11,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	layerdelta "warren.io/warren/runtime/addons/deltas"
+	"warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/images/registry"
 )
@@ -52,7 +52,7 @@ func (s *Store) ApplyDelta(ctx context.Context, delta io.Reader, layer string, s
 	if err := abort(); err != nil {
 		return err
 	}
-	r, err := layerdelta.OpenLayer(ctx, cs, delta, target)
+	r, err := deltas.OpenLayer(ctx, cs, delta, target)
 	if err != nil {
 		return err
 	}

@@ -11,12 +11,12 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	layerdelta "warren.io/warren/runtime/addons/deltas"
+	"warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/host"
 )
 
 // packedVersion adds a version of a layer in gzip, and returns its archive, too.
-func (o *origin) packedVersion(number byte, level int) (testLayer, layerdelta.Blob) {
+func (o *origin) packedVersion(number byte, level int) (testLayer, deltas.Blob) {
 	archive := make([]byte, 200<<10)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(archive)
 	_, _ = rand.NewChaCha8([32]byte{number}).Read(archive[100<<10:][:4<<10])
@@ -26,7 +26,7 @@ func (o *origin) packedVersion(number byte, level int) (testLayer, layerdelta.Bl
 	_ = w.Close()
 	diffID := digest.FromBytes(archive)
 	return testLayer{o.add(ocispec.MediaTypeImageLayerGzip, blob.Bytes()), diffID},
-		layerdelta.Blob{Digest: diffID, Size: int64(len(archive)), Data: bytes.NewReader(archive)}
+		deltas.Blob{Digest: diffID, Size: int64(len(archive)), Data: bytes.NewReader(archive)}
 }
 
 func TestDeltaBetweenArchives(t *testing.T) {
@@ -40,17 +40,17 @@ func TestDeltaBetweenArchives(t *testing.T) {
 			var events []host.Event
 			n.cfg.Registry.OnEvent = func(e host.Event) { events = append(events, e) }
 
-			encoder, err := layerdelta.NewEncoder(t.TempDir())
+			encoder, err := deltas.NewEncoder(t.TempDir())
 			n.check(err)
 			defer encoder.Close()
-			result, err := encoder.EncodeArchive(t.Context(), archive, []layerdelta.Blob{base})
+			result, err := encoder.EncodeArchive(t.Context(), archive, []deltas.Blob{base})
 			n.check(err)
 			data, err := os.ReadFile(result.File)
 			n.check(err)
 			if isDamaged {
 				data[len(data)/2]++
 			}
-			delta := o.add(layerdelta.MediaType, data)
+			delta := o.add(deltas.MediaType, data)
 			delta.Annotations = map[string]string{"io.warren.delta.layer": second.diffID.String(), "io.warren.delta.base": first.diffID.String()}
 			index := o.addJSON(ocispec.MediaTypeImageManifest, ocispec.Manifest{Layers: []ocispec.Descriptor{delta}})
 			image := o.image(second)

@@ -22,13 +22,12 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"warren.io/warren/apis/meta"
 	dirupload "warren.io/warren/runtime/compose/upload"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/images/imageguard"
 	"warren.io/warren/runtime/host/images/ociarchive"
 	"warren.io/warren/runtime/host/images/room"
 	"warren.io/warren/runtime/host/images/standin"
-	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/policy/imagechoice"
 )
 
@@ -103,7 +102,7 @@ func (s *Store) refuseArchive(a host.Archive, lack *room.Error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if a.Name != "" {
-		nilmap.Set(&s.tooLarge, a, lack.Need)
+		meta.SetEntry(&s.tooLarge, a, lack.Need)
 	}
 	return lack
 }
@@ -125,9 +124,9 @@ func (s *Store) load(ctx context.Context, from io.Reader, name string, allPlatfo
 	ctx = leases.WithLease(ctx, lease.ID)
 	cs := &importStore{Store: s.client.ContentStore()}
 	carried := func() map[digest.Digest]bool { return nil }
-	guard := imageguard.From(ctx)
+	guard := host.ImageGuardFrom(ctx)
 	if guard != nil {
-		from, carried = imageguard.HashFiles(from)
+		from, carried = host.HashFiles(from)
 	}
 	target, err := archive.ImportIndex(ctx, cs, from)
 	files := carried()
@@ -198,7 +197,7 @@ func (s *Store) load(ctx context.Context, from io.Reader, name string, allPlatfo
 }
 
 // askGuard tells a guard which parts of an image the node has, although they were not among the files of its archive.
-func askGuard(ctx context.Context, guard imageguard.Guard, cs content.Store, img images.Image, files map[digest.Digest]bool) error {
+func askGuard(ctx context.Context, guard host.ImageGuard, cs content.Store, img images.Image, files map[digest.Digest]bool) error {
 	var borrowed []string
 	err := images.Walk(ctx, images.HandlerFunc(func(ctx context.Context, d ocispec.Descriptor) ([]ocispec.Descriptor, error) {
 		info, err := cs.Info(ctx, d.Digest)
@@ -241,7 +240,7 @@ func (c *catalog) verify(ctx context.Context, img images.Image) error {
 	}
 	for i, layer := range manifest.Layers {
 		// The image would run on what another project has unpacked, for which its diff IDs must not be enough.
-		if _, err := cs.Info(ctx, layer.Digest); err != nil && imageguard.From(ctx) != nil {
+		if _, err := cs.Info(ctx, layer.Digest); err != nil && host.ImageGuardFrom(ctx) != nil {
 			return host.MissingPartError{Digest: layer.Digest.String()}
 		}
 		if layer.MediaType == dirupload.MediaTypePart { // it is verified when it is decrypted
@@ -255,7 +254,7 @@ func (c *catalog) verify(ctx context.Context, img images.Image) error {
 			return fmt.Errorf("%w: layer %d of image %s does not match its digest", errDamaged, i+1, img.Name)
 		}
 	}
-	if imageguard.From(ctx) != nil {
+	if host.ImageGuardFrom(ctx) != nil {
 		return nil
 	}
 	// A bundle leaves out the layers of earlier images, for which this node may have only stand-ins.

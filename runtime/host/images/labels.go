@@ -11,9 +11,9 @@ import (
 	"github.com/containerd/containerd/v2/core/images"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/images/registry"
-	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // Labels on an image. They belong to its name, and stay when the name gets other content.
@@ -55,7 +55,7 @@ func keepOwnLabels(labels, old map[string]string) map[string]string {
 	for k, v := range old {
 		lasts := strings.HasPrefix(k, labelPrefix) && k != labelRetained && k != labelCached
 		if _, set := labels[k]; !set && lasts {
-			nilmap.Set(&out, k, v)
+			meta.SetEntry(&out, k, v)
 		}
 	}
 	return out
@@ -120,7 +120,7 @@ const usedLabelInterval = time.Hour
 func (c *catalog) touch(ctx context.Context, img images.Image) {
 	now := time.Now()
 	c.useMutex.Lock()
-	nilmap.Set(&c.used, img.Target.Digest.String(), now)
+	meta.SetEntry(&c.used, img.Target.Digest.String(), now)
 	c.useMutex.Unlock()
 	if now.Sub(usedLabel(img)).Abs() >= usedLabelInterval {
 		_ = c.setLabels(ctx, img.Name, map[string]string{labelUsed: now.UTC().Format(time.RFC3339)})

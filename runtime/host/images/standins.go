@@ -15,7 +15,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	layerdelta "warren.io/warren/runtime/addons/deltas"
+	"warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/host/images/registry"
 	"warren.io/warren/runtime/host/images/standin"
 )
@@ -126,7 +126,7 @@ func (s *substitution) fetchLayer(ctx context.Context, fetch images.Handler, d o
 	if err == nil {
 		return s.set.Release(ctx, d.Digest)
 	}
-	canResume := s.presentBytes(ctx, d) > 0 || errors.Is(err, layerdelta.ErrInterrupted)
+	canResume := s.presentBytes(ctx, d) > 0 || errors.Is(err, deltas.ErrInterrupted)
 	if isOffered && !canResume && !s.set.Has(d.Digest) { // a delta may have given one
 		takeOffer()
 	}

@@ -22,9 +22,8 @@ import (
 	"github.com/containerd/platforms"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	layerdelta "warren.io/warren/runtime/addons/deltas"
+	"warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/images/imageguard"
 	"warren.io/warren/runtime/host/images/ociarchive"
 	"warren.io/warren/runtime/host/images/registry"
 	"warren.io/warren/runtime/host/images/standin"
@@ -220,7 +219,7 @@ func TestReceiptNamesOnlyBlobsThatAreHere(t *testing.T) {
 }
 
 func TestExportWithStandInImportsOffline(t *testing.T) {
-	guarded := imageguard.With(t.Context(), func(string, []string) error { return nil })
+	guarded := host.WithImageGuard(t.Context(), func(string, []string) error { return nil })
 	for name, c := range map[string]struct {
 		how         compression.Compression
 		ctx         context.Context
@@ -448,7 +447,7 @@ func TestDeltaComesBeforeTheStandInOfAnotherSite(t *testing.T) {
 					t.Error("the stand-in crosses the link")
 				}
 				if isInterrupted {
-					return nil, layerdelta.ErrInterrupted
+					return nil, deltas.ErrInterrupted
 				}
 				archive := bytes.NewReader(s.origin.blobs[s.standIn.Digest.String()])
 				return nil, errors.Join(errdefs.ErrAborted, pull.set.Put(ctx, d.Digest, archive, archive.Size()))

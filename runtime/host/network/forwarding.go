@@ -10,7 +10,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/network/netif"
 	"warren.io/warren/runtime/host/network/nftables"
-	"warren.io/warren/runtime/host/network/nftables/reentry"
+	"warren.io/warren/runtime/host/network/nftables/nft"
 )
 
 // The kernel forwards an IPv4 packet if the link by which it has arrived has the setting "forwarding". Warren sets it
@@ -71,7 +71,7 @@ func (n *Network) allowReentry(m *machine) {
 	if bridge, err := n.links.LinkByName(Bridge); err == nil {
 		links[bridge.Attrs().Index] = Bridge
 	}
-	err := reentry.Set(links)
+	err := nft.SetReentry(links)
 	if failure := fmt.Sprint(err); err != nil && failure != n.reentryFailure {
 		n.config.Log.Info("published ports may be closed while this machine has a firewall", "cause", failure)
 	}

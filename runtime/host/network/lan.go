@@ -3,10 +3,10 @@ package network
 import (
 	"sync"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/network/lan"
-	"warren.io/warren/runtime/internal/nilmap"
 )
 
 var _ host.LAN = (*Network)(nil)
@@ -62,7 +62,7 @@ func (a *attachments) get(id string) attachOptions {
 func (a *attachments) set(id string, options attachOptions) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	nilmap.Set(&a.byID, id, options)
+	meta.SetEntry(&a.byID, id, options)
 }
 
 func (a *attachments) remove(id string) {

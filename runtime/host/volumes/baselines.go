@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/host/volumes/blocks"
-	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // baselinesDir has a directory for the blocks.Tracker of each volume. Despite its prefix, it outlasts a restart.
@@ -38,7 +38,7 @@ func (b *baselines) trackerOf(id string) *blocks.Tracker {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.volumes[id] == nil {
-		nilmap.Set(&b.volumes, id, &tracking{})
+		meta.SetEntry(&b.volumes, id, &tracking{})
 	}
 	x := b.volumes[id]
 	if x.baselines != dir {

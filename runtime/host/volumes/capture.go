@@ -12,7 +12,6 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/machine/freezer"
 	"warren.io/warren/runtime/host/volumes/blocks"
-	"warren.io/warren/runtime/host/volumes/fshealth"
 )
 
 // capturer finds what has changed in volumes, for standbys, backups and moves.
@@ -54,7 +53,7 @@ func (c *capturer) captureAll(ctx context.Context, ids []string, group blocks.Gr
 		case failed != nil && failed.Tree == i && !sinkFailed[i]: // a sink is on another disk
 			c.damage.noteReadError(id, failed.Err)
 		}
-		fshealth.AwaitCount(c.path(id))
+		awaitErrorCount(c.path(id))
 		c.damage.look(id)
 		if err == nil && !wasDamaged[i] {
 			err = errorOf(ids, i, c.damage.refuse(id))

@@ -11,12 +11,12 @@ import (
 	"sync"
 	"time"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/volumes/blocks"
 	"warren.io/warren/runtime/host/volumes/custody"
 	"warren.io/warren/runtime/internal/chans"
-	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // converter runs the conversions of a node.
@@ -90,7 +90,7 @@ func (k *converter) reconcile(v host.Volume) (state v1.VolumeConversion, step v1
 	c := k.last[v.ID()]
 	if !c.serves(request) {
 		c = k.start(v, c)
-		nilmap.Set(&k.last, v.ID(), c)
+		meta.SetEntry(&k.last, v.ID(), c)
 	}
 	if c.copied || c.done {
 		state.Copied, state.Error = request.operation, c.problem

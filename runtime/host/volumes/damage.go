@@ -17,7 +17,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/volumes/blocks"
-	"warren.io/warren/runtime/host/volumes/fshealth"
 	"warren.io/warren/runtime/host/volumes/xfsimage"
 	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/store/durable"
@@ -45,16 +44,16 @@ type damageState struct {
 	mu            sync.Mutex
 	isLoaded      bool
 	record, saved damageRecord
-	health        fshealth.Report // at the last look
+	health        fsReport // at the last look
 }
 
-func (d *damageState) lastHealth() fshealth.Report {
+func (d *damageState) lastHealth() fsReport {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.health
 }
 
-func (d *damageState) setHealth(r fshealth.Report) {
+func (d *damageState) setHealth(r fsReport) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.health = r
@@ -115,7 +114,7 @@ func (l *damageLog) note(id, sign string) (isSaved bool) {
 
 // noteReadError records an error in reading a volume if it is a sign of damage.
 func (l *damageLog) noteReadError(id string, err error) {
-	if !fshealth.IsDamage(err) {
+	if !isDamage(err) {
 		return
 	}
 	// A disk that is unplugged or has shut down fails everything. That is another fault, and no worse than a power cut.
@@ -132,9 +131,9 @@ func (l *damageLog) look(id string) {
 	}
 	d, dir := l.states.get(id), l.path(id)
 	before := d.lastHealth()
-	now := fshealth.Read(dir)
+	now := readFSHealth(dir)
 	// Plain storage has the whole machine on it. An error in /var/log must not end the copies of sound data.
-	if now.IsWorseThan(before) && (l.storageOf(dir) != v1.StoragePlain || fshealth.IsAffected(dir)) {
+	if now.IsWorseThan(before) && (l.storageOf(dir) != v1.StoragePlain || isAffected(dir)) {
 		l.note(id, "its file system reports errors, which journalctl -k lists")
 	}
 	d.setHealth(cmp.Or(now, before))
@@ -167,8 +166,8 @@ func (l *damageLog) reconcile(v host.Volume) string {
 			r.Sign, r.Since = v.Damage, v.DamagedSince
 		}
 	})
-	if d := l.states.get(v.ID()); d.lastHealth() == (fshealth.Report{}) { // Watch takes it from here
-		d.setHealth(fshealth.Read(l.path(v.ID())))
+	if d := l.states.get(v.ID()); d.lastHealth() == (fsReport{}) { // Watch takes it from here
+		d.setHealth(readFSHealth(l.path(v.ID())))
 	}
 	return l.of(v.ID()).Sign
 }
@@ -176,7 +175,7 @@ func (l *damageLog) reconcile(v host.Volume) string {
 // settle ends the damage of a volume whose data is no longer the damaged one, or was accepted.
 func (l *damageLog) settle(id string) {
 	reported := l.views.get(id).Damage
-	l.states.get(id).setHealth(fshealth.Report{}) // the errors so far are not about the next data
+	l.states.get(id).setHealth(fsReport{}) // the errors so far are not about the next data
 	l.update(id, func(r *damageRecord) { *r = damageRecord{Settled: cmp.Or(reported, r.Sign, r.Settled)} })
 }
 
@@ -197,7 +196,7 @@ func (l *damageLog) accept(id string) error {
 	accessed := []unix.Timespec{{Nsec: unix.UTIME_NOW}, {Nsec: unix.UTIME_OMIT}}
 	err := filepath.WalkDir(l.path(id), func(path string, _ fs.DirEntry, err error) error {
 		err = cmp.Or(err, unix.UtimesNanoAt(unix.AT_FDCWD, path, accessed, unix.AT_SYMLINK_NOFOLLOW))
-		if fshealth.IsDamage(err) {
+		if isDamage(err) {
 			return fmt.Errorf("%s: %w; repair the file system first: warrenctl help troubleshooting", path, osfile.Cause(err))
 		}
 		return nil

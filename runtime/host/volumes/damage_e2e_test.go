@@ -22,7 +22,6 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/volumes/blocks"
 	"warren.io/warren/runtime/host/volumes/custody"
-	"warren.io/warren/runtime/host/volumes/fshealth"
 	"warren.io/warren/runtime/host/volumes/standby"
 	"warren.io/warren/runtime/internal/osfile"
 )
@@ -201,9 +200,9 @@ func TestErrorsCountOnlyInTheVolume(t *testing.T) {
 				n1.run("debugfs", "-w", "-R", fmt.Sprintf(c.spoil, strings.TrimPrefix(path, n1.dataDir)), n1.image)
 			})
 			n1.damage.look("db-7")
-			before := fshealth.Read(n1.dataDir)
+			before := readFSHealth(n1.dataDir)
 			_, err := os.Stat(path)
-			n1.eventually(fmt.Sprint("ext4 counts ", err), func() bool { return fshealth.Read(n1.dataDir).IsWorseThan(before) })
+			n1.eventually(fmt.Sprint("ext4 counts ", err), func() bool { return readFSHealth(n1.dataDir).IsWorseThan(before) })
 			n1.damage.look("db-7")
 			if n1.damage.isDamaged("db-7") == c.isOutside {
 				t.Errorf("damaged = %t", c.isOutside)

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"sync"
 
+	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // errWritten ends a direct read of data that a task is about to write.
@@ -41,7 +41,7 @@ func (s *Snapshots) ReadDirect(ctx context.Context, id string, read func(ctx con
 	x := s.volume(id)
 	x.mu.Lock() // whoever changes the data from now on cancels the read
 	x.readersMu.Lock()
-	nilmap.Set(&x.cancels, &cancel, true)
+	meta.SetEntry(&x.cancels, &cancel, true)
 	x.readersMu.Unlock()
 	x.mu.Unlock()
 	defer func() {

@@ -8,9 +8,9 @@ import (
 
 	"github.com/go-logr/logr"
 
+	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/chans"
-	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // env is what all parts of a Store share. Work on a node that does not run has only the folders.
@@ -88,7 +88,7 @@ func (b *byVolume[T]) get(id string) *T {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.values[id] == nil {
-		nilmap.Set(&b.values, id, new(T))
+		meta.SetEntry(&b.values, id, new(T))
 	}
 	return b.values[id]
 }

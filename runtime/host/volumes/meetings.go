@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"sync"
 
+	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/host/volumes/blocks"
-	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // meetings brings the connections together on which a standby asks for the volumes of a set. Each has been checked for
@@ -31,7 +31,7 @@ func (all *meetings) join(node string, request message, snapshots *Snapshots) (_
 		m = &meeting{Meeting: blocks.NewMeeting(len(request.Set), func(ctx context.Context, o []blocks.Options) ([]blocks.Result, error) {
 			return snapshots.CaptureTogether(ctx, request.Set, o)
 		})}
-		nilmap.Set(&all.open, key, m)
+		meta.SetEntry(&all.open, key, m)
 	}
 	m.parties++
 	return m.Meeting, func(cause error) {

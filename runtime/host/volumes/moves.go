@@ -9,11 +9,11 @@ import (
 	"sync"
 	"time"
 
+	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/volumes/blocks"
 	"warren.io/warren/runtime/host/volumes/custody"
 	"warren.io/warren/runtime/internal/chans"
-	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // Source connects to Send on the node that has the data of a volume.
@@ -75,7 +75,7 @@ func (m *mover) fetch(v host.Volume) host.VolumeState {
 	in := m.incoming[v.ID()]
 	if in == nil {
 		in = &incoming{}
-		nilmap.Set(&m.incoming, v.ID(), in)
+		meta.SetEntry(&m.incoming, v.ID(), in)
 	}
 	step := in.Next(v, sealed, time.Now())
 	if step.Cancel {

@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/host/volumes/fsxattr"
+	"warren.io/warren/runtime/host/volumes/reflink"
 	"warren.io/warren/runtime/internal/osfile"
 )
 
@@ -100,8 +100,8 @@ func blocksOf(size int64) uint64 { return uint64(size+quotaBlock-1) / quotaBlock
 func isVolumeProject(project uint32) bool { return project >= firstProject && project < 2*firstProject }
 
 // projectOf opens a directory and reads its attributes. It returns no file if the file system does not enforce quotas.
-func projectOf(dir string) (*os.File, fsxattr.Attributes, error) {
-	var a fsxattr.Attributes
+func projectOf(dir string) (*os.File, reflink.Attributes, error) {
+	var a reflink.Attributes
 	f, err := os.Open(dir)
 	if err != nil {
 		return nil, a, err
@@ -109,7 +109,7 @@ func projectOf(dir string) (*os.File, fsxattr.Attributes, error) {
 	if !enforcesQuotas(f) {
 		return nil, a, f.Close()
 	}
-	if a, err = fsxattr.Get(f); err != nil {
+	if a, err = reflink.GetAttributes(f); err != nil {
 		return nil, a, errors.Join(fmt.Errorf("read the project of %s: %w", dir, err), f.Close())
 	}
 	return f, a, nil
@@ -132,7 +132,7 @@ func assignProject(dir string) error {
 		return err
 	}
 	defer above.Close()
-	if top, err := fsxattr.Get(above); err != nil || top.Project != 0 || a.Project != 0 {
+	if top, err := reflink.GetAttributes(above); err != nil || top.Project != 0 || a.Project != 0 {
 		return nil //nolint:nilerr // its size is monitored
 	}
 	paths, err := listTree(dir)
@@ -251,7 +251,7 @@ func setProject(path string, project uint32) error {
 		return err
 	}
 	defer f.Close()
-	a, err := fsxattr.Get(f)
+	a, err := reflink.GetAttributes(f)
 	if err != nil {
 		return err
 	}
@@ -261,10 +261,10 @@ func setProject(path string, project uint32) error {
 		return err
 	}
 	if a.Project = project; info.IsDir() {
-		a.Flags |= fsxattr.ProjectInherit
+		a.Flags |= reflink.ProjectInherit
 	}
 	if a == before {
 		return nil
 	}
-	return fsxattr.Set(f, a)
+	return reflink.SetAttributes(f, a)
 }

@@ -8,12 +8,12 @@ import (
 	"testing"
 	"unsafe"
 
-	"warren.io/warren/runtime/host/volumes/fsxattr"
+	"warren.io/warren/runtime/host/volumes/reflink"
 )
 
 // TestSizesOfKernel: the structures have the sizes that the kernel uses.
 func TestSizesOfKernel(t *testing.T) {
-	if a, q := unsafe.Sizeof(fsxattr.Attributes{}), unsafe.Sizeof(quota{}); a != 28 || q != 72 {
+	if a, q := unsafe.Sizeof(reflink.Attributes{}), unsafe.Sizeof(quota{}); a != 28 || q != 72 {
 		t.Errorf("struct fsxattr has %d bytes, struct if_dqblk %d", a, q)
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/volumes/blocks"
 	"warren.io/warren/runtime/host/volumes/custody"
-	"warren.io/warren/runtime/host/volumes/fsxattr"
 	"warren.io/warren/runtime/host/volumes/mirror"
+	"warren.io/warren/runtime/host/volumes/reflink"
 	"warren.io/warren/runtime/host/volumes/standby"
 )
 
@@ -77,9 +77,9 @@ func limitCopyOnWrite(dir string) {
 		return
 	}
 	defer f.Close()
-	if a, err := fsxattr.Get(f); err == nil {
-		a.Flags, a.CowExtentSize = a.Flags|fsxattr.HasCowExtentSize, 4<<10
-		_ = fsxattr.Set(f, a) // other file systems have no such setting
+	if a, err := reflink.GetAttributes(f); err == nil {
+		a.Flags, a.CowExtentSize = a.Flags|reflink.HasCowExtentSize, 4<<10
+		_ = reflink.SetAttributes(f, a) // other file systems have no such setting
 	}
 }
 

@@ -6,7 +6,7 @@ import (
 	"path"
 	"path/filepath"
 
-	"warren.io/warren/runtime/internal/winfs"
+	"warren.io/warren/runtime/internal/osfile"
 )
 
 // ReadLink implements compose.LinkTree. It only reads the link, so its target may be anywhere.
@@ -19,7 +19,9 @@ func (t *tree) ReadLink(name string) (string, error) {
 }
 
 // NeedDir implements compose.LinkTree.
-func (t *tree) NeedDir(name string, mode fs.FileMode) { t.list(name, winfs.Mode(mode), nil) }
+func (t *tree) NeedDir(name string, mode fs.FileMode) {
+	t.list(name, osfile.ModeFromWindows(mode), nil)
+}
 
 // list adds a link or a directory to the files of the result, so that a bundle has it. Its key is not that of a file that is read.
 func (t *tree) list(name string, mode fs.FileMode, data []byte) {

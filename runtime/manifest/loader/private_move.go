@@ -7,7 +7,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // container has the fields of one container of a template that its program reads.
@@ -222,7 +221,7 @@ func (m *mover) move(container, name, value string) v1.EnvVar {
 	for key = cmp.Or(key[:min(len(key), longest)], "_"); m.keys[key]; {
 		key += "_"
 	}
-	nilmap.Set(&m.keys, key, true)
+	meta.SetEntry(&m.keys, key, true)
 	m.secret.Spec.Put(key, []byte(value))
 	return v1.EnvVar{Name: name, Secret: m.secret.Metadata.Name, Key: key}
 }

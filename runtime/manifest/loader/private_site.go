@@ -8,7 +8,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/store"
 )
@@ -56,7 +55,7 @@ func (d *deployed) list(kind string) []meta.Object {
 	if !errors.Is(err, store.ErrForbidden) { // whoever may not read the site cannot apply to it either, and is told so then
 		d.err = err
 	}
-	nilmap.Set(&d.listed, kind, all)
+	meta.SetEntry(&d.listed, kind, all)
 	return all
 }
 

@@ -15,7 +15,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/compose"
-	"warren.io/warren/runtime/internal/winfs"
+	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/manifest"
 )
 
@@ -250,7 +250,7 @@ func (t *tree) stored(name string) (data []byte, mode fs.FileMode, err error) {
 	}
 	defer func() { _ = f.Close() }()
 	data, err = t.readAll(f)
-	return data, winfs.Mode(info.Mode()).Perm(), err
+	return data, osfile.ModeFromWindows(info.Mode()).Perm(), err
 }
 
 func (t *tree) readAll(r io.Reader) ([]byte, error) {

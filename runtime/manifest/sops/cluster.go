@@ -12,7 +12,6 @@ import (
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/manifest/loader"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/store/listwatch"
 )
 
 // WithSecret returns a Decrypter with the keys in all values of a Secret, from a store that decrypts it. If the name is empty, errors say
@@ -73,7 +72,7 @@ func secretKeys(ctx context.Context, in store.Store, name string) (Keys, error) 
 func WatchSecrets(ctx context.Context, in store.Store, changed func(name string)) {
 	const pause = 2 * time.Second
 	known := map[string]int64{}
-	listwatch.Follow(ctx, in, v1.SecretKind.Name, pause, func(name string, o meta.Object) {
+	store.Follow(ctx, in, v1.SecretKind.Name, pause, func(name string, o meta.Object) {
 		if o == nil {
 			delete(known, name)
 		} else if known[name] != v1.ContentVersion(o) {

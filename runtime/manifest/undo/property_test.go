@@ -9,7 +9,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/manifest"
 )
 
@@ -71,12 +70,12 @@ func randomChange(seed uint64) Input {
 func setValue(objects Objects, v value, text string) {
 	if v.source.Kind == v1.SecretKind.Name {
 		secret := cmp.Or(objects[v.source], meta.Object(meta.New[v1.Secret](v.source.Name))).(*v1.Secret)
-		nilmap.Set(&secret.Spec.StringData.Values, v.name, text)
+		meta.SetEntry(&secret.Spec.StringData.Values, v.name, text)
 		objects[v.source] = secret
 		return
 	}
 	config := cmp.Or(objects[v.source], meta.Object(meta.New[v1.Config](v.source.Name))).(*v1.Config)
-	nilmap.Set(&config.Spec.Data, v.name, text)
+	meta.SetEntry(&config.Spec.Data, v.name, text)
 	objects[v.source] = config
 }
 

@@ -6,7 +6,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // A value is a key of a Secret or Config. Each value follows its readers, since services that stay and services that go
@@ -191,6 +190,6 @@ func copyValue(to, from meta.Object, name string) {
 func copyEntry[V any](to *map[string]V, from map[string]V, name string) {
 	delete(*to, name)
 	if v, ok := from[name]; ok {
-		nilmap.Set(to, name, v)
+		meta.SetEntry(to, name, v)
 	}
 }

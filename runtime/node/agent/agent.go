@@ -17,30 +17,24 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/addons/ingress"
-	upgrade "warren.io/warren/controllers/addons/upgrades/orders"
-	"warren.io/warren/controllers/agent/blockages"
-	agentfloating "warren.io/warren/controllers/agent/floating"
-	"warren.io/warren/controllers/agent/mesh"
+	"warren.io/warren/controllers/addons/upgrades"
+	agentnetwork "warren.io/warren/controllers/agent/network"
 	agentnode "warren.io/warren/controllers/agent/node"
-	"warren.io/warren/controllers/agent/reboot"
-	"warren.io/warren/controllers/agent/serviceproxy"
 	"warren.io/warren/controllers/agent/tasks"
 	imagerecords "warren.io/warren/controllers/images"
 	"warren.io/warren/controllers/registry"
-	backups "warren.io/warren/runtime/addons/backups/volumefiles"
+	"warren.io/warren/runtime/addons/backups/volumefiles"
 	"warren.io/warren/runtime/addons/ingress/ui"
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/host"
-	containerd "warren.io/warren/runtime/host/containers"
+	"warren.io/warren/runtime/host/containers"
 	"warren.io/warren/runtime/host/images"
 	"warren.io/warren/runtime/host/images/processor"
 	imageregistry "warren.io/warren/runtime/host/images/registry"
 	"warren.io/warren/runtime/host/machine/devices"
-	"warren.io/warren/runtime/host/machine/diskspace"
-	"warren.io/warren/runtime/host/machine/hostpaths"
-	"warren.io/warren/runtime/host/machine/ledger"
+	"warren.io/warren/runtime/host/machine/reserve"
 	"warren.io/warren/runtime/host/network"
 	"warren.io/warren/runtime/host/network/floating"
 	"warren.io/warren/runtime/host/network/loadbalancer"
@@ -94,7 +88,7 @@ type Config struct {
 
 	// Settings replace some of the Options, and AllowedPaths their HostPaths. Both may be nil.
 	Settings     *settings.Keeper
-	AllowedPaths *hostpaths.Allowed
+	AllowedPaths *host.AllowedPaths
 
 	// Controllers has what the controllers need from the rest of the node. The agent adds the machine.
 	Controllers registry.Agent
@@ -103,14 +97,14 @@ type Config struct {
 	Store         store.Store // the cluster, as far as this node may read and write it
 	Log           logr.Logger
 	Metrics       *metrics.Metrics
-	Disk          *diskspace.Monitor
+	Disk          *reserve.Monitor
 	// SetHealth sets a line of /readyz.
 	SetHealth func(name string, err error)
 	// OnEvent takes what people should know about this machine. NewEvent makes the events of controllers.
 	OnEvent  func(host.Event)
 	NewEvent func(find func(meta.Key) (meta.Object, bool), source string, e control.Event, now time.Time) meta.Object
 	// OnOpen is called when containers are up.
-	OnOpen func(*containerd.Host, host.Mesh)
+	OnOpen func(*containers.Host, host.Mesh)
 	// OnMesh is called with the address of this node in the mesh, when there are other nodes.
 	OnMesh func(netip.Addr)
 	// Successor and OnStranger are those of wireguard.Config.
@@ -124,10 +118,10 @@ type Config struct {
 	DialStandby   func(ctx context.Context, node string, at netip.Addr) (net.Conn, error)
 	ConfirmWriter func(ctx context.Context, id string, r standby.Request) standby.Verdict
 	// VolumeBackups returns where backups of volumes go.
-	VolumeBackups func(host.Snapshots) *backups.Store
+	VolumeBackups func(host.Snapshots) *volumefiles.Store
 	// RollbackImages is that of images.Config.
 	RollbackImages func(context.Context) ([]string, error)
-	// ServeAPI and ServeDocker are those of containerd.Config.
+	// ServeAPI and ServeDocker are those of containers.Config.
 	ServeAPI, ServeDocker func(ctx context.Context, task string, conn net.Conn)
 	// ServeUsers serves the API to users with certificates, until the listener is closed.
 	ServeUsers func(context.Context, net.Listener) error
@@ -149,7 +143,7 @@ type Agent struct {
 	network   *network.Network
 	balancer  *loadbalancer.Balancer
 	mesh      atomic.Pointer[wireguard.Mesh]
-	host      *containerd.Host
+	host      *containers.Host
 	secretKey *encryption.NodeKey
 	logins    atomic.Pointer[[]host.Source] // the delivered Secrets of the setting registry-login
 	fitness   *fitness
@@ -204,17 +198,17 @@ func (a *Agent) Start(ctx context.Context) (err error) {
 	a.Registry.Link = imageregistry.NewLink(now.Registry.Rate, now.Registry.Window, node)
 	now.Registry.Link = a.Registry.Link
 	tunnels, err := wireguard.Open(wireguard.Config{
-		DataDir: a.DataDir, RunDir: a.RunDir, Instance: containerd.InstanceOf(a.DataDir), Port: a.Mesh.Port, Endpoints: a.Mesh.Endpoints, KeyAge: a.Mesh.KeyAge,
-		OnChange: a.enqueue(mesh.Name, serviceproxy.Name, blockages.Name), OnEvent: a.OnEvent, Log: a.Log.WithName("mesh"),
+		DataDir: a.DataDir, RunDir: a.RunDir, Instance: containers.InstanceOf(a.DataDir), Port: a.Mesh.Port, Endpoints: a.Mesh.Endpoints, KeyAge: a.Mesh.KeyAge,
+		OnChange: a.enqueue(agentnetwork.MeshName, agentnetwork.ServiceProxyName, agentnetwork.BlockagesName), OnEvent: a.OnEvent, Log: a.Log.WithName("mesh"),
 		Disconnected: c.Disconnected, Preferred: a.Mesh.Preferred, Successor: a.Successor, OnStranger: a.OnStranger,
 	})
 	if err != nil {
 		return err
 	}
 	a.mesh.Store(tunnels)
-	a.host, err = containerd.Open(ctx, containerd.Config{
+	a.host, err = containers.Open(ctx, containers.Config{
 		DataDir: a.DataDir, RunDir: a.RunDir, Socket: a.Containerd, NodeName: c.Node.Node, Cluster: c.Cluster, Network: a.network,
-		OnChange: a.enqueue(agentfloating.Name, tasks.Name, serviceproxy.Name), // services must not lead to what has ended
+		OnChange: a.enqueue(agentnetwork.FloatingName, tasks.Name, agentnetwork.ServiceProxyName), // services must not lead to what has ended
 		Log:      a.Log.WithName("containerd"), Registry: now.Registry, OnMeasurement: a.Metrics.Measured, ImageGC: a.ImageGC, OnEvent: a.hostEvent,
 		Decrypt: a.decrypt, HostPaths: a.HostPaths, FreeReserve: a.Disk.MakeRoom, Reserve: a.Disk.Reserve, Devices: a.Devices,
 		AllowedPaths: a.AllowedPaths, ServeAPI: a.ServeAPI, ServeDocker: a.ServeDocker,
@@ -241,7 +235,7 @@ func (a *Agent) Start(ctx context.Context) (err error) {
 	c.Node.HostPaths, c.Node.FullVolumes = a.AllowedPaths.Or(a.HostPaths), a.Disk.FullVolumes
 	c.Memory, c.ChangedFiles = a.host, a.host.HasChangedFiles
 	c.Mesh, c.Tasks, c.Images, c.Volumes, c.Snapshots = joinedMesh{tunnels, a.OnMesh, a.fitness}, a.host, a.host, a.host, a.host
-	c.Ledger = ledger.Dir{Path: filepath.Join(a.DataDir, "cronjobs"), Log: a.Log.WithName("cronjobs"), MakeRoom: a.Disk.MakeRoom}
+	c.Ledger = ledgerDir{Path: filepath.Join(a.DataDir, "cronjobs"), Log: a.Log.WithName("cronjobs"), MakeRoom: a.Disk.MakeRoom}
 	c.Prefetcher = a.host
 	c.Wake = func(controller string) { a.engine.Enqueue(controller, "") }
 	if a.Unknown != nil {
@@ -255,7 +249,7 @@ func (a *Agent) Start(ctx context.Context) (err error) {
 		a.rehearse()
 	}
 	if a.StartRebooter != nil {
-		a.StartRebooter(ctx, a.enqueue(reboot.Name))
+		a.StartRebooter(ctx, a.enqueue(agentnode.RebootName))
 	}
 	a.work.Go(func() { a.host.WatchImages(ctx, node) })
 	a.work.Go(func() { a.watchDevices(ctx, node) })
@@ -266,7 +260,7 @@ func (a *Agent) Start(ctx context.Context) (err error) {
 func (a *Agent) Enqueue() { a.engine.Enqueue(agentnode.Name, "") }
 
 // EnqueueUpgrade has the answer to the upgrade order reported again.
-func (a *Agent) EnqueueUpgrade() { a.engine.Enqueue(upgrade.Name, "") }
+func (a *Agent) EnqueueUpgrade() { a.engine.Enqueue(upgrades.OrdersName, "") }
 
 // Run runs the controllers until ctx ends.
 func (a *Agent) Run(ctx context.Context) error {

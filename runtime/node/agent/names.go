@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/agent/blockages"
+	agentnetwork "warren.io/warren/controllers/agent/network"
 	"warren.io/warren/runtime/host/network"
 	"warren.io/warren/runtime/host/network/dns"
 )
@@ -21,7 +21,7 @@ type namesHealth struct {
 
 // watchNames has the node report it when its tasks cannot resolve services.
 func (a *Agent) watchNames(ctx context.Context, zone *dns.ZoneFile) {
-	h := &namesHealth{changed: a.enqueue(blockages.Name), zone: &v1.Blockage{}}
+	h := &namesHealth{changed: a.enqueue(agentnetwork.BlockagesName), zone: &v1.Blockage{}}
 	a.Controllers.Names = h.blockage
 	zone.OnWrite = func(err error) {
 		var b v1.Blockage

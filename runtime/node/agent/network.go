@@ -7,13 +7,11 @@ import (
 	"os"
 	"time"
 
-	"warren.io/warren/controllers/agent/blockages"
-	"warren.io/warren/controllers/agent/mesh"
+	agentnetwork "warren.io/warren/controllers/agent/network"
 	agentnode "warren.io/warren/controllers/agent/node"
-	"warren.io/warren/controllers/agent/serviceproxy"
 	"warren.io/warren/controllers/agent/tasks"
 	"warren.io/warren/runtime/host"
-	containerd "warren.io/warren/runtime/host/containers"
+	"warren.io/warren/runtime/host/containers"
 	"warren.io/warren/runtime/host/machine/systemd"
 	"warren.io/warren/runtime/host/network"
 	"warren.io/warren/runtime/host/network/dns"
@@ -28,7 +26,7 @@ import (
 
 // openNetwork opens the networks of tasks, and starts their DNS server.
 func (a *Agent) openNetwork(ctx context.Context) (err error) {
-	instance := containerd.InstanceOf(a.DataDir)
+	instance := containers.InstanceOf(a.DataDir)
 	// This comes before anything is started that outlives this process.
 	unit := systemd.TasksUnit(instance, a.Log.WithName("systemd"))
 	self, err := os.Executable()
@@ -81,9 +79,9 @@ func (m joinedMesh) SetMesh(ctx context.Context, want host.MeshConfig) error {
 
 // openServices prepares what leads connections and names to tasks, and has it repaired when others change the rules of this machine.
 func (a *Agent) openServices(ctx context.Context) {
-	services := a.enqueue(serviceproxy.Name)
+	services := a.enqueue(agentnetwork.ServiceProxyName)
 	balancer := &loadbalancer.Balancer{Node: a.Controllers.Node.Node, Bridge: network.Bridge, Network: a.network.Current, Log: a.Log.WithName("services"),
-		Resync: services, OnEvent: a.OnEvent, OnApply: a.Metrics.VIPsUpdated, OnHeldPorts: a.enqueue(blockages.Name)}
+		Resync: services, OnEvent: a.OnEvent, OnApply: a.Metrics.VIPsUpdated, OnHeldPorts: a.enqueue(agentnetwork.BlockagesName)}
 	balancer.DirectAccess, balancer.Bypass, balancer.HasFirewall = a.DirectAccess, a.BypassFirewall, firewall.Exists
 	balancer.OnIPv6 = func(err error) { a.fitness.setFailure("ipv6 ports", "ipv6-publish is not in force", err) }
 	a.balancer = balancer
@@ -102,7 +100,7 @@ func (a *Agent) openServices(ctx context.Context) {
 		return []netip.Prefix{c.Tasks, c.Services}
 	}}
 	a.Controllers.Services, a.Controllers.Connections = []host.Services{guard, balancer, a.network, names}, balancer // first who may connect, then where
-	links := a.enqueue(agentnode.Name, mesh.Name)                                                                    // with their routes and rules
+	links := a.enqueue(agentnode.Name, agentnetwork.MeshName)                                                        // with their routes and rules
 	repair := func() {
 		a.Metrics.VIPRepairs.Inc()
 		if err := a.network.RepairFences(ctx); err != nil {
@@ -113,8 +111,8 @@ func (a *Agent) openServices(ctx context.Context) {
 		links()
 		services()
 	}
-	filters := firewall.NewMonitor(firewall.Node{Bridge: network.Bridge, Instance: containerd.InstanceOf(a.DataDir), MeshPort: a.Mesh.Port, APIPort: a.APIPort},
-		a.Log.WithName("firewall"), a.enqueue(blockages.Name))
+	filters := firewall.NewMonitor(firewall.Node{Bridge: network.Bridge, Instance: containers.InstanceOf(a.DataDir), MeshPort: a.Mesh.Port, APIPort: a.APIPort},
+		a.Log.WithName("firewall"), a.enqueue(agentnetwork.BlockagesName))
 	a.Controllers.Firewall, a.Controllers.Overlaps = filters, a.network.Overlaps
 	a.Controllers.HeldPorts, filters.Bypassing, filters.CannotAsk = balancer.HeldPorts, a.BypassFirewall, balancer.CannotAsk
 	a.watchNames(ctx, names)
@@ -127,7 +125,7 @@ func (a *Agent) openServices(ctx context.Context) {
 			return nftables.WatchLegacy(ctx, func() { links(); balancer.RecheckFirewall(); filters.Changed() })
 		},
 		"addresses":     func() error { return netif.WatchAddresses(ctx, false, filters.Changed) },
-		"routes":        func() error { return a.network.WatchMachine(ctx, a.enqueue(blockages.Name)) },
+		"routes":        func() error { return a.network.WatchMachine(ctx, a.enqueue(agentnetwork.BlockagesName)) },
 		"IPv6 settings": func() error { return a.network.WatchIPv6(ctx) },
 		"links":         func() error { return netif.WatchRemovals(ctx, links) },
 	} {
@@ -141,7 +139,7 @@ func (a *Agent) openServices(ctx context.Context) {
 
 // setIPv6Ports has ports published on IPv6, or closes them, also those of an earlier start.
 func (a *Agent) setIPv6Ports(ctx context.Context, publish bool) {
-	unit := systemd.TasksUnit(containerd.InstanceOf(a.DataDir), a.Log.WithName("systemd"))
+	unit := systemd.TasksUnit(containers.InstanceOf(a.DataDir), a.Log.WithName("systemd"))
 	proxy := loadbalancer.IPv6Process{RunDir: a.RunDir, Version: a.Version, OnRunning: unit.Adopt}
 	if publish {
 		a.balancer.PublishOnIPv6(ctx, proxy)

@@ -5,7 +5,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	backups "warren.io/warren/controllers/addons/backups/volumebackups"
+	"warren.io/warren/controllers/addons/backups"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy/fence"
 	"warren.io/warren/runtime/store"
@@ -24,6 +24,6 @@ func (a *Agent) rehearse() {
 	a.Controllers.Fences = fence.Isolated{Enforcer: a.Controllers.Fences}
 	// The directory of a volume's backup files may be on a server, and a schedule prunes it.
 	a.engine.Controllers = slices.DeleteFunc(a.Controllers.Controllers(), func(c control.Controller) bool {
-		return c.Contract().Name == backups.Name
+		return c.Contract().Name == backups.FilesName
 	})
 }

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	agentnetwork "warren.io/warren/controllers/agent/network"
 	agentnode "warren.io/warren/controllers/agent/node"
-	"warren.io/warren/controllers/agent/serviceproxy"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/network"
 )
@@ -60,7 +60,7 @@ func (n *renumberingNetwork) Configure(ctx context.Context, c host.NetworkConfig
 func (n *renumberingNetwork) rejoin() {
 	if !n.since.IsZero() {
 		n.since = time.Time{}
-		n.agent.enqueue(serviceproxy.Name)()
+		n.agent.enqueue(agentnetwork.ServiceProxyName)()
 		n.agent.host.RejoinNetwork()
 	}
 }

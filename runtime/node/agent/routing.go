@@ -4,20 +4,19 @@ import (
 	"context"
 	"path/filepath"
 
-	"warren.io/warren/controllers/agent/serviceproxy"
+	agentnetwork "warren.io/warren/controllers/agent/network"
 	"warren.io/warren/runtime/host"
-	containerd "warren.io/warren/runtime/host/containers"
-	"warren.io/warren/runtime/host/machine/ledger"
-	"warren.io/warren/runtime/host/network/echo"
-	"warren.io/warren/runtime/host/network/ipam"
+	"warren.io/warren/runtime/host/containers"
+	"warren.io/warren/runtime/host/network"
+	"warren.io/warren/runtime/host/network/neighbours"
 )
 
 // openAddresses makes the network give tasks the addresses that are reserved for them.
 func (a *Agent) openAddresses(ctx context.Context) host.Addresses {
 	log := a.Log.WithName("addresses")
-	disk := ledger.Dir{Path: filepath.Join(a.DataDir, "addresses"), Log: log,
+	disk := ledgerDir{Path: filepath.Join(a.DataDir, "addresses"), Log: log,
 		Reserve: a.Disk.Reserve, MakeRoom: a.Disk.MakeRoom}
-	pool := ipam.Open(disk, log)
+	pool := network.OpenAddressPool(disk, log)
 	a.network.ChooseAddressesWith(pool.Choose)
 	go pool.Persist(ctx, disk, log) // Stop must not wait for a stalled disk
 	return pool
@@ -25,11 +24,11 @@ func (a *Agent) openAddresses(ctx context.Context) host.Addresses {
 
 // openNeighbours starts the exchange of reports with other nodes.
 func (a *Agent) openNeighbours(ctx context.Context) host.Neighbours {
-	transport := echo.New(echo.Config{
-		Instance:     containerd.InstanceOf(a.DataDir),
+	transport := neighbours.NewEcho(neighbours.EchoConfig{
+		Instance:     containers.InstanceOf(a.DataDir),
 		Mesh:         a.mesh.Load(),
 		Disconnected: a.Controllers.Disconnected,
-		OnChange:     a.enqueue(serviceproxy.Name),
+		OnChange:     a.enqueue(agentnetwork.ServiceProxyName),
 		Log:          a.Log.WithName("neighbours"),
 	})
 	a.work.Go(func() { transport.Run(ctx) })

@@ -5,10 +5,10 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	agentbackups "warren.io/warren/controllers/addons/backups/volumebackups"
+	"warren.io/warren/controllers/addons/backups"
 	"warren.io/warren/controllers/agent/checkpoints"
 	"warren.io/warren/controllers/agent/volumes"
-	backups "warren.io/warren/runtime/addons/backups/volumefiles"
+	"warren.io/warren/runtime/addons/backups/volumefiles"
 	"warren.io/warren/runtime/node/metrics"
 )
 
@@ -23,8 +23,8 @@ func (a *Agent) openVolumes(ctx context.Context) {
 	a.host.SetVolumeSource(a.FetchVolume)
 	a.Metrics.Registry.MustRegister(metrics.Volumes{Sizes: a.host.VolumeSizes}, metrics.SnapshotFailures{Failures: a.host.SnapshotFailures, Sizes: a.host.VolumeSizes})
 	own := a.VolumeBackups(a.host)
-	scheduler := &backups.Scheduler{
-		Store: *own, Log: a.Log.WithName("backups"), OpenSecret: a.decrypt, OnChange: a.enqueue(agentbackups.Name),
+	scheduler := &volumefiles.Scheduler{
+		Store: *own, Log: a.Log.WithName("backups"), OpenSecret: a.decrypt, OnChange: a.enqueue(backups.FilesName),
 		Background: func(do func(context.Context)) { a.work.Go(func() { do(ctx) }) },
 	}
 	a.Controllers.Backups = scheduler

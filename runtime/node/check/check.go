@@ -18,7 +18,7 @@ import (
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/machine/datadisk"
-	"warren.io/warren/runtime/host/network/nodeaddr"
+	"warren.io/warren/runtime/host/network/netif"
 )
 
 // Config is what a node is, or will be, started with.
@@ -94,7 +94,7 @@ func (e *examination) readNode(ctx context.Context) (out []Finding) {
 		return []Finding{failed("its identity cannot be read: %v", err).try("warrenctl help backup")}
 	}
 	if e.Listen == "" {
-		e.Listen, _, _ = nodeaddr.Parse(e.identity.Listen, e.identity.Advertise)
+		e.Listen, _, _ = netif.ParseNodeAddress(e.identity.Listen, e.identity.Advertise)
 	}
 	if e.running, err = askNode(ctx, e.RunDir); err != nil {
 		return []Finding{warning("%s does not answer: %v", e.identity.Name, err).try("systemctl start warren")}

@@ -14,12 +14,11 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	containerd "warren.io/warren/runtime/host/containers"
+	"warren.io/warren/runtime/host/containers"
 	"warren.io/warren/runtime/host/network"
 	"warren.io/warren/runtime/host/network/dns"
 	"warren.io/warren/runtime/host/network/firewall"
 	"warren.io/warren/runtime/host/network/netif"
-	"warren.io/warren/runtime/host/network/nodeaddr"
 	"warren.io/warren/runtime/host/network/wireguard"
 )
 
@@ -27,7 +26,7 @@ func (e *examination) apiPort() int { return firewall.PublicPort(e.Listen) }
 
 // tunnel returns the name of the link that has all other nodes as peers.
 func (e *examination) tunnel() string {
-	return netif.TunnelPrefixes[0] + containerd.InstanceOf(e.DataDir)
+	return netif.TunnelPrefixes[0] + containers.InstanceOf(e.DataDir)
 }
 
 // ports finds other programs on the ports of a node, by binding each for a moment.
@@ -69,8 +68,8 @@ func (e *examination) ports() (out []Finding) {
 
 // currentListen returns where the node would listen now: it follows its link to a new address.
 func (e *examination) currentListen() string {
-	if own, err := netif.Uplinks(); err == nil && nodeaddr.Fixed(e.Listen).IsValid() {
-		if address, _ := nodeaddr.Current(e.Listen, e.identity.Link, own); address != "" {
+	if own, err := netif.Uplinks(); err == nil && netif.FixedNodeAddress(e.Listen).IsValid() {
+		if address, _ := netif.CurrentNodeAddress(e.Listen, e.identity.Link, own); address != "" {
 			return address
 		}
 	}
@@ -229,7 +228,7 @@ func (e *examination) firewall() (out []Finding) {
 	if e.running != nil && e.running.subnet.IsValid() {
 		needs.Subnet, needs.IngressPorts = e.running.subnet, e.running.ingress
 	}
-	blocked, err := firewall.Examine(firewall.Node{Needs: needs, Bridge: network.Bridge, Instance: containerd.InstanceOf(e.DataDir),
+	blocked, err := firewall.Examine(firewall.Node{Needs: needs, Bridge: network.Bridge, Instance: containers.InstanceOf(e.DataDir),
 		MeshPort: e.MeshPort, APIPort: e.apiPort()})
 	if errors.Is(err, firewall.ErrLegacy) {
 		out = append(out, warning("%v", err).try("install the package iptables, with which warren also opens its own links there"))

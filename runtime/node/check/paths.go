@@ -21,7 +21,7 @@ import (
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/network/netif"
-	"warren.io/warren/runtime/internal/proxy"
+	"warren.io/warren/runtime/internal/dial"
 )
 
 // timeout limits each wait for an answer. A mesh changes to the relay in less.
@@ -134,7 +134,7 @@ var errNoManager = errors.New("something other than a manager answers")
 func greet(ctx context.Context, address string) greeting {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	conn, err := proxy.FromEnvironment().Dial(ctx, address)
+	conn, err := dial.FromEnvironment().Dial(ctx, address)
 	if err != nil {
 		return greeting{err: err}
 	}

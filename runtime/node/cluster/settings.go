@@ -10,7 +10,7 @@ import (
 	"warren.io/warren/runtime/addons/gitops/git"
 	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/proxy"
+	"warren.io/warren/runtime/internal/dial"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/node/machine/settings"
 	"warren.io/warren/runtime/pki"
@@ -19,7 +19,7 @@ import (
 
 // ConnectSettings gives a Keeper what it needs to know about the cluster.
 func (l *Link) ConnectSettings(k *settings.Keeper, keyring store.Sealer) {
-	env := proxy.Environment()
+	env := dial.ProxyEnvironment()
 	k.Local.HTTPProxy, k.Local.HTTPSProxy, k.Local.NoProxy = env.HTTPProxy, env.HTTPSProxy, env.NoProxy
 	k.Decrypt = l.decrypt
 	k.Upstreams = func(ctx context.Context) ([]settings.Upstream, error) {
@@ -50,8 +50,8 @@ func siteUpstreams(ctx context.Context, s store.Store, keyring store.Sealer) (al
 		switch o := o.(type) {
 		case *v1.Relay:
 			addresses := slices.Compact([]string{o.Spec.Address, cmp.Or(o.Status.Address, o.Spec.Address)})
-			all = append(all, settings.Upstream{Name: "its relay", Probe: func(ctx context.Context, c proxy.Config) error {
-				return proxy.FromConfig(c).Probe(ctx, relay.ClientTLS(o.Spec.Fingerprint), addresses...)
+			all = append(all, settings.Upstream{Name: "its relay", Probe: func(ctx context.Context, c dial.ProxyConfig) error {
+				return dial.FromConfig(c).Probe(ctx, relay.ClientTLS(o.Spec.Fingerprint), addresses...)
 			}})
 		case *v1.GitSource:
 			at, _ := v1.ParseGitURL(o.Spec.URL)
@@ -63,7 +63,7 @@ func siteUpstreams(ctx context.Context, s store.Store, keyring store.Sealer) (al
 				values, _ := v1.ValuesOf(store.Decrypt(secret, keyring))
 				source.SetLogin(values)
 			}
-			all = append(all, settings.Upstream{Name: "gitsource/" + o.Metadata.Name, Probe: func(ctx context.Context, c proxy.Config) error {
+			all = append(all, settings.Upstream{Name: "gitsource/" + o.Metadata.Name, Probe: func(ctx context.Context, c dial.ProxyConfig) error {
 				return git.Probe(ctx, source, c)
 			}})
 		}

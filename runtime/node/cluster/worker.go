@@ -15,7 +15,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/cluster/uplink"
-	"warren.io/warren/runtime/host/machine/diskspace"
+	"warren.io/warren/runtime/host/machine/reserve"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/node/hosts"
 	"warren.io/warren/runtime/node/part"
@@ -31,7 +31,7 @@ type Worker struct {
 	Link      *Link
 	Secrets   *membership.Secrets
 	Heartbeat *Heartbeat
-	Disk      *diskspace.Monitor
+	Disk      *reserve.Monitor
 	Hosts     *hosts.Hosts
 
 	promoted, promoting atomic.Bool // the managers want it to be one of them, and it is becoming one

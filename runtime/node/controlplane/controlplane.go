@@ -14,10 +14,9 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/addons/backups/clusterbackup"
+	"warren.io/warren/runtime/addons/backups"
 	"warren.io/warren/runtime/addons/gitops"
 	"warren.io/warren/runtime/addons/gitops/bundles"
-	"warren.io/warren/runtime/addons/gitops/kiosk"
 	"warren.io/warren/runtime/addons/gitops/sets"
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/backup"
@@ -26,14 +25,13 @@ import (
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/machine/diskspace"
+	"warren.io/warren/runtime/host/machine/reserve"
 	"warren.io/warren/runtime/internal/idle"
 	"warren.io/warren/runtime/node/agent"
-	"warren.io/warren/runtime/node/auditlog"
 	"warren.io/warren/runtime/node/cluster"
 	"warren.io/warren/runtime/node/hosts"
 	"warren.io/warren/runtime/node/images"
-	"warren.io/warren/runtime/node/images/imagedir"
+	"warren.io/warren/runtime/node/machine/nodeops"
 	"warren.io/warren/runtime/node/metrics"
 	"warren.io/warren/runtime/node/part"
 	"warren.io/warren/runtime/store"
@@ -53,16 +51,16 @@ type ControlPlane struct {
 	Hosts   *hosts.Hosts
 	Metrics *metrics.Metrics
 
-	Audit      auditlog.Log
-	Backups    clusterbackup.Scheduler
+	Audit      nodeops.AuditLog
+	Backups    backups.FileScheduler
 	conditions *conditions
 }
 
 // Connect completes a ControlPlane before its first use.
-func (m *ControlPlane) Connect(backups clusterbackup.Config) {
+func (m *ControlPlane) Connect(files backups.FileConfig) {
 	m.conditions = &conditions{changed: make(chan struct{}, 1), wanted: map[string]meta.Condition{}}
 	m.Audit.Log, m.Audit.Others = m.Log, m.others
-	m.Backups = clusterbackup.Scheduler{Config: backups, Log: m.Log, Backup: m.Backup, Record: m.Events.As("backup"),
+	m.Backups = backups.FileScheduler{FileConfig: files, Log: m.Log, Backup: m.Backup, Record: m.Events.As("backup"),
 		SetHealth: m.conditions.setBackedUp}
 }
 
@@ -91,7 +89,7 @@ func (m *ControlPlane) BundlesPart(dir string) part.Part {
 }
 
 // ManifestsParts submit the manifests in a directory, if there is one, after the first look at the images.
-func (m *ControlPlane) ManifestsParts(dir kiosk.Directory, images *imagedir.Importer) []part.Part {
+func (m *ControlPlane) ManifestsParts(dir gitops.Kiosk, images *images.DirImporter) []part.Part {
 	if dir.Path == "" {
 		m.conditions.setManifestsApplied(nil) // it may have had a directory before
 		return nil
@@ -126,7 +124,7 @@ func (m *ControlPlane) UnknownTasks() *agent.UnknownTasks {
 // WatchStoreSpace records an event before the store of this manager is full: then it takes no more events, and clients of another manager do not
 // notice.
 func (m *ControlPlane) WatchStoreSpace(ctx context.Context) {
-	for low := false; idle.Wait(ctx, diskspace.Interval); {
+	for low := false; idle.Wait(ctx, reserve.MonitorInterval); {
 		now := m.etcd().Health().SpaceWarnings
 		if len(now) > 0 && !low {
 			message := strings.Join(now, "; ")
@@ -151,7 +149,7 @@ func CreatesNothing(ops []store.Op) bool {
 
 // Backup returns a backup of the cluster.
 func (m *ControlPlane) Backup(ctx context.Context) (*backup.Backup, error) {
-	return clusterbackup.New(ctx, m.Service.Store, m.KeysDir(), backup.Header{Warren: m.Version, Cluster: m.Cluster, Node: m.Name})
+	return backups.NewFileScheduler(ctx, m.Service.Store, m.KeysDir(), backup.Header{Warren: m.Version, Cluster: m.Cluster, Node: m.Name})
 }
 
 // SendBackup answers the API.

@@ -13,12 +13,12 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/events"
-	apistore "warren.io/warren/runtime/api/admission"
+	"warren.io/warren/runtime/api/admission"
 	"warren.io/warren/runtime/api/boundary"
 	"warren.io/warren/runtime/api/customkinds"
-	"warren.io/warren/runtime/cluster/former"
 	"warren.io/warren/runtime/cluster/membership"
-	"warren.io/warren/runtime/host/network/nodeaddr"
+	"warren.io/warren/runtime/cluster/removal"
+	"warren.io/warren/runtime/host/network/netif"
 	"warren.io/warren/runtime/manifest/unfilled"
 	"warren.io/warren/runtime/node/cluster"
 	"warren.io/warren/runtime/policy/why"
@@ -89,7 +89,7 @@ func (m *ControlPlane) recorder() why.Recorder {
 
 // RecordExposure records what former managers can learn from a backup of the state to a target.
 func (m *ControlPlane) RecordExposure(ctx context.Context, target string) error {
-	return former.Recorder{Sealed: m.Link.Store, Log: m.Log}.RecordBackup(ctx, target)
+	return removal.Recorder{Sealed: m.Link.Store, Log: m.Log}.RecordBackup(ctx, target)
 }
 
 // Admit returns the store as the API serves it. All its wrappers pass raw lists on without decoding them.
@@ -97,7 +97,7 @@ func (m *ControlPlane) Admit(s store.Store) store.Store { return m.admit(s, nil)
 
 // admit takes awaitLeft only for the API, since the leader's controllers would wait for themselves.
 func (m *ControlPlane) admit(s store.Store, awaitLeft func(context.Context, string) error) store.Store {
-	s = former.Recorder{Store: s, Sealed: m.Link.Store, Log: m.Log}
+	s = removal.Recorder{Store: s, Sealed: m.Link.Store, Log: m.Log}
 	isAPI := awaitLeft != nil
 	bounded := boundary.Bounds{Store: m.recorder().Wrap(s), Refuses: isAPI, Tracker: &boundary.Tracker{Store: s}}
 	people := store.Admit(customkinds.Guard(boundary.Recorder{Store: bounded}), v1.Kinds, time.Now)
@@ -105,7 +105,7 @@ func (m *ControlPlane) admit(s store.Store, awaitLeft func(context.Context, stri
 	if isAPI { // a rollback may bring back a variable, so sets check only their new revisions
 		people = unfilled.Guard{Store: people}
 	}
-	return store.Redact(apistore.Guard{
+	return store.Redact(admission.Guard{
 		Store: people, Node: m.Name, IsManager: m.Service.IsManager, OpenSecrets: m.Service.Secrets.Prepare, AwaitLeft: awaitLeft,
 		CheckRemove: func(ctx context.Context, node string) error { return m.etcd().Members.CheckRemove(ctx, node) },
 	}, v1.Kinds)
@@ -147,7 +147,7 @@ func (m *ControlPlane) cluster(ctx context.Context, s store.Store) (*v1.Cluster,
 				membership.ErrWrongCluster, m.RunDir, m.DataDir))
 		}
 		if m.Networks.Tasks == "" || m.Networks.Services == "" {
-			nodeaddr.Await(ctx, m.Log)
+			netif.AwaitNodeAddress(ctx, m.Log)
 		}
 		networks, err := m.Networks.choose()
 		if err != nil {

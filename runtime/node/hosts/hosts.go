@@ -14,7 +14,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/host"
-	containerd "warren.io/warren/runtime/host/containers"
+	"warren.io/warren/runtime/host/containers"
 	"warren.io/warren/runtime/node/images/imagecopies"
 	"warren.io/warren/runtime/node/images/imagepeers"
 	"warren.io/warren/runtime/policy/fence"
@@ -54,7 +54,7 @@ type Hosts struct {
 
 // local is this machine.
 type local struct {
-	*containerd.Host
+	*containers.Host
 	host.VolumeBackups
 	fence.Recorder
 	mesh host.Mesh
@@ -74,7 +74,7 @@ func (l *local) PullImage(ctx context.Context, r host.PullRequest, progress func
 }
 
 // Open adds this machine, when its containers are up.
-func (h *Hosts) Open(c *containerd.Host, backups host.VolumeBackups, mesh host.Mesh) {
+func (h *Hosts) Open(c *containers.Host, backups host.VolumeBackups, mesh host.Mesh) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.local = &local{c, backups, h.Recorder, mesh}
@@ -130,7 +130,7 @@ func (h *Hosts) opened() <-chan struct{} {
 }
 
 // Local returns the containers of this machine.
-func (h *Hosts) Local() (*containerd.Host, error) {
+func (h *Hosts) Local() (*containers.Host, error) {
 	l, err := h.here()
 	if err != nil {
 		return nil, err

@@ -11,7 +11,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/node/images/imagepeers"
-	"warren.io/warren/runtime/store/listwatch"
+	"warren.io/warren/runtime/store"
 )
 
 // WithImage returns where another node gets an image. Only managers know.
@@ -139,7 +139,7 @@ func (h *Hosts) FindImage(ctx context.Context, image string, login v1.Values) er
 
 // resolvers returns the ready nodes but one. Those that have the tag come first: they are likely to have pulled it.
 func (h *Hosts) resolvers(ctx context.Context, except, image string) (names []string, _ error) {
-	all, _, err := listwatch.List[*v1.Node](ctx, h.Store, v1.NodeKind.Name)
+	all, _, err := store.ListOf[*v1.Node](ctx, h.Store, v1.NodeKind.Name)
 	if err != nil {
 		return nil, err
 	}

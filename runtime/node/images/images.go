@@ -15,12 +15,11 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/addons/gitops/sets"
 	"warren.io/warren/runtime/host"
-	containerd "warren.io/warren/runtime/host/containers"
-	"warren.io/warren/runtime/host/machine/diskspace"
+	"warren.io/warren/runtime/host/containers"
+	"warren.io/warren/runtime/host/machine/reserve"
 	"warren.io/warren/runtime/node/cluster"
 	"warren.io/warren/runtime/node/hosts"
 	"warren.io/warren/runtime/node/images/imagecopies"
-	"warren.io/warren/runtime/node/images/imagedir"
 	"warren.io/warren/runtime/node/images/imagepeers"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
@@ -32,12 +31,12 @@ type Exchange struct {
 	Link   *cluster.Link
 	Events *cluster.Events
 	Hosts  *hosts.Hosts
-	Dir    *imagedir.Importer
+	Dir    *DirImporter
 	Copies imagecopies.Copies
 }
 
 // Connect completes Dir, Copies and the image services of Hosts. A worker records nothing in the store.
-func (x *Exchange) Connect(disk *diskspace.Monitor, sets func() sets.Store) {
+func (x *Exchange) Connect(disk *reserve.Monitor, sets func() sets.Store) {
 	log := x.Log.WithName("images")
 	x.Dir.Log, x.Dir.Record = x.Log, x.Events.RecordHost
 	x.Dir.SetHealth = func(err error) { x.Link.Member.SetHealth("images-dir", err) }
@@ -124,11 +123,11 @@ func (x *Exchange) HostEvent(e host.Event) {
 
 // RecordingHost records the images that come in archives.
 type RecordingHost struct {
-	*containerd.Host
+	*containers.Host
 	Records *imagecopies.Records
 }
 
-// ImportImage implements imagedir.Host.
+// ImportImage implements ImportHost.
 func (h RecordingHost) ImportImage(ctx context.Context, from io.Reader, o host.ImportOptions) ([]host.Image, error) {
 	images, err := h.Host.ImportImage(ctx, from, o)
 	if err == nil {

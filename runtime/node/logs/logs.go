@@ -1,4 +1,4 @@
-// Package logs keeps the log of a node's own process.
+// Package logs is a node's part in logs: it keeps its own, finds those of tasks, and writes bug reports.
 package logs
 
 import (
@@ -15,14 +15,12 @@ import (
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/host/machine/systemd"
 	"warren.io/warren/runtime/internal/stall"
-	"warren.io/warren/runtime/node/debuginfo"
-	"warren.io/warren/runtime/node/logs/nodelog"
 )
 
 // Keep copies the log of this process to the run directory, which must exist.
-func Keep(runDir string, log logr.Logger, buffer *debuginfo.LogBuffer) *nodelog.Log {
-	l := nodelog.Open(runDir, BootID(runDir))
-	l.Journal = &nodelog.Journal{Program: "journalctl", BootID: kernelBootID(), Unit: ownUnit}
+func Keep(runDir string, log logr.Logger, buffer *LogBuffer) *NodeLog {
+	l := openNodeLog(runDir, BootID(runDir))
+	l.Journal = &readJournal{Program: "journalctl", BootID: kernelBootID(), Unit: ownUnit}
 	if err := l.KeepCrashes(); err != nil {
 		log.Error(err, "warrenctl node logs will not show a crash of this process")
 	}

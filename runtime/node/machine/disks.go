@@ -11,7 +11,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/cluster/membership"
-	containerd "warren.io/warren/runtime/host/containers"
+	"warren.io/warren/runtime/host/containers"
 	"warren.io/warren/runtime/host/machine/daemon"
 	"warren.io/warren/runtime/host/machine/datadisk"
 	"warren.io/warren/runtime/host/machine/diskhealth"
@@ -80,8 +80,8 @@ func stopWithoutDisk(ctx context.Context, data, run string, cause error) error {
 		return cause
 	}
 	err := errors.Join(
-		floating.Remove(containerd.InstanceOf(data)),
-		containerd.StopProcesses(ctx, containerd.Config{DataDir: data, RunDir: run, Log: logr.Discard()}),
+		floating.Remove(containers.InstanceOf(data)),
+		containers.StopProcesses(ctx, containers.Config{DataDir: data, RunDir: run, Log: logr.Discard()}),
 		daemon.StopAll(ctx, run))
 	if err != nil {
 		return errors.Join(err, cause)

@@ -11,14 +11,14 @@ import (
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/machine/diskhealth"
-	"warren.io/warren/runtime/host/machine/diskspace"
+	"warren.io/warren/runtime/host/machine/reserve"
 	"warren.io/warren/runtime/node/hosts"
 	"warren.io/warren/runtime/node/part"
 )
 
 // Health says how the disks and the containers of this machine are, before the agent has started, too.
 type Health struct {
-	Disk  *diskspace.Monitor
+	Disk  *reserve.Monitor
 	Hosts *hosts.Hosts
 }
 

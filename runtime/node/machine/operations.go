@@ -14,19 +14,17 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
-	ingress "warren.io/warren/runtime/addons/ingress/proxy"
+	"warren.io/warren/runtime/addons/ingress/proxy"
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/machine/diskspace"
+	"warren.io/warren/runtime/host/machine/reserve"
 	"warren.io/warren/runtime/host/machine/systemd"
 	"warren.io/warren/runtime/internal/stall"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/node/auditlog"
 	"warren.io/warren/runtime/node/cluster"
 	"warren.io/warren/runtime/node/hosts"
 	"warren.io/warren/runtime/node/logs"
-	"warren.io/warren/runtime/node/logs/nodelog"
 	"warren.io/warren/runtime/node/machine/nodeops"
 	"warren.io/warren/runtime/node/part"
 	"warren.io/warren/runtime/pki"
@@ -42,14 +40,14 @@ type Operations struct {
 	Version, RunDir, RebootCommand string
 
 	Log     logr.Logger
-	OwnLog  *nodelog.Log
+	OwnLog  *logs.NodeLog
 	Store   store.Store // as people see it
 	Link    *cluster.Link
 	Events  *cluster.Events
 	Service *membership.Service
 	Hosts   *hosts.Hosts
-	Disk    *diskspace.Monitor
-	Audit   *auditlog.Log
+	Disk    *reserve.Monitor
+	Audit   *nodeops.AuditLog
 
 	Checks func(context.Context) []server.Check
 	// CheckNext returns the --unlock-key-file of the next process, and why that would not start as this node.
@@ -73,7 +71,7 @@ func (o *Operations) Router(runCheck func(context.Context) (*rpc.NodeCheckRespon
 
 func (o *Operations) readLog(ctx context.Context, r *rpc.NodeLogRequest, send func(*rpc.NodeLogResponse) error) error {
 	if r.GetIngress() != "" {
-		return ingress.ReadAccessLog(ctx, o.RunDir, r, send)
+		return proxy.ReadAccessLog(ctx, o.RunDir, r, send)
 	}
 	return o.OwnLog.Read(ctx, r, send)
 }

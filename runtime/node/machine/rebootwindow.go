@@ -10,7 +10,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/host/machine/ospackages"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/node/cluster"
 	"warren.io/warren/runtime/node/machine/nodeops"
@@ -18,9 +17,9 @@ import (
 
 // Window returns what reboots this machine in its window.
 func (o *Operations) Window(local *nodeops.Local) *nodeops.Window {
-	request := ospackages.RequestOfSystem("/", o.Log)
+	request := nodeops.RebootRequestOfSystem("/", o.Log)
 	if file := os.Getenv("WARREN_REBOOT_REQUIRED"); file != "" {
-		request = ospackages.RequestByFile(filepath.Clean(file))
+		request = nodeops.RebootRequestByFile(filepath.Clean(file))
 	}
 	return &nodeops.Window{Local: local, Request: request, Check: o.checkBoot, Plan: o.planInWindow, ConfirmTurn: o.confirmTurn}
 }

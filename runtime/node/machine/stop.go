@@ -15,7 +15,7 @@ import (
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/cluster/membership"
-	containerd "warren.io/warren/runtime/host/containers"
+	"warren.io/warren/runtime/host/containers"
 	"warren.io/warren/runtime/host/machine/daemon"
 	"warren.io/warren/runtime/host/machine/datadisk"
 	"warren.io/warren/runtime/host/machine/systemd"
@@ -49,7 +49,7 @@ func Stop(ctx context.Context, data, run, socket string, tasks bool) error {
 	if err := awaitUnlock(ctx, filepath.Join(run, membership.LockFile)); err != nil || !tasksLeft {
 		return err
 	}
-	err = stopTasks(ctx, data, run, socket, func(h *containerd.Host, _ *network.Network) error {
+	err = stopTasks(ctx, data, run, socket, func(h *containers.Host, _ *network.Network) error {
 		return errors.Join(h.StopInOrder(ctx), h.Close())
 	})
 	return stopWithoutDisk(ctx, data, run, err)
@@ -69,10 +69,10 @@ func StopAll(ctx context.Context, data, run, socket string) error {
 	if err := Stop(ctx, data, run, socket, true); err != nil {
 		return err
 	}
-	instance := containerd.InstanceOf(data)
+	instance := containers.InstanceOf(data)
 	// The unit goes first: stopping it runs warren stop --tasks, which needs the lock and opens the host again.
 	return errors.Join(systemd.TasksUnit(instance, logr.Discard()).Remove(ctx),
-		stopTasks(ctx, data, run, socket, func(h *containerd.Host, net *network.Network) error {
+		stopTasks(ctx, data, run, socket, func(h *containers.Host, net *network.Network) error {
 			return errors.Join(h.Release(ctx), wireguard.Remove(ctx, run, instance), net.Teardown(ctx),
 				pool.At(data).Unmount())
 		}))
@@ -80,7 +80,7 @@ func StopAll(ctx context.Context, data, run, socket string) error {
 
 // stopTasks stops the tasks of a node that does not run, or that could not open its store and so not stop them. They may be the cause: what they
 // have written may fill the disk.
-func stopTasks(ctx context.Context, data, run, socket string, stop func(*containerd.Host, *network.Network) error) error {
+func stopTasks(ctx context.Context, data, run, socket string, stop func(*containers.Host, *network.Network) error) error {
 	if missing := lostWithDisk(data); missing != nil {
 		if hasTasks(run) {
 			return brokenDiskError{v1.DiskFault{Reason: v1.DiskIOError, Message: missing.Error()}}
@@ -170,7 +170,7 @@ func Reset(ctx context.Context, data, run, socket string) error {
 		return fmt.Errorf("reset: %w", err)
 	}
 	// People mount disks in the data directory only. A mount in the run directory is a leftover of a task.
-	if err := errors.Join(removeContents(run, runMark, os.RemoveAll), removeContents(data, membership.IdentityFile, volumes.RemoveAll), systemd.TasksUnit(containerd.InstanceOf(data), logr.Discard()).Remove(ctx)); err != nil {
+	if err := errors.Join(removeContents(run, runMark, os.RemoveAll), removeContents(data, membership.IdentityFile, volumes.RemoveAll), systemd.TasksUnit(containers.InstanceOf(data), logr.Discard()).Remove(ctx)); err != nil {
 		return fmt.Errorf("reset: %w", err)
 	}
 	fmt.Fprintf(os.Stderr, "removed the node in %s\n", data)
@@ -178,27 +178,27 @@ func Reset(ctx context.Context, data, run, socket string) error {
 }
 
 func removeTasks(ctx context.Context, data, run, socket string) error {
-	return withTasks(ctx, data, run, socket, func(h *containerd.Host, net *network.Network) error {
-		return errors.Join(h.Reset(ctx), wireguard.Remove(ctx, run, containerd.InstanceOf(data)), net.Teardown(ctx))
+	return withTasks(ctx, data, run, socket, func(h *containers.Host, net *network.Network) error {
+		return errors.Join(h.Reset(ctx), wireguard.Remove(ctx, run, containers.InstanceOf(data)), net.Teardown(ctx))
 	})
 }
 
 // withTasks calls work with the tasks of a node that does not run. work closes the host.
-func withTasks(ctx context.Context, data, run, socket string, work func(*containerd.Host, *network.Network) error) error {
+func withTasks(ctx context.Context, data, run, socket string, work func(*containers.Host, *network.Network) error) error {
 	log := logr.FromSlogHandler(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	id, err := membership.ReadIdentity(data)
 	if err != nil {
 		log.Error(err, "cannot read the identity of this node, continuing without it")
 	}
-	if err := floating.Remove(containerd.InstanceOf(data)); err != nil {
+	if err := floating.Remove(containers.InstanceOf(data)); err != nil {
 		log.Error(err, "cannot remove floating addresses; they stay until they expire")
 	}
-	net, err := network.Open(network.Config{RunDir: run, Instance: containerd.InstanceOf(data), Log: log})
+	net, err := network.Open(network.Config{RunDir: run, Instance: containers.InstanceOf(data), Log: log})
 	if err != nil {
 		return err
 	}
 	defer net.Close()
-	h, err := containerd.Open(ctx, containerd.Config{DataDir: data, RunDir: run, Socket: socket, NodeName: id.Name, Cluster: id.Cluster,
+	h, err := containers.Open(ctx, containers.Config{DataDir: data, RunDir: run, Socket: socket, NodeName: id.Name, Cluster: id.Cluster,
 		Network: net, OnChange: func() {}, Log: log})
 	if err != nil {
 		return err
@@ -285,8 +285,8 @@ func (t LeftTasks) StopReplaced(ctx context.Context) error {
 	if !hasTasks(t.RunDir) && !osfile.Exists(filepath.Join(t.RunDir, "containerd")) { // as after a reboot
 		return nil
 	}
-	err := withTasks(ctx, t.DataDir, t.RunDir, t.Containerd, func(h *containerd.Host, net *network.Network) error {
-		return errors.Join(h.Release(ctx), wireguard.Remove(ctx, t.RunDir, containerd.InstanceOf(t.DataDir)), net.Teardown(ctx))
+	err := withTasks(ctx, t.DataDir, t.RunDir, t.Containerd, func(h *containers.Host, net *network.Network) error {
+		return errors.Join(h.Release(ctx), wireguard.Remove(ctx, t.RunDir, containers.InstanceOf(t.DataDir)), net.Teardown(ctx))
 	})
 	if err != nil {
 		return err
@@ -295,7 +295,7 @@ func (t LeftTasks) StopReplaced(ctx context.Context) error {
 }
 
 func (t LeftTasks) stop(ctx context.Context) error {
-	return withTasks(ctx, t.DataDir, t.RunDir, t.Containerd, func(h *containerd.Host, _ *network.Network) error {
+	return withTasks(ctx, t.DataDir, t.RunDir, t.Containerd, func(h *containers.Host, _ *network.Network) error {
 		return errors.Join(h.StopAll(ctx), h.Close())
 	})
 }

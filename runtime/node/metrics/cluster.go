@@ -12,7 +12,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
-	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/policy/health"
 )
 
@@ -66,7 +65,7 @@ func (e *engines) AddLeader(engine *control.Engine, hasQuorum func() bool) (remo
 func (e *engines) Add(engine *control.Engine) (remove func()) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	nilmap.Set(&e.running, engine.Name, engine)
+	meta.SetEntry(&e.running, engine.Name, engine)
 	return func() {
 		e.mu.Lock()
 		defer e.mu.Unlock()

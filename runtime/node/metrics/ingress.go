@@ -6,7 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	ingress "warren.io/warren/runtime/addons/ingress/proxy"
+	"warren.io/warren/runtime/addons/ingress/proxy"
 )
 
 var (
@@ -18,7 +18,7 @@ var (
 )
 
 // Ingress collects what the ingress has counted. There is nothing while it does not run.
-type Ingress struct{ Supervisor *ingress.Supervisor }
+type Ingress struct{ Supervisor *proxy.Supervisor }
 
 // Describe implements prometheus.Collector.
 func (*Ingress) Describe(out chan<- *prometheus.Desc) {
@@ -36,7 +36,7 @@ func (m *Ingress) Collect(out chan<- prometheus.Metric) {
 	}
 }
 
-func collectIngress(s ingress.Stats, out chan<- prometheus.Metric) {
+func collectIngress(s proxy.Stats, out chan<- prometheus.Metric) {
 	for name, classes := range s.Requests {
 		for i, n := range classes {
 			if n > 0 {
@@ -47,8 +47,8 @@ func collectIngress(s ingress.Stats, out chan<- prometheus.Metric) {
 	var count uint64
 	buckets := map[float64]uint64{}
 	for i, n := range s.Durations {
-		if count += n; i < len(ingress.DurationBounds) {
-			buckets[ingress.DurationBounds[i]] = count
+		if count += n; i < len(proxy.DurationBounds) {
+			buckets[proxy.DurationBounds[i]] = count
 		}
 	}
 	out <- prometheus.MustNewConstHistogram(ingressDuration, count, s.Seconds, buckets)

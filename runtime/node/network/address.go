@@ -13,7 +13,6 @@ import (
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/network/netif"
-	"warren.io/warren/runtime/host/network/nodeaddr"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 )
@@ -43,10 +42,10 @@ func (a *Address) Find() {
 	a.changed = make(chan struct{}, 1)
 	id := a.Env.Identity()
 	if a.Listen == "" {
-		a.Listen, a.Advertise, _ = nodeaddr.Parse(id.Listen, id.Advertise)
+		a.Listen, a.Advertise, _ = netif.ParseNodeAddress(id.Listen, id.Advertise)
 		a.AdvertiseFlag = id.Advertise
 	}
-	if a.ListenFlag = cmp.Or(a.ListenFlag, a.Listen); nodeaddr.Fixed(a.ListenFlag).IsValid() {
+	if a.ListenFlag = cmp.Or(a.ListenFlag, a.Listen); netif.FixedNodeAddress(a.ListenFlag).IsValid() {
 		a.findLink(id)
 		return
 	}
@@ -92,9 +91,9 @@ func (a *Address) detect(id membership.Identity) (finding, error) {
 	if err != nil {
 		return finding{}, err
 	}
-	detected, err := nodeaddr.Detect(a.Listen, "", id.Managers)
-	m := machine{links: links, detected: nodeaddr.Fixed(detected), sourceFor: sourceFor}
-	last := home{id.Link, cmp.Or(id.LinkAddress, nodeaddr.Fixed(id.Address), nodeaddr.Fixed(id.Listen))}
+	detected, err := netif.DetectNodeAddress(a.Listen, "", id.Managers)
+	m := machine{links: links, detected: netif.FixedNodeAddress(detected), sourceFor: sourceFor}
+	last := home{id.Link, cmp.Or(id.LinkAddress, netif.FixedNodeAddress(id.Address), netif.FixedNodeAddress(id.Listen))}
 	// The identity gets the flag when this node joins a cluster, or another node joins this one.
 	address, next := m.choose(last, id.Listen == "")
 	if !address.IsValid() {
@@ -106,7 +105,7 @@ func (a *Address) detect(id membership.Identity) (finding, error) {
 
 // report records an event if the node was at another address before.
 func (a *Address) report(before string, now finding) {
-	was, is := nodeaddr.Host(before), nodeaddr.Host(now.address)
+	was, is := netif.HostOfNodeAddress(before), netif.HostOfNodeAddress(now.address)
 	if was == "" || was == is {
 		return
 	}
@@ -131,7 +130,7 @@ func (a *Address) findLink(id membership.Identity) {
 	if id.LinkAddress.IsValid() { // the node has listened on all addresses so far, and the flag may mean another link
 		id.Address, id.Link = "", ""
 	}
-	listen, link := nodeaddr.Current(a.ListenFlag, id.Link, own)
+	listen, link := netif.CurrentNodeAddress(a.ListenFlag, id.Link, own)
 	moved := ""
 	if a.Listen = cmp.Or(listen, id.Address, a.ListenFlag); a.Listen != a.ListenFlag {
 		moved = a.Listen
@@ -151,7 +150,7 @@ const addressSettles = 2 * time.Second
 
 // Follow restarts the process when others have to reach this machine at another address, or can reach it at last: they are told then.
 func (a *Address) Follow(ctx context.Context) {
-	fixed := nodeaddr.Fixed(a.ListenFlag).IsValid()
+	fixed := netif.FixedNodeAddress(a.ListenFlag).IsValid()
 	if !a.Detected && !fixed {
 		return
 	}
@@ -168,7 +167,7 @@ func (a *Address) Follow(ctx context.Context) {
 		address, before := "", a.Advertise
 		if fixed {
 			own, _ := netif.Uplinks() // without them nothing has changed
-			address, _ = nodeaddr.Current(a.ListenFlag, id.Link, own)
+			address, _ = netif.CurrentNodeAddress(a.ListenFlag, id.Link, own)
 			before = a.Listen
 		} else {
 			found, _ := a.detect(id) // without an address the node stays where it was
@@ -200,7 +199,7 @@ func (a *Address) Locate(id *membership.Identity) {
 func (a *Address) takeLinkTo(id *membership.Identity) {
 	links, _ := netif.MachineLinks() // without them the node keeps its link
 	m := machine{links: links, sourceFor: sourceFor}
-	if own := m.routedFrom(nodeaddr.Fixed(id.Managers[0])); own.IsValid() {
+	if own := m.routedFrom(netif.FixedNodeAddress(id.Managers[0])); own.IsValid() {
 		id.Link, id.LinkAddress = m.linkOf(own), own
 		chans.Notify(a.changed)
 	}
@@ -208,10 +207,10 @@ func (a *Address) takeLinkTo(id *membership.Identity) {
 
 // newCarrier returns the carrier of the address that Find has chosen.
 func (a *Address) newCarrier() *netif.Carrier {
-	if own := nodeaddr.Fixed(a.Listen); own.IsValid() {
+	if own := netif.FixedNodeAddress(a.Listen); own.IsValid() {
 		return netif.NewCarrier(own, a.Env.Identity().Link)
 	}
-	own, _ := netip.ParseAddr(nodeaddr.Host(a.Advertise)) // a name is on no link
+	own, _ := netip.ParseAddr(netif.HostOfNodeAddress(a.Advertise)) // a name is on no link
 	if id := a.Env.Identity(); a.Detected && own == id.LinkAddress {
 		return netif.NewCarrier(own, id.Link)
 	}

@@ -12,7 +12,7 @@ import (
 // machine is what a node that listens on all addresses chooses its own from.
 type machine struct {
 	links map[string][]netip.Addr
-	// detected is the answer of nodeaddr.Detect, or zero. It depends on where the other managers are, so a node that
+	// detected is the answer of netif.DetectNodeAddress, or zero. It depends on where the other managers are, so a node that
 	// always took it would follow any of them onto another link.
 	detected netip.Addr
 	// sourceFor returns the address from which packets to another one leave, or zero.

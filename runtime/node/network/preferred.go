@@ -3,7 +3,7 @@ package network
 import (
 	"net/netip"
 
-	"warren.io/warren/runtime/host/network/nodeaddr"
+	"warren.io/warren/runtime/host/network/netif"
 )
 
 // Preferred returns addresses in the networks that the node's tunnels should use, the best first. The first node of a
@@ -11,7 +11,7 @@ import (
 func (a *Address) Preferred() (all []netip.Addr) {
 	id := a.Env.Identity()
 	for _, address := range append([]string{id.JoinedThrough, a.Advertise}, id.Managers...) {
-		if ip := nodeaddr.Fixed(address); ip.IsValid() {
+		if ip := netif.FixedNodeAddress(address); ip.IsValid() {
 			all = append(all, ip)
 		}
 	}

@@ -7,10 +7,9 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	backups "warren.io/warren/runtime/addons/backups/volumefiles"
+	"warren.io/warren/runtime/addons/backups/volumefiles"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/machine/hostpaths"
 	"warren.io/warren/runtime/node/api"
 	"warren.io/warren/runtime/node/cluster"
 	"warren.io/warren/runtime/node/hosts"
@@ -22,7 +21,7 @@ type Data struct {
 	Version   string
 	HostPaths []string
 	// AllowedPaths, if set, takes the place of HostPaths.
-	AllowedPaths *hostpaths.Allowed
+	AllowedPaths *host.AllowedPaths
 	Link         *cluster.Link
 	Hosts        *hosts.Hosts
 	Store        store.Store // as people see it
@@ -126,8 +125,8 @@ func (d Data) awaitPush(ctx context.Context, worker *client.Store, volume, node 
 }
 
 // Backups returns the backups of volumes on this node.
-func (d Data) Backups(h host.Snapshots) *backups.Store {
-	return &backups.Store{Node: d.Link.Name, Cluster: d.Link.Cluster, Version: d.Version, DataDir: d.Link.DataDir, HostPaths: d.HostPaths,
+func (d Data) Backups(h host.Snapshots) *volumefiles.Store {
+	return &volumefiles.Store{Node: d.Link.Name, Cluster: d.Link.Cluster, Version: d.Version, DataDir: d.Link.DataDir, HostPaths: d.HostPaths,
 		AllowedPaths: d.AllowedPaths,
 		Send:         d.sendBackup, Snapshots: h}
 }

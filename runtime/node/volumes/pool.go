@@ -13,10 +13,9 @@ import (
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/machine/diskspace"
+	"warren.io/warren/runtime/host/machine/reserve"
 	"warren.io/warren/runtime/host/volumes/pool"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/node/cluster"
 	"warren.io/warren/runtime/node/hosts"
 	"warren.io/warren/runtime/node/part"
@@ -29,7 +28,7 @@ const poolInterval = time.Minute
 type Pool struct {
 	membership.Env
 	Size   meta.Bytes // 0 leaves the volumes where they are
-	Disk   *diskspace.Monitor
+	Disk   *reserve.Monitor
 	Hosts  *hosts.Hosts
 	Events *cluster.Events
 
@@ -116,7 +115,7 @@ func (v *Pool) setWarning(reason string, err error) {
 		v.Log.Error(err, "the volume pool is not as configured")
 		v.Events.Enqueue(host.Event{Warning: true, Reason: reason, Message: err.Error()})
 	}
-	nilmap.Set(&v.warnings, reason, err.Error())
+	meta.SetEntry(&v.warnings, reason, err.Error())
 }
 
 func (v *Pool) checks(context.Context) []server.Check {

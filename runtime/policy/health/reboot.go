@@ -9,7 +9,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/addons/sites/batches"
 	"warren.io/warren/runtime/policy"
-	"warren.io/warren/runtime/policy/clock"
 )
 
 // minRebootInterval keeps a machine that asks for a reboot after each boot from rebooting throughout its window.
@@ -19,7 +18,7 @@ const minRebootInterval = 12 * time.Hour
 func ObstacleToReboot(v Input, n *v1.Node) string {
 	report, nodes := n.Status.Reboot, ObjectsOf[v1.Node](&v)
 	switch {
-	case !clock.IsSet(v.Now):
+	case !meta.IsClockSet(v.Now):
 		return "the clock has not been set"
 	case n.Status.State != v1.NodeReady:
 		return "it does not answer"

@@ -8,7 +8,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
-	"warren.io/warren/runtime/policy/clock"
 )
 
 // TestObstacleToReboot asks for the first of some managers.
@@ -37,7 +36,7 @@ func TestObstacleToReboot(t *testing.T) {
 		if c.last != nil {
 			c.last(all[len(all)-1].(*v1.Node))
 		}
-		in := Input{Snapshot: control.NewSnapshot(v1.Kinds, all, 1), Now: clock.Earliest().Add(time.Hour)}
+		in := Input{Snapshot: control.NewSnapshot(v1.Kinds, all, 1), Now: meta.EarliestTime().Add(time.Hour)}
 		if got := ObstacleToReboot(in, all[0].(*v1.Node)); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
 			t.Errorf("%s: obstacle = %q, want %q", name, got, c.want)
 		}
@@ -47,7 +46,7 @@ func TestObstacleToReboot(t *testing.T) {
 func TestRebootWaitsForATrial(t *testing.T) {
 	n := meta.New[v1.Node]("a")
 	n.Status = v1.NodeStatus{State: v1.NodeReady, Role: v1.RoleManager, Version: meta.Release}
-	in := Input{Snapshot: control.NewSnapshot(v1.Kinds, []meta.Object{n, meta.New[v1.Trial]("t")}, 1), Now: clock.Earliest()}
+	in := Input{Snapshot: control.NewSnapshot(v1.Kinds, []meta.Object{n, meta.New[v1.Trial]("t")}, 1), Now: meta.EarliestTime()}
 	if got, want := ObstacleToReboot(in, n), "trial/t has not ended"; got != want {
 		t.Errorf("obstacle = %q, want %q", got, want)
 	}
@@ -55,7 +54,7 @@ func TestRebootWaitsForATrial(t *testing.T) {
 
 // boxWithJob returns a single node, which has wanted a reboot for some time, and a job that has been running on it.
 func boxWithJob(window string, wanted, running time.Duration) (*v1.Node, *v1.Task, func() Input) {
-	now := clock.Earliest().AddDate(1, 0, 0)
+	now := meta.EarliestTime().AddDate(1, 0, 0)
 	n := meta.New[v1.Node]("a")
 	n.Status = v1.NodeStatus{State: v1.NodeReady, Role: v1.RoleManager, Version: meta.Release}
 	n.Status.Settings.Values = []v1.NodeSetting{{Name: v1.SettingRebootWindow, Value: window}}

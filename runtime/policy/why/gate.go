@@ -3,7 +3,7 @@ package why
 import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/host/volumes/restores"
+	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/policy/health"
 )
 
@@ -19,7 +19,7 @@ func (s *explainer) awaitsRestore(t *v1.Task) bool {
 			}
 			return 0
 		}
-		if revisionOf(restores.ReasonDeferred) > max(t.Metadata.UID, revisionOf(string(v1.OperationRestore))) {
+		if revisionOf(host.ReasonRestoreDeferred) > max(t.Metadata.UID, revisionOf(string(v1.OperationRestore))) {
 			return true
 		}
 	}

@@ -9,7 +9,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/policy"
-	"warren.io/warren/runtime/policy/fold"
 	"warren.io/warren/runtime/policy/health"
 )
 
@@ -87,7 +86,7 @@ func (s *explainer) service(svc *v1.Service) {
 // addLastLines quotes the end of a container's log under its name.
 func (s *explainer) addLastLines(container string) {
 	const quoted = 5
-	for _, line := range fold.Last(s.logOf(container), quoted) {
+	for _, line := range FoldLast(s.logOf(container), quoted) {
 		s.addDetail("%s wrote: %s", container, line)
 	}
 }
@@ -142,7 +141,7 @@ var passing = meta.Pattern(` \(\d+ failures in a row\)|\b\d+[smhd]\b`)
 
 // addTaskStates has one line for the tasks in each state, and repeats none that the cause describes.
 func (s *explainer) addTaskStates(tasks []*v1.Task) {
-	stateOf := func(text string) string { return passing().ReplaceAllString(fold.Key(text), "") }
+	stateOf := func(text string) string { return passing().ReplaceAllString(FoldKey(text), "") }
 	var first []*v1.Task
 	names := map[string][]string{}
 	for _, t := range tasks {

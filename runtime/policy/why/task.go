@@ -10,9 +10,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
-	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/policy"
-	"warren.io/warren/runtime/policy/fold"
 	"warren.io/warren/runtime/policy/health"
 )
 
@@ -241,7 +239,7 @@ func (s *explainer) addLogLines(t *v1.Task) {
 		return
 	}
 	const quoted = 3
-	for _, line := range fold.Last(s.logOf(v1.ContainerName(t.Metadata.Name, other)), quoted) {
+	for _, line := range FoldLast(s.logOf(v1.ContainerName(t.Metadata.Name, other)), quoted) {
 		s.addDetail("%s wrote: %s", cmp.Or(other, "it"), line)
 	}
 }
@@ -249,7 +247,7 @@ func (s *explainer) addLogLines(t *v1.Task) {
 // logOf returns the last lines of a container. It asks only once, since the node may be slow.
 func (s *explainer) logOf(container string) []string {
 	if _, asked := s.logs[container]; !asked && s.LastLogLines != nil {
-		nilmap.Set(&s.logs, container, s.LastLogLines(container))
+		meta.SetEntry(&s.logs, container, s.LastLogLines(container))
 	}
 	return s.logs[container]
 }

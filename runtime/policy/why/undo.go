@@ -10,7 +10,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/policy"
-	"warren.io/warren/runtime/policy/fold"
 	"warren.io/warren/runtime/policy/health"
 )
 
@@ -39,7 +38,7 @@ func (s *explainer) addUndo(svc *v1.Service, ill []*v1.Task) {
 	if err != nil {
 		return
 	}
-	command := fmt.Sprintf("%s%s   # returns to revision %d", fold.Undo, svc.Metadata.Name, back.Spec.Number)
+	command := fmt.Sprintf("%s%s   # returns to revision %d", UndoHint, svc.Metadata.Name, back.Spec.Number)
 	if changed := changedSources(back, revisions[0]); len(changed) > 0 {
 		command += ", before the change of " + strings.Join(changed, " and ")
 	}

@@ -13,7 +13,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/policy/fold"
 	"warren.io/warren/runtime/policy/health"
 )
 
@@ -49,8 +48,8 @@ func (a Answer) Lines() []string {
 			out = append(out, prefix+l)
 		}
 	}
-	if fold.LeadsWithUndo(a.Try) {
-		details := fold.Split(a.More)
+	if LeadsWithUndo(a.Try) {
+		details := FoldSplit(a.More)
 		add("  ", details.Quotes...)
 		add("try: ", a.Try[0])
 		a.More, a.Try = slices.Concat(details.Others, details.History), a.Try[1:]
@@ -146,7 +145,7 @@ const maxEvents = 3
 // mentioned, those about changes.
 func (s *explainer) events(toldChanges bool) {
 	all := slices.DeleteFunc(s.EventsAbout(s.key), s.isOutdated)
-	if fold.LeadsWithUndo(s.Try) && len(all) > 0 { // what the controllers did since the change only retells the cause
+	if LeadsWithUndo(s.Try) && len(all) > 0 { // what the controllers did since the change only retells the cause
 		s.addCommand("warrenctl events --for %s   # the whole history", name(s.key))
 		all = slices.DeleteFunc(all, func(e *v1.Event) bool { return e.Spec.Source != Source })
 	}

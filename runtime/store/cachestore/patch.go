@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // patch is a JSON object, or the difference between two (RFC 7396): null removes a field, and lists are replaced as a whole.
@@ -69,7 +68,7 @@ func objectOf(kinds meta.Kinds, key meta.Key, doc patch) (meta.Object, error) {
 func diff(from, to map[string]any) patch {
 	var p patch
 	set := func(k string, v any) {
-		nilmap.Set(&p, k, v)
+		meta.SetEntry(&p, k, v)
 	}
 	for k, v := range to {
 		was, had := from[k]

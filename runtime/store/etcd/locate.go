@@ -15,7 +15,7 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/types"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/membership"
 
-	"warren.io/warren/runtime/internal/nilmap"
+	"warren.io/warren/apis/meta"
 )
 
 // Recording a member's new address takes a majority, and if all have moved, a majority takes the new addresses. So a
@@ -54,7 +54,7 @@ func (p *peers) redirect(m *membership.Member, url string) {
 	transportOf(p.server).UpdatePeer(m.ID, []string{url})
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	nilmap.Set(&p.detours, m.ID, detour{recorded: recordedURL(m), found: url})
+	meta.SetEntry(&p.detours, m.ID, detour{recorded: recordedURL(m), found: url})
 }
 
 func (p *peers) isConnected(m *membership.Member) bool {

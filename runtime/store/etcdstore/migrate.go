@@ -10,7 +10,6 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/internal/retry"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/migrations"
 )
@@ -43,7 +42,7 @@ func (s *Store) Migrate(ctx context.Context, version string) error {
 	if !meta.IsOlder(version, migrations.Version) {
 		return nil
 	}
-	err := retry.OnConflict(retry.Forever, func() error {
+	err := store.RetryOnConflict(store.RetryForever, func() error {
 		ops, err := s.planMigration(ctx, migrations.All.From(version))
 		for _, op := range ops {
 			// An object that has grown too large is still converted when it is read, and must not cost the cluster its leader.

@@ -8,7 +8,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/store"
 )
 
@@ -78,7 +77,7 @@ type weakMap[R any, P meta.Ptr[R]] struct {
 func (m *weakMap[R, P]) get(name string) P { return m.byName[name].Value() }
 
 func (m *weakMap[R, P]) set(name string, o P) {
-	nilmap.Set(&m.byName, name, weak.Make((*R)(o)))
+	meta.SetEntry(&m.byName, name, weak.Make((*R)(o)))
 	if len(m.byName) > m.sweepAt {
 		maps.DeleteFunc(m.byName, func(_ string, o weak.Pointer[R]) bool { return o.Value() == nil })
 		m.sweepAt = max(2*len(m.byName), minSweep)

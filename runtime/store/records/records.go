@@ -12,7 +12,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // Keep adds the records of a stored object to the metadata that replaces its own, unless the writer has removed them
@@ -72,7 +71,7 @@ func KeepForManifest(stored, manifest *meta.Metadata, isRevision bool) {
 func addMissing(to *map[string]string, from map[string]string, isKept func(name string) bool) {
 	for name, value := range from {
 		if _, isSet := (*to)[name]; !isSet && isKept(name) {
-			nilmap.Set(to, name, value)
+			meta.SetEntry(to, name, value)
 		}
 	}
 }

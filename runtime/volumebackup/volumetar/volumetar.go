@@ -21,7 +21,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"warren.io/warren/runtime/internal/winfs"
+	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/volumebackup"
 )
 
@@ -109,7 +109,7 @@ func (im *importer) addLocal(top, file string) error {
 	if h.Name, err = filepath.Rel(top, file); err != nil {
 		return err
 	}
-	h.Name, h.Mode = filepath.ToSlash(h.Name), int64(winfs.Mode(fs.FileMode(h.Mode)))
+	h.Name, h.Mode = filepath.ToSlash(h.Name), int64(osfile.ModeFromWindows(fs.FileMode(h.Mode)))
 	if !info.Mode().IsRegular() {
 		return im.add(h, nil)
 	}

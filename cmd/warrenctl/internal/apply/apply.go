@@ -11,14 +11,13 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/cmd/warrenctl/internal/cronjob"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/cmd/warrenctl/internal/floating"
 	"warren.io/warren/cmd/warrenctl/internal/ingress"
-	"warren.io/warren/cmd/warrenctl/internal/job"
+	"warren.io/warren/cmd/warrenctl/internal/jobs"
+	"warren.io/warren/cmd/warrenctl/internal/network"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/cmd/warrenctl/internal/rollout"
-	upgrade "warren.io/warren/cmd/warrenctl/internal/upgrades"
+	"warren.io/warren/cmd/warrenctl/internal/upgrades"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/kubernetes"
 	"warren.io/warren/runtime/manifest"
@@ -149,7 +148,7 @@ func waitForPlan(p *ctl.Program, ctx context.Context, s *client.Store, plan mani
 			gone.UIDs[step.Key] = step.From.Meta().UID
 		}
 	}
-	most, err := job.Wait(ctx, p, s, plan, most) // first, since a finished job may be deleted soon
+	most, err := jobs.Wait(ctx, p, s, plan, most) // first, since a finished job may be deleted soon
 	if err != nil {
 		return err
 	}
@@ -168,10 +167,10 @@ func waitForPlan(p *ctl.Program, ctx context.Context, s *client.Store, plan mani
 		}
 		return most.Limit
 	}
-	if err := cronjob.Wait(ctx, p, s, plan, left()); err != nil {
+	if err := jobs.WaitForCronJob(ctx, p, s, plan, left()); err != nil {
 		return err
 	}
-	if err := upgrade.Wait(ctx, p, s, plan, ctl.Timeout{Limit: left(), Total: most.Total}); err != nil {
+	if err := upgrades.Wait(ctx, p, s, plan, ctl.Timeout{Limit: left(), Total: most.Total}); err != nil {
 		return err
 	}
 	if err := waitForCustom(ctx, p, s, plan, left()); err != nil {
@@ -180,7 +179,7 @@ func waitForPlan(p *ctl.Program, ctx context.Context, s *client.Store, plan mani
 	if err := waitForSources(ctx, p, s, plan, ctl.Timeout{Limit: left(), Total: most.Total}, proven); err != nil {
 		return err
 	}
-	if err := floating.Wait(ctx, p, s, plan, left()); err != nil {
+	if err := network.WaitForFloating(ctx, p, s, plan, left()); err != nil {
 		return err
 	}
 	if err := ingress.Wait(ctx, p, s, plan, left()); err != nil || len(gone.Keys) == 0 {

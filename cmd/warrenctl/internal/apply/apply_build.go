@@ -16,7 +16,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/build"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	image "warren.io/warren/cmd/warrenctl/internal/images"
+	"warren.io/warren/cmd/warrenctl/internal/images"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/compose"
 	"warren.io/warren/runtime/manifest"
@@ -132,7 +132,7 @@ func (x *change) mayPull(ctx context.Context, b compose.Build, services []*v1.Se
 	}
 	limited, cancel := context.WithTimeout(ctx, pullTimeout)
 	defer cancel()
-	registry, err := image.NewRegistryClient(x.p, limited, x.s, "")
+	registry, err := images.NewRegistryClient(x.p, limited, x.s, "")
 	if err != nil || registry.Resolve(limited, b.Image) != "" || ctx.Err() != nil {
 		return true
 	}
@@ -239,7 +239,7 @@ func (x *change) pullOverBuild(ctx context.Context, svc *v1.Service, digest stri
 	if policy == v1.PullNever || !pullsAll && !alwaysPulls {
 		return "", nil
 	}
-	registry, err := image.NewRegistryClient(x.p, ctx, x.s, "")
+	registry, err := images.NewRegistryClient(x.p, ctx, x.s, "")
 	if err != nil {
 		return "", err
 	}

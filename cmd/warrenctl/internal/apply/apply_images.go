@@ -12,7 +12,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	image "warren.io/warren/cmd/warrenctl/internal/images"
+	"warren.io/warren/cmd/warrenctl/internal/images"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/cmd/warrenctl/internal/rollout"
 	"warren.io/warren/runtime/client"
@@ -36,12 +36,12 @@ func checkPullFlag(c *cli.Context) error {
 type appliedImages struct {
 	p        *ctl.Program
 	s        *client.Store
-	dryRun   bool                  // tags are resolved, and nothing is pulled
-	isUp     bool                  // services follow what was pulled or imported earlier, as in Docker
-	pinned   []meta.Key            // the services whose digest is that of a build, and not in the files
-	tags     *rollouts.Tags        // once there is a service
-	state    []meta.Object         // see readState
-	registry *image.RegistryClient // once it was needed
+	dryRun   bool                   // tags are resolved, and nothing is pulled
+	isUp     bool                   // services follow what was pulled or imported earlier, as in Docker
+	pinned   []meta.Key             // the services whose digest is that of a build, and not in the files
+	tags     *rollouts.Tags         // once there is a service
+	state    []meta.Object          // see readState
+	registry *images.RegistryClient // once it was needed
 }
 
 // readTags finds no records on a worker.
@@ -101,7 +101,7 @@ func (a *appliedImages) connect(ctx context.Context) (err error) {
 	if a.registry != nil {
 		return nil
 	}
-	if a.registry, err = image.NewRegistryClient(a.p, ctx, a.s, ""); err == nil {
+	if a.registry, err = images.NewRegistryClient(a.p, ctx, a.s, ""); err == nil {
 		a.registry.DryRun = a.dryRun
 	}
 	return err

@@ -11,7 +11,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/cmd/warrenctl/internal/job"
+	"warren.io/warren/cmd/warrenctl/internal/jobs"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/cmd/warrenctl/internal/rollout"
@@ -110,7 +110,7 @@ func Consequences(s manifest.Step, there []meta.Object) (out [][2]string) {
 		return out
 	}
 	if s.Key.Kind == v1.JobKind.Name {
-		return append(job.Consequences(s), interruptions(s, there)...)
+		return append(jobs.Consequences(s), interruptions(s, there)...)
 	}
 	was, ok := s.From.(*v1.Service)
 	if !ok {

@@ -20,7 +20,6 @@ import (
 
 	"warren.io/warren/cmd/warrenctl/internal/contexts"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/cmd/warrenctl/internal/dockerconfig"
 	"warren.io/warren/runtime/pki"
 )
 
@@ -59,7 +58,7 @@ func runDockerLogin(p *ctl.Program, c *cli.Context, a ctl.ClientFlags) error {
 			}
 		}
 	}
-	l := dockerconfig.Login{Server: cmp.Or(server, t.Servers[0])}
+	l := dockerLogin{Server: cmp.Or(server, t.Servers[0])}
 	if err := contexts.CheckServers([]string{l.Server}); err != nil {
 		return ctl.Usagef("%v", err)
 	}
@@ -85,12 +84,12 @@ func runDockerLogin(p *ctl.Program, c *cli.Context, a ctl.ClientFlags) error {
 	return writeDockerLogin(p, l, cert.NotAfter)
 }
 
-func writeDockerLogin(p *ctl.Program, l dockerconfig.Login, until time.Time) error {
+func writeDockerLogin(p *ctl.Program, l dockerLogin, until time.Time) error {
 	home, err := p.HomeDir()
 	if err != nil {
 		return err
 	}
-	place := dockerconfig.Place{Home: home, OS: runtime.GOOS, Getenv: p.Getenv}
+	place := dockerPlace{Home: home, OS: runtime.GOOS, Getenv: p.Getenv}
 	if os.Geteuid() == 0 {
 		place.System = DaemonCerts
 	}
@@ -119,7 +118,7 @@ func authoritiesOf(t ctl.Endpoint, keys string) (string, error) {
 }
 
 // tryRegistry connects as docker does, which is stricter than warrenctl: the certificate has to name the address.
-func tryRegistry(ctx context.Context, l dockerconfig.Login) error {
+func tryRegistry(ctx context.Context, l dockerLogin) error {
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM([]byte(l.CA))
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)

@@ -19,7 +19,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	image "warren.io/warren/cmd/warrenctl/internal/images"
+	"warren.io/warren/cmd/warrenctl/internal/images"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/compose"
@@ -76,7 +76,7 @@ func Run(p *ctl.Program, ctx context.Context, r Request) (_ *Images, err error) 
 	if x.builder, err = findBuilder(p, ctx, r.Builder); err != nil {
 		return nil, err
 	}
-	if x.dir, err = os.MkdirTemp(image.ScratchDir(p), "warren-build-"); err != nil {
+	if x.dir, err = os.MkdirTemp(images.ScratchDir(p), "warren-build-"); err != nil {
 		return nil, err
 	}
 	x.dialect = x.builder.dialect(ctx)

@@ -23,7 +23,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	image "warren.io/warren/cmd/warrenctl/internal/images"
+	"warren.io/warren/cmd/warrenctl/internal/images"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/encryption"
@@ -43,7 +43,7 @@ func createBundleFlags() []cli.Flag {
 		&cli.StringFlag{Name: "cluster", Usage: "only the cluster with this `ID` accepts the bundle"},
 		&cli.BoolFlag{Name: "prune", Usage: "delete objects of the previous bundle that are not in this one"},
 		&cli.StringFlag{Name: "receipt", Usage: "omit the layers that the site already has, according to the receipt `FILE` of the previous bundle"},
-		image.FromFlag("with --receipt: include only the differences from the earlier version in this `ARCHIVE`, if the site has it"),
+		images.FromFlag("with --receipt: include only the differences from the earlier version in this `ARCHIVE`, if the site has it"),
 		&cli.StringFlag{Name: "authority", Usage: "ca.crt of the site's cluster, to check the receipt (default: authorities of your contexts)"},
 		&cli.BoolFlag{Name: "allow-missing", Usage: "allow images to be missing if the site can get them elsewhere"},
 	)
@@ -87,7 +87,7 @@ func createBundle(p *ctl.Program, c *cli.Context) error {
 	if x.receipt != nil && x.receipt.Bundle == x.Name && !c.IsSet("number") {
 		x.Number = max(x.Number, x.receipt.Number+1) // the clock of this machine may be behind
 	}
-	dir, err := os.MkdirTemp(image.ScratchDir(p), "warren-bundle-")
+	dir, err := os.MkdirTemp(images.ScratchDir(p), "warren-bundle-")
 	if err != nil {
 		return fmt.Errorf("bundle create: %w", err)
 	}

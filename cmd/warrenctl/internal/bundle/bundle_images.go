@@ -19,14 +19,14 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/contexts"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	image "warren.io/warren/cmd/warrenctl/internal/images"
+	"warren.io/warren/cmd/warrenctl/internal/images"
 	"warren.io/warren/cmd/warrenctl/internal/relaylogin"
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/host/images/ociarchive"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/manifest/textfile"
 	"warren.io/warren/runtime/pki"
-	"warren.io/warren/runtime/policy/imported"
+	"warren.io/warren/runtime/policy/imagechoice"
 )
 
 // addImages collects images below dir, checks that none is missing, and adds them to the index.
@@ -81,7 +81,7 @@ func (x *bundleBuilder) useDeltas(c *cli.Context, dir string) (saved int64, _ er
 	if !c.IsSet("from") {
 		return 0, nil
 	}
-	earlier, err := image.OpenEarlier(x.Program, c)
+	earlier, err := images.OpenEarlier(x.Program, c)
 	if err != nil {
 		return 0, err
 	}
@@ -104,7 +104,7 @@ func (x *bundleBuilder) addImage(c *cli.Context, word string, there map[string]b
 	if _, err := os.Stat(file); err != nil && name == "" && !strings.HasSuffix(file, ".tar") {
 		return x.fetchImage(c, word, there)
 	}
-	in, size, err := image.OpenArchive(x.Program, c.Context, file)
+	in, size, err := images.OpenArchive(x.Program, c.Context, file)
 	if err != nil {
 		return fmt.Errorf("--image: %w", err)
 	}
@@ -116,7 +116,7 @@ func (x *bundleBuilder) addImage(c *cli.Context, word string, there map[string]b
 		err = fmt.Errorf("the archive is truncated; it was not copied completely: %w", err)
 	}
 	if err != nil {
-		return image.ArchiveError("--image "+word, size, err)
+		return images.ArchiveError("--image "+word, size, err)
 	}
 	return nil
 }
@@ -149,7 +149,7 @@ func (x *bundleBuilder) fetchImage(c *cli.Context, name string, there map[string
 func (x *bundleBuilder) warnOfOtherContent(name string, users []meta.Object) {
 	packed := x.images.Digest(v1.FullImageName(name))
 	for _, o := range users {
-		for _, ref := range imported.Uses(o) {
+		for _, ref := range imagechoice.ImageUses(o) {
 			tag, runs, _ := strings.Cut(ref, "@")
 			if v1.ImageName(tag) == v1.ImageName(name) && runs != packed {
 				x.Note("warning: --image %s packs %s, which the tag means now, but %s runs %s", name, packed, ctl.RefName(o.Key().Kind, o.Key().Name), runs)

@@ -17,7 +17,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
-	volume "warren.io/warren/cmd/warrenctl/internal/volumes"
+	"warren.io/warren/cmd/warrenctl/internal/volumes"
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/encryption"
 )
@@ -134,7 +134,7 @@ func verifyBackup(p *ctl.Program, c *cli.Context) error {
 	if _, err := os.Stat(path); err != nil {
 		return ctl.WithHint(fmt.Errorf("backup verify: %w", err), useURL)
 	}
-	if err := volume.RefuseTargetFlags(c); err != nil {
+	if err := volumes.RefuseTargetFlags(c); err != nil {
 		return err
 	}
 	if c.IsSet("output") {

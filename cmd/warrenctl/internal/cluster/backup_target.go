@@ -18,7 +18,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
-	volume "warren.io/warren/cmd/warrenctl/internal/volumes"
+	"warren.io/warren/cmd/warrenctl/internal/volumes"
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy/health"
@@ -29,7 +29,7 @@ const subjects = "state|images|volume/NAME"
 
 func targetFlags(more ...cli.Flag) []cli.Flag {
 	output := &cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "print the result as json or yaml"}
-	return slices.Concat(more, []cli.Flag{ctl.PassphraseFlag(), output}, volume.TargetFlags())
+	return slices.Concat(more, []cli.Flag{ctl.PassphraseFlag(), output}, volumes.TargetFlags())
 }
 
 func listBackupsCommand(p *ctl.Program) *cli.Command {
@@ -116,18 +116,18 @@ func onTarget(do func(openTarget) error) func(*ctl.Program, *cli.Context) error 
 	return onListed(func(t *backup.Target, ctx context.Context) (backup.Catalog, error) { return t.List(ctx, "") }, do)
 }
 
-func onListed(list volume.Lister, do func(openTarget) error) func(*ctl.Program, *cli.Context) error {
+func onListed(list volumes.Lister, do func(openTarget) error) func(*ctl.Program, *cli.Context) error {
 	return func(p *ctl.Program, c *cli.Context) error {
 		choice, err := readTargetArgs(p, c)
 		if err != nil {
 			return err
 		}
-		target, all, err := volume.OpenTargetWith(p, c, c.Args().First(), list)
+		target, all, err := volumes.OpenTargetWith(p, c, c.Args().First(), list)
 		if err != nil {
 			return fmt.Errorf("backup %s: %w", c.Command.Name, err)
 		}
 		defer target.Close()
-		selected, err := volume.SelectBackups(p, all, choice)
+		selected, err := volumes.SelectBackups(p, all, choice)
 		if err == nil {
 			err = do(openTarget{p, c, target, choice, all, selected})
 		}
@@ -154,7 +154,7 @@ func readTargetArgs(p *ctl.Program, c *cli.Context) (choice backup.Choice, err e
 		return choice, ctl.WithHint(errors.New("a target is an existing directory, s3://BUCKET/PREFIX or sftp://USER@HOST/PATH"),
 			"warrenctl get backuptargets, which shows the URLs")
 	}
-	return volume.ReadChoice(p, c, of)
+	return volumes.ReadChoice(p, c, of)
 }
 
 // print prints the result in the form that -o names, or else backups as a table.
@@ -281,7 +281,7 @@ func (t openTarget) extract() error {
 	case to == "-":
 		return write(t.p.Out)
 	case b.Of.Volume() == "" || archiveName.MatchString(to):
-		err = volume.WriteArchive(to, write)
+		err = volumes.WriteArchive(to, write)
 	default:
 		skipped, err = t.Extract(t.c.Context, b, path, to)
 	}

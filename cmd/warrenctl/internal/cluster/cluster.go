@@ -14,7 +14,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
-	upgrade "warren.io/warren/cmd/warrenctl/internal/upgrades"
+	"warren.io/warren/cmd/warrenctl/internal/upgrades"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/store"
 )
@@ -28,7 +28,7 @@ func Command(p *ctl.Program) *cli.Command {
 			{Name: "status", Usage: "list the managers, their roles and whether the connected manager can reach them", Action: p.Action(clusterStatus),
 				Flags: []cli.Flag{&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "json (default: a table)"}}},
 			caCommand(p), setCommand(p), unsetCommand(p),
-			upgrade.Command(p),
+			upgrades.Command(p),
 			takeoverCommand(p),
 			{Name: "rotate-ca", Usage: "replace the cluster's certificate authority, or show the progress of a rotation", Action: p.Connected(rotateCA),
 				Description: "The cluster continues if you interrupt this command, which only shows the progress. The rotation waits for offline nodes.",

@@ -14,7 +14,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
-	volume "warren.io/warren/cmd/warrenctl/internal/volumes"
+	"warren.io/warren/cmd/warrenctl/internal/volumes"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/policy/health"
@@ -102,7 +102,7 @@ func removeNodes(p *ctl.Program, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	before, _ := volume.ReadSite(c.Context, s) // only for a warning
+	before, _ := volumes.ReadSite(c.Context, s) // only for a warning
 	_, err = s.Commit(c.Context, ctl.Collect(keys, resource.DeleteOp)...)
 	switch {
 	case errors.Is(err, store.ErrNotFound) && len(keys) == 1:
@@ -114,7 +114,7 @@ func removeNodes(p *ctl.Program, c *cli.Context) error {
 	}
 	for _, key := range keys {
 		p.Printf("%s removed\n", ctl.RefName(key.Kind, key.Name))
-		volume.NoteKeptData(p, before, key.Name)
+		volumes.NoteKeptData(p, before, key.Name)
 	}
 	return nil
 }

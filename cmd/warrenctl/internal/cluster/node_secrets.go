@@ -16,7 +16,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
-	"warren.io/warren/runtime/policy/exposure"
+	"warren.io/warren/runtime/cluster/removal"
 	"warren.io/warren/runtime/store"
 )
 
@@ -58,9 +58,9 @@ func listNodeSecrets(p *ctl.Program, c *cli.Context) error {
 		return ctl.WithHint(fmt.Errorf("node %q: %w, nor is there a record of it", keys[0].Name, store.ErrNotFound),
 			"warrenctl node secrets MANAGER, which lists all secrets")
 	}
-	all := exposure.Exposures(machine.Secrets, objects)
+	all := removal.Exposures(machine.Secrets, objects)
 	if format == "json" {
-		text, err := json.MarshalIndent(map[string][]exposure.Exposure{"items": all}, "", "  ")
+		text, err := json.MarshalIndent(map[string][]removal.Exposure{"items": all}, "", "  ")
 		if err != nil {
 			return err
 		}
@@ -69,11 +69,11 @@ func listNodeSecrets(p *ctl.Program, c *cli.Context) error {
 		exposureTable(all, objects).Print(p.Out)
 	}
 	for _, o := range objects {
-		if t, ok := o.(*v1.BackupTarget); ok && !machine.Left.IsZero() && exposure.OpensState(all, t) {
+		if t, ok := o.(*v1.BackupTarget); ok && !machine.Left.IsZero() && removal.OpensState(all, t) {
 			p.Note("warning: the machine knew the passphrase of backuptarget/%s, so each backup exposes all new values", t.Metadata.Name)
 		}
 	}
-	if slices.ContainsFunc(all, func(e exposure.Exposure) bool { return e.Object.Kind == v1.AuthorityKind.Name }) {
+	if slices.ContainsFunc(all, func(e removal.Exposure) bool { return e.Object.Kind == v1.AuthorityKind.Name }) {
 		isLater := func(o meta.Object) bool { return !machine.Left.IsZero() && o.Meta().Created.After(machine.Left) }
 		noteCredentials(p, slices.DeleteFunc(slices.Clone(objects), isLater),
 			"a manager stores only hashes of the credentials %s, but programs send them to it; "+
@@ -111,10 +111,10 @@ func machineNamed(name string, objects []meta.Object) (machine v1.FormerNode, ok
 	if replaced && node.Status.State != v1.NodeDown {
 		return machine, true
 	}
-	return v1.FormerNode{Name: name, Secrets: exposure.SecretsKnownTo(node, objects)}, true
+	return v1.FormerNode{Name: name, Secrets: removal.SecretsKnownTo(node, objects)}, true
 }
 
-func exposureTable(all []exposure.Exposure, objects []meta.Object) printer.Table {
+func exposureTable(all []removal.Exposure, objects []meta.Object) printer.Table {
 	users := map[meta.Key][]string{}
 	for _, o := range objects {
 		spec, ok := o.SpecOf().(meta.Referrer)
@@ -136,12 +136,12 @@ func exposureTable(all []exposure.Exposure, objects []meta.Object) printer.Table
 	return table
 }
 
-func noteExposures(p *ctl.Program, machine v1.FormerNode, all []exposure.Exposure) {
-	count := map[exposure.SecretState]int{}
+func noteExposures(p *ctl.Program, machine v1.FormerNode, all []removal.Exposure) {
+	count := map[removal.SecretState]int{}
 	for _, e := range all {
 		count[e.State]++
 	}
-	unchanged, left := count[exposure.SecretUnchanged], machine.Left.Format(time.RFC3339)
+	unchanged, left := count[removal.SecretUnchanged], machine.Left.Format(time.RFC3339)
 	switch {
 	case machine.Left.IsZero():
 		p.Note("node %s is in the cluster, and can learn new values until it is removed", machine.Name)
@@ -151,13 +151,13 @@ func noteExposures(p *ctl.Program, machine v1.FormerNode, all []exposure.Exposur
 		p.Note("%d of %d are unchanged since node %s was recovered at %s", unchanged, len(all), machine.Name, left)
 		p.Note("warning: the old machine also knew all values that it got after the backup of %s", machine.Backup.Format(time.RFC3339))
 	}
-	if exposed := count[exposure.SecretExposed]; exposed > 0 {
+	if exposed := count[removal.SecretExposed]; exposed > 0 {
 		p.Note("warning: %d more were backed up with a passphrase that it knew; change them again once no backup uses that", exposed)
 	}
-	if count[exposure.SecretRecreated] > 0 {
+	if count[removal.SecretRecreated] > 0 {
 		p.Note("warning: a recreated secret cannot be compared, and may have its old value")
 	}
-	wasManager := slices.ContainsFunc(all, func(e exposure.Exposure) bool { return e.Object.Kind == v1.AuthorityKind.Name })
+	wasManager := slices.ContainsFunc(all, func(e removal.Exposure) bool { return e.Object.Kind == v1.AuthorityKind.Name })
 	if wasManager {
 		p.Note("if it had a --backup-passphrase-file, replace that on all managers first: " +
 			"this list cannot show what a --backup-dir exposes")

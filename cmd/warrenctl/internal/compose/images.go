@@ -12,7 +12,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/build"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	image "warren.io/warren/cmd/warrenctl/internal/images"
+	"warren.io/warren/cmd/warrenctl/internal/images"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/compose"
@@ -112,7 +112,7 @@ func (x *call) pull() error {
 	if err != nil {
 		return err
 	}
-	registry, err := image.NewRegistryClient(x.p, x.c.Context, s, "")
+	registry, err := images.NewRegistryClient(x.p, x.c.Context, s, "")
 	if err != nil {
 		return err
 	}
@@ -154,7 +154,7 @@ func pullsOnlyMissing(svc *v1.Service) bool {
 
 // hasImage reports whether the image of a service was pulled or imported, or the deployed service runs it.
 func (x *call) hasImage(s *client.Store, svc *v1.Service) bool {
-	record := image.Records(x.c.Context, s)[v1.ImageName(svc.Spec.Image)]
+	record := images.Records(x.c.Context, s)[v1.ImageName(svc.Spec.Image)]
 	o, _ := s.Get(x.c.Context, svc.Key()) // it need not be up
 	was, ok := o.(*v1.Service)
 	runsIt := ok && was.Spec.Image == svc.Spec.Image && was.Status.Image.Digest != ""

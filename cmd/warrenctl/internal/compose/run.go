@@ -10,7 +10,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/build"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	image "warren.io/warren/cmd/warrenctl/internal/images"
+	"warren.io/warren/cmd/warrenctl/internal/images"
 	"warren.io/warren/cmd/warrenctl/internal/oneoff"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
@@ -93,7 +93,7 @@ func (x *call) applyFor(withheld *resource.OneOff) (resource.Project, error) {
 // keepRunningImage has a one-off run what the deployed service runs, unless the tag has been given other content since.
 // A node's own tag may be older, and the registry's newer.
 func (x *call) keepRunningImage(s *client.Store, svc *v1.Service) {
-	record := image.Records(x.c.Context, s)[v1.ImageName(svc.Spec.Image)]
+	record := images.Records(x.c.Context, s)[v1.ImageName(svc.Spec.Image)]
 	isDecided := record.Imported || record.Pulled || v1.ImageDigest(svc.Spec.Image) != ""
 	if isDecided || !v1.PullPolicyOf(&svc.Metadata, "").PrefersCache() {
 		return

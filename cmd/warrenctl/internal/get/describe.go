@@ -9,7 +9,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	image "warren.io/warren/cmd/warrenctl/internal/images"
+	"warren.io/warren/cmd/warrenctl/internal/images"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
@@ -63,7 +63,7 @@ func describeKeys(p *ctl.Program, c *cli.Context, s *client.Store, keys []meta.K
 	if err != nil {
 		return err
 	}
-	p.Pulls = image.FetchPulls(c.Context, s)
+	p.Pulls = images.FetchPulls(c.Context, s)
 	var missing []error
 	first := true
 	for _, key := range keys {

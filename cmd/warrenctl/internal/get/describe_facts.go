@@ -7,14 +7,13 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/cmd/warrenctl/internal/certificate"
-	"warren.io/warren/cmd/warrenctl/internal/cronjob"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	image "warren.io/warren/cmd/warrenctl/internal/images"
-	"warren.io/warren/cmd/warrenctl/internal/job"
+	"warren.io/warren/cmd/warrenctl/internal/images"
+	"warren.io/warren/cmd/warrenctl/internal/ingress"
+	"warren.io/warren/cmd/warrenctl/internal/jobs"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
-	upgrade "warren.io/warren/cmd/warrenctl/internal/upgrades"
-	volume "warren.io/warren/cmd/warrenctl/internal/volumes"
+	"warren.io/warren/cmd/warrenctl/internal/upgrades"
+	"warren.io/warren/cmd/warrenctl/internal/volumes"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy/health"
 	"warren.io/warren/runtime/policy/why"
@@ -58,16 +57,16 @@ func (d describer) task(t *v1.Task) [][2]string {
 	own := taskLines(d.p, t)
 	return slices.Concat([][2]string{own[0], owner}, newRolloutIndex(d.related).describe(t),
 		[][2]string{{"node", resource.NodeSummary(t.Spec.Node, d.related)}, {"warning", resource.UnmountedWarning(t)}},
-		own[1:], d.reachLines(t), templateLines(&t.Spec.TaskTemplate), [][2]string{{"pull", image.PullLine(d.p, t)}})
+		own[1:], d.reachLines(t), templateLines(&t.Spec.TaskTemplate), [][2]string{{"pull", images.PullLine(d.p, t)}})
 }
 
 func (d describer) job(j *v1.Job) [][2]string {
-	return slices.Concat(job.Facts(d.p, j), d.reachLines(j), templateLines(&j.Spec.TaskTemplate),
+	return slices.Concat(jobs.Facts(d.p, j), d.reachLines(j), templateLines(&j.Spec.TaskTemplate),
 		[][2]string{{"placement", formatPlacement(j.Spec.Placement)}})
 }
 
 func (d describer) cronJob(c *v1.CronJob) [][2]string {
-	return slices.Concat(cronjob.Facts(d.p, c), d.reachLines(c),
+	return slices.Concat(jobs.CronJobFacts(d.p, c), d.reachLines(c),
 		[][2]string{{"network", ctl.When(c.Spec.JobTemplate.Internal, "internal")}, {"placement", formatPlacement(c.Spec.JobTemplate.Placement)}})
 }
 
@@ -85,9 +84,9 @@ func (d describer) event(e *v1.Event) [][2]string {
 }
 
 func (d describer) volume(v *v1.Volume) [][2]string {
-	own, in := volume.Facts(v), d.input(v)
-	lines := slices.Concat(own[:1], volume.UseFacts(v, d.related), own[1:], volume.StandbyFacts(v, d.p.Now()),
-		[][2]string{{"moves", volume.MoveStatus(v)}})
+	own, in := volumes.Facts(v), d.input(v)
+	lines := slices.Concat(own[:1], volumes.UseFacts(v, d.related), own[1:], volumes.StandbyFacts(v, d.p.Now()),
+		[][2]string{{"moves", volumes.MoveStatus(v)}})
 	for _, s := range health.BackupSeriesOf(in, v) {
 		lines = append(lines, [2]string{"backup target", s.Spec.Target + ": " + why.DescribeBackups(in, s)})
 	}
@@ -103,7 +102,7 @@ func (d describer) node(n *v1.Node) [][2]string {
 	return append(lines, d.upgrade(n)...)
 }
 
-func (d describer) upgrade(o meta.Object) [][2]string { return upgrade.Facts(o, d.related) }
+func (d describer) upgrade(o meta.Object) [][2]string { return upgrades.Facts(o, d.related) }
 func (d describer) data(o meta.Object) [][2]string    { return dataLines(o, d.related) }
-func (describer) issuer(i *v1.Issuer) [][2]string     { return certificate.IssuerFacts(i) }
+func (describer) issuer(i *v1.Issuer) [][2]string     { return ingress.IssuerFacts(i) }
 func (describer) vip(v *v1.VIP) [][2]string           { return vipLines(&v.Spec) }

@@ -7,7 +7,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	image "warren.io/warren/cmd/warrenctl/internal/images"
+	"warren.io/warren/cmd/warrenctl/internal/images"
 	"warren.io/warren/cmd/warrenctl/internal/jsonpath"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/runtime/host"
@@ -48,9 +48,9 @@ func getImages(p *ctl.Program, c *cli.Context) error {
 		return err
 	}
 	if c.Bool("watch") {
-		return image.Watch(p, c.Context, s, q.noHeaders)
+		return images.Watch(p, c.Context, s, q.noHeaders)
 	}
-	chosen, err := image.Find(p, c.Context, s, c.Args().Slice())
+	chosen, err := images.Find(p, c.Context, s, c.Args().Slice())
 	if err != nil {
 		return err
 	}
@@ -60,7 +60,7 @@ func getImages(p *ctl.Program, c *cli.Context) error {
 
 func printClusterImages(p *ctl.Program, q *query, items []host.ClusterImage) error {
 	list := imageList{meta.APIVersion, meta.ListKind, items}
-	t := printer.Table{image.TableHead}
+	t := printer.Table{images.TableHead}
 	switch q.output {
 	case "jsonpath":
 		return printTemplate(p, q, jsonpath.Of(list))
@@ -80,7 +80,7 @@ func printClusterImages(p *ctl.Program, q *query, items []host.ClusterImage) err
 		if len(items) == 0 {
 			p.Note("no images")
 		}
-		t = append(t, image.TableRows(p, items, q.output == "wide")...)
+		t = append(t, images.TableRows(p, items, q.output == "wide")...)
 	}
 	q.withoutHead(t).Print(p.Out)
 	return nil

@@ -5,13 +5,12 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	notification "warren.io/warren/cmd/warrenctl/internal/alerts"
+	"warren.io/warren/cmd/warrenctl/internal/alerts"
 	"warren.io/warren/cmd/warrenctl/internal/bundle"
-	"warren.io/warren/cmd/warrenctl/internal/certificate"
-	"warren.io/warren/cmd/warrenctl/internal/floating"
 	"warren.io/warren/cmd/warrenctl/internal/ingress"
-	upgrade "warren.io/warren/cmd/warrenctl/internal/upgrades"
-	volume "warren.io/warren/cmd/warrenctl/internal/volumes"
+	"warren.io/warren/cmd/warrenctl/internal/network"
+	"warren.io/warren/cmd/warrenctl/internal/upgrades"
+	"warren.io/warren/cmd/warrenctl/internal/volumes"
 )
 
 // Descriptor says how warrenctl shows a kind. Its twin in runtime/policy/kinds says how the cluster treats it.
@@ -41,11 +40,11 @@ var descriptors = []Descriptor{
 		Conditions: []string{v1.ConditionComplete, v1.ConditionFailed, v1.ConditionJobSuspended}},
 	{Kind: v1.CronJobKind, Tab: "Jobs", Title: "CronJobs", facts: describe(describer.cronJob), Conditions: ready},
 	{Kind: v1.IngressKind, Tab: "Ingresses", Title: "Ingresses", facts: alone(ingress.Facts), Conditions: ready},
-	{Kind: v1.FloatingAddressKind, Tab: "Ingresses", Title: "Floating addresses", facts: alone(floating.Facts), Conditions: ready},
-	{Kind: v1.NotificationKind, Tab: "Overview", facts: alone(notification.Facts), Conditions: ready},
+	{Kind: v1.FloatingAddressKind, Tab: "Ingresses", Title: "Floating addresses", facts: alone(network.FloatingFacts), Conditions: ready},
+	{Kind: v1.NotificationKind, Tab: "Overview", facts: alone(alerts.Facts), Conditions: ready},
 	{Kind: v1.VolumeKind, Tab: "Volumes", Title: "Volumes", facts: describe(describer.volume),
 		Conditions: []string{v1.ConditionReady, v1.ConditionFits}},
-	{Kind: v1.CertificateKind, Tab: "Ingresses", Title: "Certificates", facts: alone(certificate.Facts),
+	{Kind: v1.CertificateKind, Tab: "Ingresses", Title: "Certificates", facts: alone(ingress.CertificateFacts),
 		Conditions: []string{v1.ConditionReady, v1.ConditionIssuing}},
 	{Kind: v1.SetKind, Tab: "Sources", Title: "Directories", record: true, Conditions: deployed},
 	{Kind: v1.BackupTargetKind, Tab: "Volumes", Title: "Backup targets", facts: describe(describer.backupTarget),
@@ -53,7 +52,7 @@ var descriptors = []Descriptor{
 	{Kind: v1.BackupSeriesKind, Tab: "Volumes", Title: "Backups", facts: describe(describer.backupSeries), record: true,
 		Conditions: []string{v1.ConditionBackedUp}},
 	{Kind: v1.UpgradeKind, Tab: "Nodes", facts: describer.upgrade,
-		Conditions: []string{upgrade.ConditionUpgraded, upgrade.ConditionConfirmed, upgrade.ConditionRolledBack}},
+		Conditions: []string{upgrades.ConditionUpgraded, upgrades.ConditionConfirmed, upgrades.ConditionRolledBack}},
 	{Kind: v1.RelayKind, Tab: "Overview"},
 	{Kind: v1.LogTargetKind, Tab: "Nodes", Title: "Log targets", facts: describe(describer.logTarget),
 		Conditions: []string{v1.ConditionReady, v1.ConditionLogTargetAccepted}},
@@ -70,7 +69,7 @@ var descriptors = []Descriptor{
 	{Kind: v1.EventKind, facts: describe(describer.event), record: true},
 	{Kind: v1.RevisionKind, record: true}, {Kind: v1.ContentRevisionKind, record: true}, {Kind: v1.SetRevisionKind, record: true},
 	{Kind: v1.ImageCopyKind, record: true},
-	{Kind: v1.VolumeOperationKind, facts: alone(volume.OperationFacts), record: true},
+	{Kind: v1.VolumeOperationKind, facts: alone(volumes.OperationFacts), record: true},
 	{Kind: v1.ProjectKind, facts: describe(describer.project)},
 	{Kind: v1.TrialKind}, {Kind: v1.TokenKind}, {Kind: v1.UserKind}, {Kind: v1.AuthorityKind}, {Kind: v1.DeliveryKind},
 }

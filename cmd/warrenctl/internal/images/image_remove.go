@@ -16,7 +16,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/policy/imported"
+	"warren.io/warren/runtime/policy/imagechoice"
 )
 
 func removeImages(p *ctl.Program) cli.ActionFunc {
@@ -96,7 +96,7 @@ func warnAboutWorkloads(p *ctl.Program, c *cli.Context, s *client.Store, before 
 		}
 		var users []string
 		for _, o := range workloads {
-			if t := v1.LiveTemplateOf(o); t != nil && slices.ContainsFunc(slices.Concat(t.AllImages(), imported.Uses(o)), isAffected) {
+			if t := v1.LiveTemplateOf(o); t != nil && slices.ContainsFunc(slices.Concat(t.AllImages(), imagechoice.ImageUses(o)), isAffected) {
 				users = append(users, ctl.RefName(o.Key().Kind, o.Key().Name))
 			}
 		}

@@ -1,4 +1,4 @@
-// Package ingress has what the command line knows about the kind Ingress.
+// Package ingress has the verb certificate, and what other verbs show of Ingresses, Certificates and Issuers.
 package ingress
 
 import (

@@ -1,4 +1,4 @@
-// Package network has the verb network, which shows who reaches what.
+// Package network has the verb network, which shows who reaches what, and what other verbs show of a FloatingAddress.
 package network
 
 import (

@@ -14,7 +14,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/cmd/warrenctl/internal/tasks"
 	"warren.io/warren/cmd/warrenctl/internal/write"
-	"warren.io/warren/runtime/host/containers/attach"
+	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/policy/health"
 	"warren.io/warren/runtime/store"
 )
@@ -57,7 +57,7 @@ func (x *session) start(ctx context.Context, create func() error) error {
 	job := x.job
 	if !x.detach {
 		x.stdin, x.tty = job.Spec.Stdin, job.Spec.TTY
-		job.Spec.Command, job.Spec.Stdin, job.Spec.TTY = append([]string{attach.Program}, job.Spec.Command...), false, false
+		job.Spec.Command, job.Spec.Stdin, job.Spec.TTY = append([]string{host.AttachProgram}, job.Spec.Command...), false, false
 		job.Spec.ActiveDeadlineSeconds = int64((x.timeout + attachTime).Seconds())
 	}
 	job.Metadata.Annotate(annotationSession, rand.Text())

@@ -9,7 +9,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/runtime/client"
-	"warren.io/warren/runtime/policy/fold"
+	"warren.io/warren/runtime/policy/why"
 )
 
 // printLastLines prints the end of the log of each failed revision on stderr, since scripts parse the table. The history
@@ -31,7 +31,7 @@ func printLastLines(ctx context.Context, p *ctl.Program, s *client.Store, svc *v
 			continue
 		}
 		p.Note("the last lines of revision %d, on node %s:", r.Spec.Number, last.Log.Node)
-		for _, line := range fold.Lines(last.Lines) {
+		for _, line := range why.FoldLines(last.Lines) {
 			p.Note("  %s | %s", last.Log.Name, line)
 		}
 	}

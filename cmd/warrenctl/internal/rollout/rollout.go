@@ -15,13 +15,13 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	image "warren.io/warren/cmd/warrenctl/internal/images"
+	"warren.io/warren/cmd/warrenctl/internal/images"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/policy/imported"
+	"warren.io/warren/runtime/policy/imagechoice"
 	"warren.io/warren/runtime/policy/rollouts"
 	"warren.io/warren/runtime/store"
 )
@@ -137,7 +137,7 @@ func historyTable(s *v1.Service, all []*v1.Revision, images []meta.Object, now t
 			}
 			state += ",Runs"
 		}
-		state += ctl.When(imported.CheckRevision(r, images) != nil, ",ImageGone")
+		state += ctl.When(imagechoice.CheckRevision(r, images) != nil, ",ImageGone")
 		cause += ctl.When(r.Status.Failure != "", "; rolled back: "+r.Status.Failure)
 		rows = append(rows, []string{fmt.Sprint(r.Spec.Number), state, v1.Age(r.Metadata.Created, now), r.Spec.Template.Image, cause})
 	}
@@ -216,13 +216,13 @@ func (w *Waiter) setPulls(all []host.Pull) error {
 func (w *Waiter) pullText(s *v1.Service) string {
 	text, seen := "", map[string]bool{}
 	for _, t := range w.TasksOf(s.Metadata.Name) {
-		u, ok := image.FindPull(w.pulls, t.Spec.Image)
+		u, ok := images.FindPull(w.pulls, t.Spec.Image)
 		if !ok || t.Status.Phase != v1.TaskPreparing || seen[t.Spec.Image] {
 			continue
 		}
 		seen[t.Spec.Image] = true
 		if w.p.Interactive {
-			first, rest, _ := strings.Cut(image.PullStatus(u), " ")
+			first, rest, _ := strings.Cut(images.PullStatus(u), " ")
 			text += strings.TrimRight(", "+strings.ToLower(first)+" "+t.Spec.Image+" "+rest, " ")
 			continue
 		}

@@ -13,7 +13,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/policy/imported"
+	"warren.io/warren/runtime/policy/imagechoice"
 	"warren.io/warren/runtime/store"
 )
 
@@ -76,7 +76,7 @@ func undoError(s *v1.Service, err error) error {
 		return ctl.WithHint(fmt.Errorf("%w; select one with --to", err), history, s.Metadata.Name)
 	case errors.Is(err, manifest.ErrNoRevision):
 		return ctl.WithHint(err, history, s.Metadata.Name)
-	case errors.Is(err, imported.ErrGone):
+	case errors.Is(err, imagechoice.ErrGone):
 		return ctl.WithHint(err, "build or import that version again, and apply it")
 	case errors.Is(err, manifest.ErrSourceNotKept):
 		return ctl.WithHint(err, "apply its earlier content")

@@ -16,7 +16,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/policy/imported"
+	"warren.io/warren/runtime/policy/imagechoice"
 	"warren.io/warren/runtime/policy/rollouts"
 	"warren.io/warren/runtime/store"
 )
@@ -99,7 +99,7 @@ func (u *Undo) Restore(svc *v1.Service) (*v1.Revision, error) {
 	return to, u.announce(strings.TrimSuffix(text.String()+note, "\n"), asks)
 }
 
-// listImages returns the objects that imported.CheckRevision needs.
+// listImages returns the objects that imagechoice.CheckRevision needs.
 func listImages(ctx context.Context, s *client.Store) ([]meta.Object, error) {
 	kinds := []string{v1.NodeKind.Name, v1.ImageCopyKind.Name}
 	return manifest.ListKinds(ctx, s.Only(kinds...), kinds...)
@@ -110,7 +110,7 @@ func (u *Undo) checkImages(r *v1.Revision) error {
 	if err != nil {
 		return err
 	}
-	return imported.CheckRevision(r, objects)
+	return imagechoice.CheckRevision(r, objects)
 }
 
 func (u *Undo) announce(description string, asks bool) error {

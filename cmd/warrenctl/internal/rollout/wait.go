@@ -15,10 +15,10 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/get"
-	"warren.io/warren/cmd/warrenctl/internal/job"
+	"warren.io/warren/cmd/warrenctl/internal/jobs"
 	"warren.io/warren/cmd/warrenctl/internal/jsonpath"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
-	upgrade "warren.io/warren/cmd/warrenctl/internal/upgrades"
+	"warren.io/warren/cmd/warrenctl/internal/upgrades"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/policy/health"
 	"warren.io/warren/runtime/policy/rollouts"
@@ -137,7 +137,7 @@ func conditionOf(o meta.Object, name string, in health.Input) (c meta.Condition,
 	c = resource.ConditionsOf(o).Find(name)
 	switch o := o.(type) {
 	case *v1.Upgrade:
-		return upgrade.Condition(in, o, name), health.IsUpgradeObserved(o)
+		return upgrades.Condition(in, o, name), health.IsUpgradeObserved(o)
 	case *v1.CustomResource:
 		if i := slices.IndexFunc(o.Status.Conditions, func(c meta.Condition) bool { return strings.EqualFold(c.Type, name) }); i >= 0 {
 			c = o.Status.Conditions[i]
@@ -270,7 +270,7 @@ func (w *conditionWaiter) check() error {
 				w.done[key] = true
 				w.p.Printf("%s condition met\n", ctl.RefName(key.Kind, key.Name))
 			} else if j, ok := o.(*v1.Job); ok && w.test.final && v1.JobResult(j).Type != "" {
-				return job.ResultError(j)
+				return jobs.ResultError(j)
 			}
 		}
 	}

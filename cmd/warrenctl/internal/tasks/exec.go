@@ -21,7 +21,6 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/cmd/warrenctl/internal/system"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containers/attach"
 )
 
 // ExecCommand returns the verb exec.
@@ -164,7 +163,7 @@ func runInTask(p *ctl.Program, ctx context.Context, s host.TaskExec, task string
 		c.Term = os.Getenv("TERM")
 		c.Size, _ = terminalSize(p.Out)
 	}
-	if c.TTY && (c.Stdin != nil || c.Args[0] != attach.Program) { // run -t alone leaves Ctrl-C to this terminal
+	if c.TTY && (c.Stdin != nil || c.Args[0] != host.AttachProgram) { // run -t alone leaves Ctrl-C to this terminal
 		restore, err := makeRaw(p.In)
 		if err != nil {
 			return 0, err

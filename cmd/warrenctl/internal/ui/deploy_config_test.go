@@ -9,7 +9,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/cmd/warrenctl/internal/ui/sitetest"
+	"warren.io/warren/cmd/warrenctl/internal/ctltest"
 	"warren.io/warren/runtime/host/fake"
 )
 
@@ -41,7 +41,7 @@ func TestConfigOfAComposeFileIsMended(t *testing.T) {
 	d.apply(filesOf("compose.yaml", webWith("configs: [nginx, access]")+"configs: {nginx: {file: nginx.conf}, access: {file: site/.htaccess}}",
 		"nginx.conf", "lisen ${PORT};\n", "site/.htaccess", "deny"))
 	var svc meta.Object
-	sitetest.Await(t, "the service", func() (exists bool) {
+	ctltest.AwaitSite(t, "the service", func() (exists bool) {
 		svc, exists = d.sites[0].State().Snapshot.Get(meta.Key{Kind: "Service", Name: "shop-web"})
 		return exists
 	})

@@ -22,9 +22,9 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/apply"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/ctltest"
 	"warren.io/warren/cmd/warrenctl/internal/edit"
 	"warren.io/warren/cmd/warrenctl/internal/ui/site"
-	"warren.io/warren/cmd/warrenctl/internal/ui/sitetest"
 	api "warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/host/fake"
 	"warren.io/warren/runtime/store"
@@ -46,7 +46,7 @@ func newDeploySite(t *testing.T, hosts fake.API, objects ...meta.Object) *deploy
 		}
 	}
 	d := &deploySite{t: t, mem: mem}
-	flags := sitetest.Serve(t, api.Config{Store: store.Admit(mem, v1.Kinds, time.Now), Hosts: hosts})
+	flags := ctltest.ServeSite(t, api.Config{Store: store.Admit(mem, v1.Kinds, time.Now), Hosts: hosts})
 	d.server = newServer(&ctl.Program{Now: time.Now, Getenv: os.Getenv}, func(p *ctl.Program, ctx context.Context, args []string) int {
 		p.GuardOutput()
 		p.GlobalFlags = []string{"--server=" + flags.Server}
@@ -57,7 +57,7 @@ func newDeploySite(t *testing.T, hosts fake.API, objects ...meta.Object) *deploy
 	})
 	x := site.New(t.Context(), d.program, "north", flags, func() {})
 	x.Use()
-	sitetest.Await(t, "the first list", func() bool { return x.State().Snapshot != nil })
+	ctltest.AwaitSite(t, "the first list", func() bool { return x.State().Snapshot != nil })
 	d.sites = []*site.Site{x}
 	return d
 }
@@ -361,7 +361,7 @@ func TestRestartsOutlastTheBrowser(t *testing.T) {
 func TestManifestsOfTheEditorChangeNothing(t *testing.T) {
 	d := newDeploySite(t, fake.API{})
 	d.apply(filesOf("compose.yaml", webWith("command: [sh, -c, 'echo $${HOME}']\n    ports: ['8080:80']\n    volumes: ['data:/d']")+"volumes: {data: {}}"))
-	sitetest.Await(t, "the service", func() bool {
+	ctltest.AwaitSite(t, "the service", func() bool {
 		_, exists := d.sites[0].State().Snapshot.Get(meta.Key{Kind: "Service", Name: "shop-web"})
 		return exists
 	})

@@ -10,7 +10,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/runtime/policy/fold"
+	"warren.io/warren/runtime/policy/why"
 )
 
 // maxTail limits the earlier lines of each task.
@@ -39,7 +39,7 @@ func parseLogLine(line string) (l logLine) {
 		l.Task, l.Time, line = m[1], m[2], line[len(m[0]):]
 	}
 	l.Text = ctl.EscapeAll(colours().ReplaceAllString(strings.TrimSuffix(line, "\r"), ""))
-	if key := fold.Key(l.Text); key != l.Text {
+	if key := why.FoldKey(l.Text); key != l.Text {
 		l.Key = key
 	}
 	return l

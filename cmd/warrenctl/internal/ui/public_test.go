@@ -24,7 +24,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/ctltest"
-	"warren.io/warren/cmd/warrenctl/internal/ui/sitetest"
 	"warren.io/warren/runtime/api/access"
 	api "warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/client"
@@ -237,12 +236,12 @@ func (x *tab) hasSeen(text string) bool {
 
 func (x *tab) sees(text string) {
 	x.t.Helper()
-	sitetest.Await(x.t, "a frame with "+text, func() bool { return x.hasSeen(text) })
+	ctltest.AwaitSite(x.t, "a frame with "+text, func() bool { return x.hasSeen(text) })
 }
 
 func (x *tab) ends() {
 	x.t.Helper()
-	sitetest.Await(x.t, "the end of the page", func() bool { x.mu.Lock(); defer x.mu.Unlock(); return x.hasEnded })
+	ctltest.AwaitSite(x.t, "the end of the page", func() bool { x.mu.Lock(); defer x.mu.Unlock(); return x.hasEnded })
 }
 
 func TestPublicGuard(t *testing.T) {
@@ -311,7 +310,7 @@ func TestEqualRightsShareOneWatch(t *testing.T) {
 	for _, project := range []string{"shop", "till"} { // they read different logs
 		before := f.store.watches.Load()
 		f.open(f.logIn("tom-"+project, v1.RoleTechnician, project))
-		sitetest.Await(t, "a watch for other rights", func() bool { return f.store.watches.Load() > before })
+		ctltest.AwaitSite(t, "a watch for other rights", func() bool { return f.store.watches.Load() > before })
 	}
 }
 
@@ -332,12 +331,12 @@ func TestSharedSiteRefusesWiderRights(t *testing.T) {
 	x := logins.shares.join(lending, clusterSite, "viewer:", wayOf("ada", v1.RoleAdmin), func() { changes.Add(1) })
 	logins.shares.join(t.Context(), clusterSite, "viewer:", wayOf("vera", v1.RoleViewer), func() {})
 	defer x.Use()()
-	sitetest.Await(t, "two attempts", func() bool { return changes.Load() >= 4 })
+	ctltest.AwaitSite(t, "two attempts", func() bool { return changes.Load() >= 4 })
 	if state := x.State(); state.Snapshot != nil || strings.Contains(state.Stale, "ada") {
 		t.Errorf("with the key of an admin: %+v", state)
 	}
 	leave()
-	sitetest.Await(t, "the list of a viewer", func() bool { return x.State().User == client.Identity{Role: "viewer", User: true} })
+	ctltest.AwaitSite(t, "the list of a viewer", func() bool { return x.State().User == client.Identity{Role: "viewer", User: true} })
 }
 
 func TestSessionsEndAtEveryManager(t *testing.T) {
@@ -445,7 +444,7 @@ func TestTokenOfAnEarlierAuthorityIsNoStranger(t *testing.T) {
 	c.serve()
 	f := c.publish()
 	f.open(token)
-	sitetest.Await(t, "the limit of the address", func() bool {
+	ctltest.AwaitSite(t, "the limit of the address", func() bool {
 		return f.send("POST /-/login", "").StatusCode == http.StatusTooManyRequests
 	})
 	f.expect(http.StatusOK, "POST /-/logout", "", token)
@@ -472,7 +471,7 @@ func TestRequestsAndSessionsAreBounded(t *testing.T) {
 	f.expect(http.StatusTooManyRequests, services, "", token)
 	f.open(f.logIn("anna", v1.RoleViewer, ""))
 	f.check(last.close())
-	sitetest.Await(t, "room for a request", func() bool { return f.send(services, "", token).StatusCode == http.StatusOK })
+	ctltest.AwaitSite(t, "room for a request", func() bool { return f.send(services, "", token).StatusCode == http.StatusOK })
 
 	all := sessions{byToken: map[[32]byte]*session{}}
 	admit := func(user string) error {

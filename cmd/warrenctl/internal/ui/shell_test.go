@@ -14,8 +14,8 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/ctltest"
 	"warren.io/warren/cmd/warrenctl/internal/ui/site"
-	"warren.io/warren/cmd/warrenctl/internal/ui/sitetest"
 )
 
 // shellRig is a page whose verb floods its terminal and reads no input until it is ended.
@@ -71,7 +71,7 @@ func (r *shellRig) open() *websocket.Conn {
 
 func (r *shellRig) awaitNoShells() {
 	r.t.Helper()
-	sitetest.Await(r.t, "all shells have ended", func() bool { return r.shells.Load() == 0 })
+	ctltest.AwaitSite(r.t, "all shells have ended", func() bool { return r.shells.Load() == 0 })
 }
 
 // readToEnd confirms no frame.
@@ -120,7 +120,7 @@ func TestShellsAreLimitedAndEndWithTheirTabOrSession(t *testing.T) {
 		t.Errorf("one more: %q", end)
 	}
 	last.Close()
-	sitetest.Await(t, "one shell has ended", func() bool { return r.shells.Load() == maxShells-1 })
+	ctltest.AwaitSite(t, "one shell has ended", func() bool { return r.shells.Load() == maxShells-1 })
 	r.logout()
 	r.awaitNoShells()
 }

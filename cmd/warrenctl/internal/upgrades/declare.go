@@ -13,7 +13,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	image "warren.io/warren/cmd/warrenctl/internal/images"
+	"warren.io/warren/cmd/warrenctl/internal/images"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/manifest"
@@ -92,7 +92,7 @@ func declare(p *ctl.Program, c *cli.Context) error {
 		if _, err := store.Preview(c.Context, s, u); err != nil {
 			return err
 		}
-		if err := image.Import(p, c, s, w.file, u.Spec.EffectiveImage()); err != nil {
+		if err := images.Import(p, c, s, w.file, u.Spec.EffectiveImage()); err != nil {
 			return err
 		}
 		if u, err = changed(c, s, w); err != nil {

@@ -12,7 +12,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	image "warren.io/warren/cmd/warrenctl/internal/images"
+	"warren.io/warren/cmd/warrenctl/internal/images"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/policy/health"
@@ -32,7 +32,7 @@ func Command(p *ctl.Program) *cli.Command {
 			"Exit code 0 means that all nodes that are up are done, 3 that the release has failed or is refused,\n" +
 			"and 4 a timeout. See warrenctl help self-upgrade.",
 		Flags: append(specFlags(),
-			image.FromFlag("send only the differences from the earlier release in this `FILE`, if the node has it"),
+			images.FromFlag("send only the differences from the earlier release in this `FILE`, if the node has it"),
 			&cli.BoolFlag{Name: "rollback", Usage: "take all nodes back from an upgrade that is not confirmed"},
 			&cli.BoolFlag{Name: "confirm", Usage: "give up the way back, and turn on the features of the new release"},
 			&cli.BoolFlag{Name: "retry", Usage: "try again after a failure or a rollback"},

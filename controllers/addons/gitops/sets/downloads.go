@@ -9,7 +9,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/addons/gitops/sets/download"
 	"warren.io/warren/runtime/control"
 )
 
@@ -69,7 +68,7 @@ func (r *run) prepare() readiness {
 
 func (r *run) withdrawOrders() {
 	r.status.Downloading = false
-	download.Write(r.tx, r.set.Metadata.Name, nil)
+	writeDownloads(r.tx, r.set.Metadata.Name, nil)
 }
 
 func (r *run) findNeeds() readiness {
@@ -102,8 +101,8 @@ func (r *run) orderImages(needs Needs) readiness {
 	}
 	// The nodes are asked again when the window opens, since a tag may have moved.
 	clock := r.downloadClock(fmt.Sprint(r.set.Metadata.UID, r.set.Spec.Wanted.Number, isOpen))
-	plan := download.NewPlan(r.tx, r.set.Metadata.Name, clock.round, needs.Workloads)
-	download.Write(r.tx, r.set.Metadata.Name, plan.Orders)
+	plan := newDownloadPlan(r.tx, r.set.Metadata.Name, clock.round, needs.Workloads)
+	writeDownloads(r.tx, r.set.Metadata.Name, plan.Orders)
 	if plan.Failure == "" {
 		clock.failingSince = time.Time{}
 	}

@@ -15,8 +15,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/addons/gitops/sets/download"
-	"warren.io/warren/controllers/internal/lockwait"
 	"warren.io/warren/controllers/internal/rollback"
 	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
@@ -44,7 +42,7 @@ func (Controller) Contract() control.Contract {
 			{Kind: "Service", Items: trigger.All}, {Kind: "Task", Items: trigger.All}, {Kind: "Node", Items: trigger.All},
 			{Kind: "Ingress", Items: trigger.All}, {Kind: "FloatingAddress", Items: trigger.All}, {Kind: "Job", Items: trigger.All},
 			{Kind: "Cluster", Items: trigger.All}, {Kind: "CronJob", Items: trigger.All}, {Kind: "CustomResource", Items: trigger.All},
-			{Kind: "Secret", Items: trigger.All}, control.On(download.SetsOf),
+			{Kind: "Secret", Items: trigger.All}, control.On(setsOfDownload),
 		}),
 		Writes:  []string{"Set.status", "Set.metadata.annotations", "SetRevision", "Node.status.imageOrders"},
 		Commits: []string{control.Manifests},
@@ -80,11 +78,11 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	set, ok := control.Get[v1.Set](tx, name)
 	if !ok {
 		c.Memory.forget(name)
-		download.Write(tx, name, nil)
+		writeDownloads(tx, name, nil)
 		return control.Result{}, nil
 	}
 	r := &run{Controller: c, tx: tx, set: set, status: meta.CloneOf(&set.Status), overridden: overriddenIn(tx, set)}
-	r.notes = map[string]string{lockwait.Annotation: ""} // a wait ends unless this run continues it
+	r.notes = map[string]string{rollback.AnnotationLockWait: ""} // a wait ends unless this run continues it
 	if r.policy, ok = policyOf(tx, set); !ok {
 		return control.Result{}, nil
 	}

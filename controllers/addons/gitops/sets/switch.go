@@ -9,7 +9,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/internal/lockwait"
+	"warren.io/warren/controllers/internal/rollback"
 	"warren.io/warren/runtime/control"
 	gate "warren.io/warren/runtime/policy"
 )
@@ -20,7 +20,7 @@ import (
 func (r *run) maySwitch(ready readiness) readiness {
 	switch opens := r.windowOpens(); {
 	case ready.isUnknown: // only for a moment, in which the tasks must not lose their deadlines
-		delete(r.notes, lockwait.Annotation)
+		delete(r.notes, rollback.AnnotationLockWait)
 		return ready
 	case ready.message != "", ready.refusal != nil:
 	case opens.IsZero() && len(ready.replaces) > 0 && r.awaitsOutcome(): // it is too early to take locks
@@ -34,8 +34,8 @@ func (r *run) maySwitch(ready readiness) readiness {
 	}
 	r.clock().locks = lockClock{}
 	// The time adds up over several windows, or a timeout that is longer than one would never end.
-	if elapsed := lockwait.Of(r.set).Elapsed(r.tx.Now()); elapsed > 0 {
-		r.writeNote(lockwait.Annotation, lockwait.Wait{Earlier: meta.Duration(elapsed)})
+	if elapsed := rollback.LockWaitOf(r.set).Elapsed(r.tx.Now()); elapsed > 0 {
+		r.writeNote(rollback.AnnotationLockWait, rollback.LockWait{Earlier: meta.Duration(elapsed)})
 	}
 	return ready
 }
@@ -82,7 +82,7 @@ type lockClock struct {
 // been free, and then all are asked for again. For the same reason, a revision that has not used the locks in time goes on
 // trying without them, and each task then waits for its own.
 func (r *run) takeLocks(services []*v1.Service) readiness {
-	now, wait := r.tx.Now().UTC(), lockwait.Of(r.set)
+	now, wait := r.tx.Now().UTC(), rollback.LockWaitOf(r.set)
 	clock, number := &r.clock().locks, r.set.Spec.Wanted.Number
 	hadAll := clock.number == number && !clock.taken.IsZero()
 	if hadAll && now.Sub(clock.taken) >= lockUseTime {
@@ -131,7 +131,7 @@ func (r *run) takeLocks(services []*v1.Service) readiness {
 	if tasks := byService(slices.Concat(ask, overdue)); !maps.EqualFunc(tasks, wait.Tasks, slices.Equal) {
 		wait.Tasks, wait.Asked = tasks, now
 	}
-	r.writeNote(lockwait.Annotation, wait)
+	r.writeNote(rollback.AnnotationLockWait, wait)
 	return ready
 }
 

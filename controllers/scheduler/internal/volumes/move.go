@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/internal/mobility"
+	"warren.io/warren/controllers/internal/placement"
 )
 
 // The data of a volume moves in turns, which the leader begins and ends. In a turn the node To copies the data
@@ -123,7 +123,7 @@ func (p *planner) wantedNode(v *Volume) string {
 	}
 	for _, x := range p.setOf(v) {
 		if x.isElsewhere(x.wanted) && x.Blocked == "" && !v1.DataMissing(x.Volume) {
-			return mobility.VolumeNode(v.Volume, x.wanted)
+			return placement.VolumeNode(v.Volume, x.wanted)
 		}
 	}
 	return v.wanted

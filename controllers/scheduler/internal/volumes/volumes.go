@@ -13,7 +13,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/internal/mobility"
+	"warren.io/warren/controllers/internal/placement"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy/composename"
 	"warren.io/warren/runtime/policy/ties"
@@ -44,7 +44,7 @@ func (all Index) Update(tx *control.Tx, nodes []*v1.Node) (changed bool) {
 	for _, v := range list {
 		name := v.Metadata.Name
 		id := v1.DataID(name, v.Metadata.UID)
-		is := &Volume{Volume: v, wanted: mobility.VolumeNode(v, moves[id]), promoted: promotions[id]}
+		is := &Volume{Volume: v, wanted: placement.VolumeNode(v, moves[id]), promoted: promotions[id]}
 		is.Node = cmp.Or(v.Status.Node, is.wanted)
 		is.Blocked = cmp.Or(v1.StepReason(v), kept.Reason(v))
 		changed = changed || is.differsFrom(all[name])

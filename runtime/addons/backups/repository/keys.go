@@ -12,7 +12,6 @@ import (
 
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/host/volumes/blocks"
-	"warren.io/warren/runtime/internal/kdf"
 )
 
 // rounds is the cost of PBKDF2 that runtime/encryption uses. Here it is part of the format, which has no header.
@@ -39,7 +38,7 @@ func DeriveKey(passphrase, cluster string) (Key, error) {
 	if passphrase == "" || cluster == "" {
 		return Key{}, errors.New("a backup key needs a passphrase and a cluster ID")
 	}
-	secret, err := kdf.Key(passphrase, []byte("warren repository 1 "+cluster), rounds)
+	secret, err := encryption.PassphraseKey(passphrase, []byte("warren repository 1 "+cluster), rounds)
 	if err != nil {
 		return Key{}, fmt.Errorf("derive backup key: %w", err)
 	}

@@ -9,8 +9,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/addons/backups/site"
-	"warren.io/warren/runtime/policy/imported"
+	"warren.io/warren/runtime/policy/imagechoice"
 	"warren.io/warren/runtime/policy/ties"
 )
 
@@ -197,16 +196,16 @@ func (p *Plan) addImages() {
 	backups := filter(filter(p.usable, Choice{Of: Images}.matches), isIntact)
 	var saved []v1.ImageCopySpec
 	for _, b := range backups {
-		saved = append(saved, site.MetaOf(b.stored).Images...)
+		saved = append(saved, SiteMetaOf(b.stored).Images...)
 	}
-	wanted := append(imported.Records(p.objects), imported.Superseded(p.objects, saved)...)
+	wanted := append(imagechoice.ImportRecords(p.objects), imagechoice.Superseded(p.objects, saved)...)
 	if len(wanted) == 0 {
 		return
 	}
 	part, lacking := Part{Of: Images, Remark: missing}, wanted
 	for _, b := range backups {
 		has, digests := map[string]string{}, map[string]bool{}
-		for _, image := range site.MetaOf(b.stored).Images {
+		for _, image := range SiteMetaOf(b.stored).Images {
 			has[image.Name], digests[image.Digest] = image.Digest, true
 		}
 		lacks := filter(wanted, func(i v1.ImageCopySpec) bool {

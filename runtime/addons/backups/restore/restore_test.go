@@ -16,7 +16,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/addons/backups/site"
 	"warren.io/warren/runtime/volumebackup"
 )
 
@@ -126,7 +125,7 @@ func TestPlan(t *testing.T) {
 	undone.Spec.Image = "web@0"
 	images := func(digest string, at int) Backup {
 		b := made(digest, "A@0", Images, 0, at)
-		b.stored.Meta, _ = json.Marshal(site.Meta{Images: []v1.ImageCopySpec{{Name: "web", Digest: digest}}})
+		b.stored.Meta, _ = json.Marshal(SiteMeta{Images: []v1.ImageCopySpec{{Name: "web", Digest: digest}}})
 		return b
 	}
 	manager := meta.New[v1.Node]("n5")

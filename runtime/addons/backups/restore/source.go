@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/addons/backups/repository"
-	"warren.io/warren/runtime/addons/backups/site"
 	"warren.io/warren/runtime/addons/backups/target"
 	"warren.io/warren/runtime/volumebackup"
 )
@@ -193,7 +192,7 @@ type PruneOptions = repository.PruneOptions
 
 // Prune removes those of some backups that are not to be kept, and returns them, also with an error.
 func (s *Source) Prune(ctx context.Context, among []Backup, o PruneOptions) (Catalog, error) {
-	o.Spare = site.BeforeReplacements
+	o.Spare = BeforeReplacements
 	pruned, err := s.repo.Prune(ctx, stored(among), o)
 	return catalogOf(repository.Listing{Backups: pruned}), err
 }
@@ -221,9 +220,9 @@ func (s *Source) Unpack(ctx context.Context, b Backup, dir string, room func(byt
 func (s *Source) Write(ctx context.Context, b Backup, path string, w io.Writer) error {
 	switch {
 	case b.Of == State:
-		return s.repo.WriteFile(ctx, b.stored, site.StateFile, w)
+		return s.repo.WriteFile(ctx, b.stored, StateFile, w)
 	case b.Of == Images:
-		return s.repo.WriteFile(ctx, b.stored, site.ImagesFile, w)
+		return s.repo.WriteFile(ctx, b.stored, ImagesFile, w)
 	case b.Of.Volume() != "":
 		return s.repo.WriteTar(ctx, b.stored, path, w)
 	}

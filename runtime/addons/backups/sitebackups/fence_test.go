@@ -9,8 +9,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/addons/backups"
 	"warren.io/warren/controllers/addons/backups/backupseries"
-	"warren.io/warren/controllers/addons/backups/backuptargets"
 	"warren.io/warren/runtime/cluster/succession"
 	"warren.io/warren/runtime/host"
 )
@@ -31,7 +31,7 @@ func (f *fakeSuccession) StandDown(_ context.Context, n succession.Notice) {
 
 func TestFenceStopsEarlierEpochs(t *testing.T) {
 	disk := t.TempDir()
-	grants, err := Unlock(backuptargets.Settings{Cluster: "SHOP", URL: "node://a" + disk, Passphrase: []byte("horse")})
+	grants, err := Unlock(backups.Settings{Cluster: "SHOP", URL: "node://a" + disk, Passphrase: []byte("horse")})
 	must(t, err)
 	values, err := grants(v1.BackupOfVolume, "db")
 	must(t, err)

@@ -11,9 +11,9 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/addons/backups/backuptargets"
+	"warren.io/warren/controllers/addons/backups"
 	"warren.io/warren/runtime/addons/backups/repository"
-	"warren.io/warren/runtime/addons/backups/site"
+	"warren.io/warren/runtime/addons/backups/restore"
 	"warren.io/warren/runtime/addons/backups/target"
 	"warren.io/warren/runtime/encryption"
 )
@@ -50,8 +50,8 @@ var credentialKeys = []string{
 	target.KeyPassword, target.KeyIdentity, target.KeyKnownHosts,
 }
 
-// Unlock is that of backuptargets.Controller.
-func Unlock(s backuptargets.Settings) (backuptargets.Grants, error) {
+// Unlock is that of backups.Targets.
+func Unlock(s backups.Settings) (backups.Grants, error) {
 	if _, err := target.Parse(s.URL); err != nil {
 		return nil, fmt.Errorf("spec.url: %w", err)
 	}
@@ -76,9 +76,9 @@ func Unlock(s backuptargets.Settings) (backuptargets.Grants, error) {
 		g := grant{Target: s.Target, URL: s.URL, Credentials: credentials}
 		switch content {
 		case v1.BackupOfState:
-			g.Key = key.For(repository.State, site.StateName)
+			g.Key = key.For(repository.State, restore.StateName)
 		case v1.BackupOfImages:
-			g.Key = key.For(repository.Images, site.ImagesName)
+			g.Key = key.For(repository.Images, restore.ImagesName)
 		case v1.BackupOfVolume:
 			g.Key = key.For(repository.Volume, volume)
 		}
@@ -89,8 +89,8 @@ func Unlock(s backuptargets.Settings) (backuptargets.Grants, error) {
 
 // unlocked remembers a result of Unlock.
 type unlocked struct {
-	settings backuptargets.Settings
-	grants   backuptargets.Grants
+	settings backups.Settings
+	grants   backups.Grants
 }
 
 // GrantFor returns what any node needs to read the backups of a volume on a BackupTarget. Only a manager can tell.
@@ -112,7 +112,7 @@ func (n *Node) GrantFor(ctx context.Context, name, volume string) ([]byte, error
 	return values[grantValue], err
 }
 
-func (n *Node) settingsOf(ctx context.Context, name string) (s backuptargets.Settings, err error) {
+func (n *Node) settingsOf(ctx context.Context, name string) (s backups.Settings, err error) {
 	cluster, err := n.Store()
 	if err != nil {
 		return s, err
@@ -132,7 +132,7 @@ func (n *Node) settingsOf(ctx context.Context, name string) (s backuptargets.Set
 		}
 		secrets[key.Name] = o.(*v1.Secret)
 	}
-	return backuptargets.SettingsOf(t, n.Cluster(), t.Status.URL, func(name string) (*v1.Secret, bool) {
+	return backups.SettingsOf(t, n.Cluster(), t.Status.URL, func(name string) (*v1.Secret, bool) {
 		return secrets[name], true
 	})
 }

@@ -11,12 +11,12 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/addons/backups/repository"
-	"warren.io/warren/runtime/addons/backups/site"
+	"warren.io/warren/runtime/addons/backups/restore"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/volumes/blocks"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/policy/imported"
+	"warren.io/warren/runtime/policy/imagechoice"
 )
 
 // images returns the images that no registry has. One that this manager lacks does not hold up the others, unless the
@@ -58,7 +58,7 @@ func (n *Node) images(ctx context.Context, has repository.Inventory) (c content,
 	if len(names) == 0 || slices.Equal(c.meta.Images, newestMeta(has.Kept).Images) {
 		return c, nil
 	}
-	c.source = repository.Streams(repository.Stream{Name: site.ImagesFile, Write: func(w io.Writer) error {
+	c.source = repository.Streams(repository.Stream{Name: restore.ImagesFile, Write: func(w io.Writer) error {
 		from, to := io.Pipe()
 		defer from.Close()
 		go func() { _ = to.CloseWithError(machine.ExportImages(ctx, to, names, nil)) }()
@@ -91,8 +91,8 @@ func (n *Node) importedImages(ctx context.Context, saved []v1.ImageCopySpec) ([]
 	if err != nil {
 		return nil, err
 	}
-	objects, err := manifest.ListKinds(ctx, cluster, imported.Kinds()...)
-	return append(imported.Records(objects), imported.Superseded(objects, saved)...), err
+	objects, err := manifest.ListKinds(ctx, cluster, imagechoice.KindsWithImports()...)
+	return append(imagechoice.ImportRecords(objects), imagechoice.Superseded(objects, saved)...), err
 }
 
 // align copies an OCI archive so that each large file begins with a block. A layer then has the same blocks in every

@@ -16,7 +16,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/addons/backups/repository"
-	"warren.io/warren/runtime/addons/backups/site"
+	"warren.io/warren/runtime/addons/backups/restore"
 	"warren.io/warren/runtime/addons/backups/target/targettest"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/volumes/blocks"
@@ -74,7 +74,7 @@ func TestMissingImage(t *testing.T) {
 		t.Errorf("content = %+v, %v; want web, and a complaint", c, err)
 	}
 	var last repository.Backup
-	last.Meta, err = json.Marshal(site.Meta{Images: []v1.ImageCopySpec{{Name: "lost"}}})
+	last.Meta, err = json.Marshal(restore.SiteMeta{Images: []v1.ImageCopySpec{{Name: "lost"}}})
 	must(t, err)
 	if _, err := n.images(t.Context(), repository.Inventory{Foreign: []repository.Backup{last}}); err == nil {
 		t.Error("a backup without the image supersedes its last copy")

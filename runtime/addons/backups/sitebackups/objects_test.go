@@ -18,7 +18,7 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/addons/backups/backuptargets"
+	"warren.io/warren/controllers/addons/backups"
 	"warren.io/warren/runtime/addons/backups/target"
 	"warren.io/warren/runtime/addons/backups/target/targettest"
 	"warren.io/warren/runtime/api/access"
@@ -134,7 +134,7 @@ func TestWorkerReachesOnlyItsSeries(t *testing.T) {
 
 func TestGrantLacksThePassphrase(t *testing.T) {
 	secret := v1.Values{"passphrase": []byte("correct horse"), "password": []byte("login")}
-	s := backuptargets.Settings{Cluster: "SHOP", URL: "sftp://u@nas.invalid/", Passphrase: secret["passphrase"], Credentials: secret}
+	s := backups.Settings{Cluster: "SHOP", URL: "sftp://u@nas.invalid/", Passphrase: secret["passphrase"], Credentials: secret}
 	grants, err := Unlock(s)
 	must(t, err)
 	values, err := grants(v1.BackupOfVolume, "db")

@@ -6,8 +6,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/addons/backups"
 	"warren.io/warren/controllers/addons/backups/backupseries"
-	"warren.io/warren/controllers/addons/backups/backuptargets"
 	"warren.io/warren/runtime/addons/backups/repository"
 	"warren.io/warren/runtime/addons/backups/target"
 	"warren.io/warren/runtime/host"
@@ -40,7 +40,7 @@ func TestWhoReportsOtherClusters(t *testing.T) {
 		}
 		series := meta.New[v1.BackupSeries]("state")
 		series.Spec = v1.BackupSeriesSpec{Content: v1.BackupOfState, URL: "node://a" + disk, Request: c.request}
-		grants, err := Unlock(backuptargets.Settings{Cluster: "SHOP", URL: series.Spec.URL, Passphrase: []byte("horse")})
+		grants, err := Unlock(backups.Settings{Cluster: "SHOP", URL: series.Spec.URL, Passphrase: []byte("horse")})
 		must(t, err)
 		n.HostPaths = []string{disk}
 		n.Decrypt = func(host.Source) (map[string][]byte, error) { return grants(v1.BackupOfState, "") }

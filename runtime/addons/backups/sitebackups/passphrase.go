@@ -8,7 +8,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/addons/backups/repository"
-	"warren.io/warren/runtime/addons/backups/site"
+	"warren.io/warren/runtime/addons/backups/restore"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/store"
 )
@@ -38,7 +38,7 @@ func (n *Node) checkPassphrase(ctx context.Context, target string, k *checkedKey
 		if err != nil {
 			return err
 		}
-		k.passphrase, k.fits = passphrase, current.For(repository.State, site.StateName) == k.key
+		k.passphrase, k.fits = passphrase, current.For(repository.State, restore.StateName) == k.key
 	}
 	if !k.fits {
 		return errFormerPassphrase

@@ -7,8 +7,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/addons/backups"
 	"warren.io/warren/controllers/addons/backups/backupseries"
-	"warren.io/warren/controllers/addons/backups/backuptargets"
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/store"
@@ -16,7 +16,7 @@ import (
 )
 
 func TestOldKeyDoesNotBackUpNewPassphrase(t *testing.T) {
-	grants, err := Unlock(backuptargets.Settings{Cluster: "SHOP", URL: "node://m", Passphrase: []byte("old")})
+	grants, err := Unlock(backups.Settings{Cluster: "SHOP", URL: "node://m", Passphrase: []byte("old")})
 	must(t, err)
 	state := &backup.Backup{Header: backup.Header{Revision: 1}, Objects: []store.RawObject{{
 		Key:  meta.Key{Kind: v1.ClusterKind.Name, Name: v1.ClusterName},

@@ -19,7 +19,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/addons/backups/backupseries"
 	"warren.io/warren/runtime/addons/backups/repository"
-	"warren.io/warren/runtime/addons/backups/site"
+	"warren.io/warren/runtime/addons/backups/restore"
 	"warren.io/warren/runtime/addons/backups/target"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/volumes"
@@ -221,7 +221,7 @@ func (n *Node) withRound(ctx context.Context, asked backupseries.Round, do func(
 		w.Inherit(siblingsOf(w.dir)...)
 	}
 	w.Spare = func(all []repository.Backup) []repository.Backup {
-		return slices.Concat(site.BeforeReplacements(all), n.beforeDamage(asked.Volume, all))
+		return slices.Concat(restore.BeforeReplacements(all), n.beforeDamage(asked.Volume, all))
 	}
 	w.AppendOnly = spec.Keep == v1.BackupRetention{}
 	w.Recheck = time.Hour
@@ -265,7 +265,7 @@ func (n *Node) about(r backupseries.Round) repository.About {
 // content is what a backup is made of. Without a source, the newest backup has it already.
 type content struct {
 	source repository.Source
-	meta   site.Meta
+	meta   restore.SiteMeta
 	// incomplete says what is left out.
 	incomplete error
 }
@@ -313,20 +313,20 @@ func (n *Node) volume(v *v1.Volume, has repository.Inventory) (content, error) {
 	id := v1.DataID(v.Metadata.Name, v.Metadata.UID)
 	step := volumes.LastStep(n.DataDir, id)
 	if len(has.Kept) > 0 { // a move does not take the step along
-		step = max(step, site.MetaOf(has.Kept[0]).Step)
+		step = max(step, restore.SiteMetaOf(has.Kept[0]).Step)
 	}
 	capture := func(ctx context.Context, o blocks.Options) (blocks.Result, error) {
 		return machine.CaptureVolume(ctx, id, o)
 	}
-	return content{source: capture, meta: site.Meta{Volume: described, Step: step}}, err
+	return content{source: capture, meta: restore.SiteMeta{Volume: described, Step: step}}, err
 }
 
 // newestMeta describes the newest of some backups, if it can be restored.
-func newestMeta(all []repository.Backup) site.Meta {
+func newestMeta(all []repository.Backup) restore.SiteMeta {
 	if len(all) == 0 || all[0].Problem != nil {
-		return site.Meta{}
+		return restore.SiteMeta{}
 	}
-	return site.MetaOf(all[0])
+	return restore.SiteMetaOf(all[0])
 }
 
 func (r *round) describe(has repository.Inventory) (found v1.BackupInventory) {

@@ -11,8 +11,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/addons/backups"
 	"warren.io/warren/controllers/addons/backups/backupseries"
-	"warren.io/warren/controllers/addons/backups/backuptargets"
 	"warren.io/warren/runtime/addons/backups/repository"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/volumes/blocks"
@@ -39,7 +39,7 @@ func TestWhatPruningSpares(t *testing.T) {
 	n.Decrypt = func(host.Source) (map[string][]byte, error) { return values, nil }
 	pointTo := func(dir string) {
 		series.Spec.URL = "node://a" + filepath.Join(disk, dir)
-		grants, err := Unlock(backuptargets.Settings{Cluster: "SHOP", URL: series.Spec.URL, Passphrase: []byte("horse")})
+		grants, err := Unlock(backups.Settings{Cluster: "SHOP", URL: series.Spec.URL, Passphrase: []byte("horse")})
 		must(t, err)
 		values, err = grants(v1.BackupOfVolume, "db")
 		must(t, err)

@@ -16,7 +16,6 @@ import (
 	"warren.io/warren/runtime/addons/backups/target"
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/machine/hostpaths"
 	"warren.io/warren/runtime/host/volumes/blocks"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/store"
@@ -35,7 +34,7 @@ type Node struct {
 	Version, DataDir string
 	HostPaths        []string // below which directories may be targets
 	// AllowedPaths, if set, takes the place of HostPaths.
-	AllowedPaths *hostpaths.Allowed
+	AllowedPaths *host.AllowedPaths
 	Log          logr.Logger
 
 	Name, Cluster func() string

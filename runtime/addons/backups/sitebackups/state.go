@@ -10,7 +10,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/addons/backups/repository"
-	"warren.io/warren/runtime/addons/backups/site"
+	"warren.io/warren/runtime/addons/backups/restore"
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/policy/kinds"
 	"warren.io/warren/runtime/store"
@@ -27,8 +27,8 @@ func (n *Node) state(ctx context.Context, has repository.Inventory) (content, er
 		return content{}, err
 	}
 	return content{
-		source: repository.Streams(repository.Stream{Name: site.StateFile, Write: b.Write}),
-		meta:   site.Meta{Fingerprint: sum},
+		source: repository.Streams(repository.Stream{Name: restore.StateFile, Write: b.Write}),
+		meta:   restore.SiteMeta{Fingerprint: sum},
 	}, nil
 }
 

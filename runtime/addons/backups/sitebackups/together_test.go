@@ -9,8 +9,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/addons/backups"
 	"warren.io/warren/controllers/addons/backups/backupseries"
-	"warren.io/warren/controllers/addons/backups/backuptargets"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/volumes/blocks"
 )
@@ -33,7 +33,7 @@ func (b busyVolumes) CaptureVolumes(ctx context.Context, ids []string, o []block
 func TestHalfSetsPushOutNoWholeOne(t *testing.T) {
 	n, disk := newNode(t, "a"), t.TempDir()
 	url, machine := "node://a"+disk, busyVolumes{captured: func() {}}
-	grants, err := Unlock(backuptargets.Settings{Cluster: "SHOP", URL: url, Passphrase: []byte("horse")})
+	grants, err := Unlock(backups.Settings{Cluster: "SHOP", URL: url, Passphrase: []byte("horse")})
 	must(t, err)
 	n.HostPaths, n.OnBackup = []string{disk}, func(string, int64, error) {}
 	n.Machine = func() (Machine, error) { return machine, nil }

@@ -22,8 +22,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 
-	"warren.io/warren/runtime/internal/proxy"
-	"warren.io/warren/runtime/internal/trust"
+	"warren.io/warren/runtime/internal/dial"
 )
 
 // bucket is the backend for S3. Each object is one request, so no unfinished multipart upload can stay behind.
@@ -68,12 +67,12 @@ func newTransport(l *link, authority []byte) (*http.Transport, error) {
 	config := &tls.Config{ClientSessionCache: tls.NewLRUClientSessionCache(2)}
 	if len(authority) > 0 {
 		var ok bool
-		if config.RootCAs, ok = trust.Roots(authority); !ok {
+		if config.RootCAs, ok = dial.Roots(authority); !ok {
 			return nil, denied("%s in the credentials has no certificate in PEM format", KeyCA)
 		}
 	}
 	return &http.Transport{
-		Proxy: proxy.ForRequest,
+		Proxy: dial.ProxyForRequest,
 		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
 			c, err := (&net.Dialer{Timeout: l.timeout}).DialContext(ctx, network, address)
 			if err != nil {

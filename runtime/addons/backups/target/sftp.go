@@ -18,7 +18,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"warren.io/warren/runtime/internal/chans"
-	"warren.io/warren/runtime/internal/proxy"
+	"warren.io/warren/runtime/internal/dial"
 )
 
 // sftpServer is a tree on an SFTP server. All calls share one connection, which is made when one needs it.
@@ -74,7 +74,7 @@ func (s *sftpServer) connect(ctx context.Context) (*sftpSession, error) {
 	}
 	dialing, cancel := context.WithTimeout(ctx, s.link.timeout)
 	defer cancel()
-	tcp, err := proxy.FromEnvironment().Dial(dialing, s.address)
+	tcp, err := dial.FromEnvironment().Dial(dialing, s.address)
 	if err != nil {
 		return nil, interrupted(err)
 	}

@@ -23,7 +23,6 @@ import (
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/machine/datadisk"
-	"warren.io/warren/runtime/host/machine/hostpaths"
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/policy/nodesettings"
 	"warren.io/warren/runtime/volumebackup"
@@ -36,7 +35,7 @@ type Store struct {
 	// HostPaths are the directories below which users may access files of this machine.
 	HostPaths []string
 	// AllowedPaths, if set, takes the place of HostPaths.
-	AllowedPaths *hostpaths.Allowed
+	AllowedPaths *host.AllowedPaths
 	Snapshots    host.Snapshots
 	// OnKept, if set, is called when a restore has added kept data.
 	OnKept func()

@@ -20,7 +20,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/addons/gitops/bundles"
+	"warren.io/warren/controllers/addons/gitops"
 	setcontroller "warren.io/warren/controllers/addons/gitops/sets"
 	"warren.io/warren/runtime/addons/gitops/sets"
 	"warren.io/warren/runtime/api/server"
@@ -62,7 +62,7 @@ func newSite(t *testing.T) *site {
 	var leader sync.WaitGroup
 	leader.Go(func() {
 		_ = (&control.Engine{Store: x.mem, Kinds: v1.Kinds, Log: logr.Discard(), Controllers: []control.Controller{
-			setcontroller.Controller{Applier: revisions, Memory: &setcontroller.Memory{}}, bundles.Controller{}}}).Run(ctx)
+			setcontroller.Controller{Applier: revisions, Memory: &setcontroller.Memory{}}, gitops.Bundles{}}}).Run(ctx)
 	})
 	t.Cleanup(func() { stop(); leader.Wait() })
 	submits := revisions

@@ -7,7 +7,7 @@ import (
 	"io"
 	"slices"
 
-	layerdelta "warren.io/warren/runtime/addons/deltas"
+	"warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/host"
 )
@@ -38,7 +38,7 @@ func (x *operation) neededDeltas(ctx context.Context, h host.ContentStore) (map[
 // applyDelta stores the layer of a delta, where the import finds it like one that the bundle omits.
 func (x *operation) applyDelta(ctx context.Context, h host.ContentStore, d bundle.Delta, file io.Reader) error {
 	err := h.ApplyDelta(ctx, file, d.Layer, d.Size)
-	if !errors.Is(err, layerdelta.ErrInvalid) {
+	if !errors.Is(err, deltas.ErrInvalid) {
 		return err
 	}
 	if _, damaged := io.Copy(io.Discard, file); damaged != nil { // the bundle is at fault, and says so at the end of the file

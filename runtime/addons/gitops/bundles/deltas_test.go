@@ -15,7 +15,7 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	v1 "warren.io/warren/apis/v1"
-	layerdelta "warren.io/warren/runtime/addons/deltas"
+	"warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/fake"
@@ -56,13 +56,13 @@ func (x *site) deltaBundle(base, layer []byte) []byte {
 			x.t.Fatal(err)
 		}
 	}
-	blob := func(data []byte) layerdelta.Blob {
-		return layerdelta.Blob{Digest: digest.FromBytes(data), Size: int64(len(data)), Data: bytes.NewReader(data)}
+	blob := func(data []byte) deltas.Blob {
+		return deltas.Blob{Digest: digest.FromBytes(data), Size: int64(len(data)), Data: bytes.NewReader(data)}
 	}
-	encoder, err := layerdelta.NewEncoder(x.t.TempDir())
+	encoder, err := deltas.NewEncoder(x.t.TempDir())
 	must(err)
 	defer encoder.Close()
-	result, err := encoder.Encode(x.t.Context(), blob(layer), []layerdelta.Blob{blob(base)})
+	result, err := encoder.Encode(x.t.Context(), blob(layer), []deltas.Blob{blob(base)})
 	must(err)
 	delta, err := os.ReadFile(result.File)
 	must(err)
@@ -103,7 +103,7 @@ func TestBundleWithDelta(t *testing.T) {
 			x.applier.Images = func() (host.ContentStore, error) { return images, nil }
 			x.file = x.deltaBundle(base, layer)
 			if c.damaged {
-				x.file[bytes.Index(x.file, []byte(layerdelta.MediaType))]++
+				x.file[bytes.Index(x.file, []byte(deltas.MediaType))]++
 			}
 			_, err := x.again()
 			if c.refusal == "" {

@@ -25,7 +25,6 @@ import (
 	"warren.io/warren/runtime/manifest/sops"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/durable"
-	"warren.io/warren/runtime/store/listwatch"
 )
 
 // settled is how long a file must not have changed before it is read: somebody may still be writing it.
@@ -72,7 +71,7 @@ func (d *Dir) watchAllowed(ctx context.Context) {
 			chans.Notify(d.trigger)
 		}
 	}
-	listwatch.Follow(ctx, d.Store, v1.BundleKind.Name, settled, look, func() {})
+	store.Follow(ctx, d.Store, v1.BundleKind.Name, settled, look, func() {})
 }
 
 // watchKeys does the same when a Secret with the key for bundles changes.

@@ -13,12 +13,11 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/addons/gitops/sets"
 	"warren.io/warren/runtime/control"
-	"warren.io/warren/runtime/internal/retry"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/store"
 )
 
-// setError is why the set of a bundle has not taken it. controllers/addons/gitops/bundles reports that.
+// setError is why the set of a bundle has not taken it. controllers/addons/gitops reports that.
 type setError struct{ error }
 
 func (x *operation) set() string { return v1.BundleSetPrefix + x.in.Name }
@@ -196,7 +195,7 @@ func (x *operation) unchangedSource(ctx context.Context) (*v1.Bundle, error) {
 
 // recordApplied records a bundle that is no revision of a set, since it has only images.
 func (x *operation) recordApplied(ctx context.Context, v v1.SetVersion) error {
-	return retry.OnConflict(retry.Forever, func() error {
+	return store.RetryOnConflict(store.RetryForever, func() error {
 		o, err := x.Store.Get(ctx, x.source.Key())
 		if err != nil {
 			return err

@@ -17,7 +17,7 @@ import (
 	"github.com/go-git/go-git/v5/plumbing/filemode"
 	"github.com/go-git/go-git/v5/plumbing/object"
 
-	"warren.io/warren/runtime/internal/nilmap"
+	"warren.io/warren/apis/meta"
 )
 
 // Errors of a Tree that are about the content of the commit. Use errors.Is.
@@ -110,7 +110,7 @@ func (t *Tree) list(dir entry) ([]object.TreeEntry, error) {
 			return nil, fmt.Errorf("has an entry %q, which git does not allow", e.Name)
 		}
 	}
-	nilmap.Set(&t.dirs, dir.hash, tree.Entries)
+	meta.SetEntry(&t.dirs, dir.hash, tree.Entries)
 	return tree.Entries, nil
 }
 

@@ -17,9 +17,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/dialcheck"
-	"warren.io/warren/runtime/internal/proxy"
-	"warren.io/warren/runtime/internal/trust"
+	"warren.io/warren/runtime/internal/dial"
 )
 
 // httpTransport speaks gitprotocol-http(5). Its connection lasts for one fetch only: an idle one may be dead without an error.
@@ -43,12 +41,12 @@ func newHTTP(ctx context.Context, s Source, at v1.GitURL, m *memory) (*httpTrans
 		return nil, err
 	}
 	base.User = nil
-	checked := dialcheck.Dialer(ctx)
-	t := &http.Transport{Proxy: proxy.ForRequest, ForceAttemptHTTP2: true, TLSHandshakeTimeout: dialTimeout,
+	checked := dial.Checked(ctx)
+	t := &http.Transport{Proxy: dial.ProxyForRequest, ForceAttemptHTTP2: true, TLSHandshakeTimeout: dialTimeout,
 		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
 			d := *checked
 			d.Timeout = dialTimeout
-			if proxy.IsAt(address) {
+			if dial.IsProxyAt(address) {
 				d.Control = nil
 			}
 			c, err := d.DialContext(ctx, network, address)
@@ -58,7 +56,7 @@ func newHTTP(ctx context.Context, s Source, at v1.GitURL, m *memory) (*httpTrans
 			return timeoutConn{c}, nil
 		}}
 	if len(s.CA) > 0 {
-		pool, _ := trust.Roots(s.CA) // without one, the error about the server's certificate says enough
+		pool, _ := dial.Roots(s.CA) // without one, the error about the server's certificate says enough
 		t.TLSClientConfig = &tls.Config{RootCAs: pool}
 	}
 	client := &http.Client{Transport: t, CheckRedirect: checkRedirect}

@@ -9,11 +9,11 @@ import (
 	"strings"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/proxy"
+	"warren.io/warren/runtime/internal/dial"
 )
 
 // Probe returns nil if the HTTP server of a repository answers with some proxies. It logs in only if it is unclear who answers.
-func Probe(ctx context.Context, s Source, proxies proxy.Config) error {
+func Probe(ctx context.Context, s Source, proxies dial.ProxyConfig) error {
 	at, _ := v1.ParseGitURL(s.URL) // for the name of the user
 	t, err := newHTTP(ctx, s, at, &memory{})
 	if err != nil {

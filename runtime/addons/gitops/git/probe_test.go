@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/proxy"
+	"warren.io/warren/runtime/internal/dial"
 )
 
 func TestProbeTellsAGitServerFromAProxy(t *testing.T) {
@@ -28,7 +28,7 @@ func TestProbeTellsAGitServerFromAProxy(t *testing.T) {
 			w.Header().Set("Content-Type", c.contentType)
 			w.WriteHeader(c.status)
 		}))
-		err := Probe(t.Context(), Source{URL: "http://git.test/shops.git"}, proxy.Config{HTTPProxy: gate.URL})
+		err := Probe(t.Context(), Source{URL: "http://git.test/shops.git"}, dial.ProxyConfig{HTTPProxy: gate.URL})
 		gate.Close()
 		if (err == nil) != c.isReached {
 			t.Errorf("Probe with the answer %+v = %v", c, err)
@@ -48,7 +48,7 @@ func TestProxyThatAnswersLikeAPrivateRepository(t *testing.T) {
 	source := Source{URL: "http://git.test/shops.git"}
 	source.SetLogin(v1.Values{"token": []byte("secret\n")})
 	for login, isReached := range map[string]bool{"shop:right@": true, "": false} {
-		err := Probe(t.Context(), source, proxy.Config{HTTPProxy: "http://" + login + gate.Listener.Addr().String()})
+		err := Probe(t.Context(), source, dial.ProxyConfig{HTTPProxy: "http://" + login + gate.Listener.Addr().String()})
 		if (err == nil) != isReached {
 			t.Errorf("Probe with the proxy login %q = %v", login, err)
 		}

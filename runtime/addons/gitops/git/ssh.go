@@ -32,7 +32,7 @@ func newSSH(ctx context.Context, s Source, at v1.GitURL) (*stream, error) {
 		return nil, err
 	}
 	address := net.JoinHostPort(at.Host, cmp.Or(at.Port, "22"))
-	c, err := dial(ctx, address)
+	c, err := dialTCP(ctx, address)
 	if err != nil {
 		return nil, err
 	}

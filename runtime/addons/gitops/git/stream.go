@@ -12,7 +12,7 @@ import (
 	"golang.org/x/net/proxy"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/dialcheck"
+	"warren.io/warren/runtime/internal/dial"
 )
 
 // stream is a transport that is connected to the input and output of git upload-pack.
@@ -80,11 +80,11 @@ func (s *stream) close() {
 	}
 }
 
-// dial connects, through ALL_PROXY if that is set. The connection ends with ctx.
-func dial(ctx context.Context, address string) (net.Conn, error) {
+// dialTCP connects, through ALL_PROXY if that is set. The connection ends with ctx.
+func dialTCP(ctx context.Context, address string) (net.Conn, error) {
 	limited, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	c, err := proxy.FromEnvironmentUsing(dialcheck.Dialer(ctx)).(proxy.ContextDialer).DialContext(limited, "tcp", address)
+	c, err := proxy.FromEnvironmentUsing(dial.Checked(ctx)).(proxy.ContextDialer).DialContext(limited, "tcp", address)
 	if err != nil {
 		return nil, err
 	}
@@ -105,7 +105,7 @@ func (c boundConn) Close() error {
 func newDaemon(ctx context.Context, at v1.GitURL) *stream {
 	return &stream{start: func() (io.ReadWriteCloser, error) {
 		address := net.JoinHostPort(at.Host, cmp.Or(at.Port, "9418"))
-		c, err := dial(ctx, address)
+		c, err := dialTCP(ctx, address)
 		if err != nil {
 			return nil, err
 		}

@@ -9,7 +9,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/addons/gitops/sets"
-	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/manifest/undo"
 	"warren.io/warren/runtime/store"
@@ -127,9 +126,9 @@ func withStoredValue(source, stored meta.Object, name string) meta.Object {
 	case *v1.Config:
 		had := &stored.(*v1.Config).Spec
 		if text, ok := had.Data[name]; ok {
-			nilmap.Set(&source.Spec.Data, name, text)
+			meta.SetEntry(&source.Spec.Data, name, text)
 		} else {
-			nilmap.Set(&source.Spec.BinaryData, name, had.BinaryData[name])
+			meta.SetEntry(&source.Spec.BinaryData, name, had.BinaryData[name])
 		}
 	}
 	return source
@@ -262,10 +261,10 @@ func (s Store) takeOverOverrides(ctx context.Context, j sets.Job, objects []meta
 		case err != nil:
 			return nil, err
 		case key == cluster.Key():
-			nilmap.Set(&cluster.Metadata.Labels, v1.SetLabel, set)
+			meta.SetEntry(&cluster.Metadata.Labels, v1.SetLabel, set)
 		default:
 			o = o.Clone()
-			nilmap.Set(&o.Meta().Labels, v1.SetLabel, set)
+			meta.SetEntry(&o.Meta().Labels, v1.SetLabel, set)
 			ops = append(ops, store.UpdateOp(o))
 		}
 	}

@@ -11,9 +11,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	apistore "warren.io/warren/runtime/api/admission"
+	"warren.io/warren/runtime/api/admission"
 	"warren.io/warren/runtime/encryption"
-	"warren.io/warren/runtime/internal/retry"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/store"
 )
@@ -51,14 +50,16 @@ func (s Store) Revision(ctx context.Context) (store.Revision, error) { return s.
 // IsTemporary reports whether an error says nothing about manifests, and passes by itself.
 func IsTemporary(err error) bool {
 	return slices.ContainsFunc([]error{store.ErrUnavailable, store.ErrUnknown, store.ErrConflict, store.ErrFenced, store.ErrNoSpace,
-		manifest.ErrDeleting, encryption.ErrLocked, apistore.ErrJobRuns, context.Canceled, context.DeadlineExceeded},
+		manifest.ErrDeleting, encryption.ErrLocked, admission.ErrJobRuns, context.Canceled, context.DeadlineExceeded},
 		func(e error) bool { return errors.Is(err, e) })
 }
 
 // attempts is how often a commit is planned while others write the same objects, or answers are lost.
 const attempts = 8
 
-func retryConflicts(do func() error) error { return retry.OnConflict(attempts, do, store.ErrUnknown) }
+func retryConflicts(do func() error) error {
+	return store.RetryOnConflict(attempts, do, store.ErrUnknown)
+}
 
 // list returns the objects of a kind.
 func list[R any, P meta.Ptr[R]](ctx context.Context, s store.Store) ([]P, store.Revision, error) {

@@ -9,7 +9,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/addons/gitops/sets"
-	apistore "warren.io/warren/runtime/api/admission"
+	"warren.io/warren/runtime/api/admission"
 	"warren.io/warren/runtime/kubernetes"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/store"
@@ -91,7 +91,7 @@ func (s Store) submit(ctx context.Context, set *v1.Set, r Request, c content, gu
 	}
 	if v.Content, v.Parts, v.Objects = same.Content, same.Parts, same.Objects; !known {
 		// Admission would be too late: a leader of the last release would apply them without the fields that it lacks.
-		if err := apistore.CheckAllReleases(ctx, s.Store, s.Node, r.Objects); err != nil {
+		if err := admission.CheckAllReleases(ctx, s.Store, s.Node, r.Objects); err != nil {
 			return 0, err
 		}
 		if err := s.write(ctx, set, &v, c); err != nil {

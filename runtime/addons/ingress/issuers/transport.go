@@ -15,8 +15,7 @@ import (
 	"golang.org/x/crypto/acme"
 
 	"warren.io/warren/controllers/addons/ingress/certificates"
-	"warren.io/warren/runtime/internal/proxy"
-	"warren.io/warren/runtime/internal/trust"
+	"warren.io/warren/runtime/internal/dial"
 )
 
 const (
@@ -30,10 +29,10 @@ const (
 func newHTTPClient(ca []byte) *http.Client {
 	config := &tls.Config{MinVersion: tls.VersionTLS12}
 	if len(ca) > 0 {
-		config.RootCAs, _ = trust.Roots(ca)
+		config.RootCAs, _ = dial.Roots(ca)
 	}
 	return &http.Client{Timeout: requestTimeout, Transport: bounded{&http.Transport{
-		TLSClientConfig: config, Proxy: proxy.ForRequest,
+		TLSClientConfig: config, Proxy: dial.ProxyForRequest,
 	}}}
 }
 

@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 
 	"warren.io/warren/runtime/internal/chans"
-	"warren.io/warren/runtime/policy/routing/htpasswd"
+	"warren.io/warren/runtime/policy/routing"
 )
 
 // maxPasswordBytes is the limit of htpasswd. The cost of MD5 grows with the length.
@@ -122,7 +122,7 @@ func (x *exchange) checkPassword(name, password string) (correct, checked bool) 
 	}
 	checked = x.port.hashes.run(x.in.Context(), x.passage.client, func() {
 		// An earlier request in the queue may have had the same password.
-		if correct = a.hasAccepted(digest) || htpasswd.Matches(a.hash, password); correct {
+		if correct = a.hasAccepted(digest) || routing.MatchesPassword(a.hash, password); correct {
 			a.accepted.Store(&digest)
 		}
 	})

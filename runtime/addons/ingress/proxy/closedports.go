@@ -10,9 +10,9 @@ import (
 	"syscall"
 	"time"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/chans"
-	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // listenCheck finds out whether anything listens at the port of a backend. Only a refusal counts, which comes from the
@@ -125,7 +125,7 @@ func (s *server) closedPorts() (all map[string]v1.ClosedPort) {
 		for _, b := range r.backends {
 			open[r.backendURL] = open[r.backendURL] || b.listens()
 			if state := b.listening.closed(); state != "" && all[r.backendURL] != v1.ClosedRecently {
-				nilmap.Set(&all, r.backendURL, state)
+				meta.SetEntry(&all, r.backendURL, state)
 			}
 		}
 	}

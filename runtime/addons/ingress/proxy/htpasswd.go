@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/policy/routing/htpasswd"
+	"warren.io/warren/runtime/policy/routing"
 )
 
 // passwordsID identifies one version of an htpasswd file.
@@ -26,7 +26,7 @@ func (s *Supervisor) readPasswords(routes []host.Route) (files map[string]map[st
 		}
 		values, err := s.Decrypt(r.Steps.Passwords)
 		if err == nil {
-			files[id], err = htpasswd.Parse(string(values[a.FileKey()]))
+			files[id], err = routing.ParsePasswords(string(values[a.FileKey()]))
 		}
 		if err != nil {
 			bad[a.Secret+"/"+a.FileKey()] = err.Error()

@@ -8,10 +8,10 @@ import (
 	"maps"
 	"reflect"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/chans"
-	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // instance is a running process, and what it was sent.
@@ -97,7 +97,7 @@ func (d delivery) result(all []host.Certificate, found map[string]string) (ids, 
 			ids[c.Source.Sealed] = id
 			continue
 		}
-		nilmap.Set(&bad, c.Source.Name, problem)
+		meta.SetEntry(&bad, c.Source.Name, problem)
 	}
 	return ids, bad
 }

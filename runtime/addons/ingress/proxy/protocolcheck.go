@@ -11,9 +11,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/chans"
-	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // protocolCheck finds out whether a backend expects TLS although its route has none, or the reverse. It ends for good
@@ -55,7 +55,7 @@ func (s *server) wrongProtocols() (all map[string]string) {
 			if b.check.fits.Load() {
 				fitting[r.backendURL] = true
 			} else if problem := b.check.result(); problem != "" {
-				nilmap.Set(&all, r.backendURL, max(all[r.backendURL], problem)) // the same in any order
+				meta.SetEntry(&all, r.backendURL, max(all[r.backendURL], problem)) // the same in any order
 			}
 		}
 	}

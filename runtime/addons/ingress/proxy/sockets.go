@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 	"warren.io/warren/runtime/host/machine/daemon"
-	"warren.io/warren/runtime/host/machine/listeners"
+	"warren.io/warren/runtime/host/machine/proc"
 )
 
 // sockets are listening sockets. They are descriptors and not net.Listeners, because Go would wake warren up for each connection.
@@ -62,7 +62,7 @@ func (s sockets) open(ctx context.Context, address netip.Addr, at endpoint) erro
 	}
 	l, err := c.Listen(ctx, "tcp", net.JoinHostPort(host, strconv.Itoa(at.Port)))
 	if errors.Is(err, syscall.EADDRINUSE) {
-		return fmt.Errorf("port %d is in use by %s", at.Port, listeners.DescribeAt("tcp", address, at.Port))
+		return fmt.Errorf("port %d is in use by %s", at.Port, proc.DescribeListenersAt("tcp", address, at.Port))
 	}
 	if err != nil {
 		return err

@@ -20,7 +20,7 @@ import (
 	"warren.io/warren/runtime/compose"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/policy/routing/htpasswd"
+	"warren.io/warren/runtime/policy/routing"
 )
 
 const traefikUser = "cy:{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ=" // the password is secret
@@ -176,7 +176,7 @@ func TestSameAsTraefik(t *testing.T) {
 	passwords := map[string]map[string]string{}
 	for _, r := range routes {
 		if r.Steps.Rule.BasicAuth != nil {
-			passwords[passwordsID(r.Steps)] = must(htpasswd.Parse(traefikUser))
+			passwords[passwordsID(r.Steps)] = must(routing.ParsePasswords(traefikUser))
 		}
 	}
 	p := startProxy(t, defaultLimits)

@@ -18,11 +18,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/apis/meta"
-	ingress "warren.io/warren/runtime/addons/ingress/proxy"
+	"warren.io/warren/runtime/addons/ingress/proxy"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/machine/daemon"
+	"warren.io/warren/runtime/internal/dial"
 	"warren.io/warren/runtime/internal/osfile"
-	"warren.io/warren/runtime/internal/proxy"
 )
 
 const (
@@ -50,7 +50,7 @@ type process struct {
 func (p *process) root(name string) string { return daemon.SocketPath(p.RunDir, name) + ".root" }
 
 // socketPath is uiSocket of package ingress.
-func (p *process) socketPath() string { return filepath.Join(p.root(ingress.ProcessName), "ui") }
+func (p *process) socketPath() string { return filepath.Join(p.root(proxy.ProcessName), "ui") }
 
 // reconcile returns when the process answers as wanted, or has ended if want is nil. One that an earlier warren has
 // started is replaced, since it may be of another release and has lost its way to the API.
@@ -115,7 +115,7 @@ func (p *process) stop(ctx context.Context) error {
 }
 
 func environment() []string {
-	c := proxy.Current()
+	c := dial.CurrentProxy()
 	env := []string{"GOMEMLIMIT=" + memoryLimit, "GOGC=50", "HTTP_PROXY=" + c.HTTPProxy, "HTTPS_PROXY=" + c.HTTPSProxy, "NO_PROXY=" + c.NoProxy,
 		"SSL_CERT_FILE=" + os.Getenv("SSL_CERT_FILE"), "SSL_CERT_DIR=" + os.Getenv("SSL_CERT_DIR")}
 	return slices.DeleteFunc(env, func(v string) bool { return strings.IndexByte(v, '=') == len(v)-1 })

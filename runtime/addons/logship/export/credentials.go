@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
-	"warren.io/warren/runtime/internal/trust"
+	"warren.io/warren/runtime/internal/dial"
 	"warren.io/warren/runtime/manifest/textfile"
 )
 
@@ -25,7 +25,7 @@ func textOf(value []byte) string {
 func tlsConfig(values map[string][]byte) (*tls.Config, error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS12}
 	if ca, ok := values["ca"]; ok {
-		if config.RootCAs, ok = trust.Roots([]byte(textOf(ca))); !ok {
+		if config.RootCAs, ok = dial.Roots([]byte(textOf(ca))); !ok {
 			return nil, errors.New("the key ca has no certificate in PEM")
 		}
 	}

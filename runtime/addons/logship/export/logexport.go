@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/internal/proxy"
+	"warren.io/warren/runtime/internal/dial"
 )
 
 // Config says where lines go, and where they come from.
@@ -108,7 +108,7 @@ func failed(ctx context.Context, err error) Result {
 
 // stableError leaves out addresses and the present time, with which each attempt would change the stored status.
 func stableError(err error) error {
-	if both, ok := errors.AsType[*proxy.Error](err); ok {
+	if both, ok := errors.AsType[*dial.Error](err); ok {
 		return fmt.Errorf("%w; through the proxy: %w", stableError(both.Direct), stableError(both.Proxy))
 	}
 	if dns, ok := errors.AsType[*net.DNSError](err); ok {

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"warren.io/warren/runtime/internal/proxy"
+	"warren.io/warren/runtime/internal/dial"
 )
 
 func TestErrorsAreStableAndComplete(t *testing.T) {
@@ -23,7 +23,7 @@ func TestErrorsAreStableAndComplete(t *testing.T) {
 		{refused, "connection refused"},
 		{&net.OpError{Op: "proxyconnect", Err: refused}, "cannot reach the proxy: connection refused"},
 		{
-			&proxy.Error{Direct: &net.DNSError{Name: "logs.invalid"}, Proxy: errors.New("407")},
+			&dial.Error{Direct: &net.DNSError{Name: "logs.invalid"}, Proxy: errors.New("407")},
 			"cannot resolve logs.invalid; through the proxy: 407",
 		},
 		{

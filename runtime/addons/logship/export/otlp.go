@@ -20,7 +20,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/proxy"
+	"warren.io/warren/runtime/internal/dial"
 )
 
 const (
@@ -55,7 +55,7 @@ func newOTLP(c Config, u *url.URL, secure *tls.Config) (Exporter, error) {
 	return &otlp{Config: c, header: header, zip: gzip.NewWriter(nil), transport: &http.Transport{
 		TLSClientConfig: secure, TLSHandshakeTimeout: connectTimeout,
 		IdleConnTimeout: 3 * time.Minute, MaxResponseHeaderBytes: maxAnswer,
-		Proxy: proxy.ForRequest,
+		Proxy: dial.ProxyForRequest,
 		OnProxyConnectResponse: func(_ context.Context, _ *url.URL, _ *http.Request, answer *http.Response) error {
 			if answer.StatusCode != http.StatusOK {
 				return errors.New("the proxy answers " + statusText(answer))

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/proxy"
+	"warren.io/warren/runtime/internal/dial"
 )
 
 const (
@@ -120,7 +120,7 @@ func (s *syslog) isConnected() bool {
 func (s *syslog) connect(ctx context.Context) (c *syslogConn, err error) {
 	c = &syslogConn{opened: time.Now(), ended: make(chan error, 1)}
 	if s.transport == "tls" {
-		c.socket, err = proxy.FromEnvironment().WithoutKeepAlive().Dial(ctx, s.address)
+		c.socket, err = dial.FromEnvironment().WithoutKeepAlive().Dial(ctx, s.address)
 	} else {
 		c.socket, err = (&net.Dialer{KeepAlive: -1}).DialContext(ctx, s.transport, s.address)
 	}

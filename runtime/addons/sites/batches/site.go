@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // The annotations of a Relay. The leader writes the request, and a manager's link the answer.
@@ -84,7 +84,7 @@ func StoreAnswer(r *v1.Relay, a Answer) bool {
 
 func annotate(r *v1.Relay, name string, value any) {
 	text, _ := json.Marshal(value) // it has only plain values
-	nilmap.Set(&r.Metadata.Annotations, name, string(text))
+	meta.SetEntry(&r.Metadata.Annotations, name, string(text))
 }
 
 // Request returns what the relay is told.

@@ -8,14 +8,13 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/addons/sites"
 	"warren.io/warren/runtime/addons/sites/fleet"
-	"warren.io/warren/runtime/addons/sites/link"
 	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/store/listwatch"
 )
 
 // Finish does what needs the running node, tells head office the result, and removes File. s admits what is written.
@@ -72,7 +71,7 @@ func (b *Box) setUp(ctx context.Context, a fleet.Approval, s store.Store) error 
 		Secret: b.state.SiteSecret, Login: a.Login,
 	}
 	users := func(ctx context.Context, t relay.Token) ([]store.Op, error) { return userOps(ctx, s, t) }
-	link.Flag{Token: token, Store: s, Log: b.Log, TokenOps: users}.Apply(ctx)
+	sites.RelayFlag{Token: token, Store: s, Log: b.Log, TokenOps: users}.Apply(ctx)
 	if err := applyManifests(ctx, a, s); err != nil {
 		recordUnapplied(ctx, s, a.Manifests, err)
 		return fmt.Errorf("its manifests were not applied: %w", err)
@@ -120,7 +119,7 @@ func awaitLink(ctx context.Context, s store.Store, tokenID string) {
 			cancel()
 		}
 	}
-	listwatch.Follow(ctx, s, v1.RelayKind.Name, time.Second, func(_ string, o meta.Object) {
+	store.Follow(ctx, s, v1.RelayKind.Name, time.Second, func(_ string, o meta.Object) {
 		current, _ = o.(*v1.Relay)
 		check()
 	}, check)

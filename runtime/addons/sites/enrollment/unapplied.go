@@ -13,7 +13,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/store/listwatch"
 	"warren.io/warren/runtime/store/records"
 )
 
@@ -75,7 +74,7 @@ func isPassing(err error) bool {
 func FollowUnapplied(ctx context.Context, s store.Store) {
 	stop, followed := func() {}, ""
 	defer func() { stop() }()
-	listwatch.Follow(ctx, s, v1.ClusterKind.Name, time.Second, func(_ string, o meta.Object) {
+	store.Follow(ctx, s, v1.ClusterKind.Name, time.Second, func(_ string, o meta.Object) {
 		c, _ := o.(*v1.Cluster)
 		files, _ := records.UnappliedOf(c)
 		if files.Encode() == followed {
@@ -105,7 +104,7 @@ func awaitObjects(ctx context.Context, s store.Store, keys []meta.Key) bool {
 			kinds = append(kinds, key.Kind)
 		}
 	}
-	listwatch.FollowKinds(ctx, s, kinds, time.Second, func(key meta.Key, o meta.Object) {
+	store.FollowKinds(ctx, s, kinds, time.Second, func(key meta.Key, o meta.Object) {
 		if o != nil {
 			delete(missing, key)
 		}

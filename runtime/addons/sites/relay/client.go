@@ -9,7 +9,7 @@ import (
 	"net/url"
 	"slices"
 
-	"warren.io/warren/runtime/internal/proxy"
+	"warren.io/warren/runtime/internal/dial"
 )
 
 // Client is a user's access to a relay. It keeps no connection open. Its errors are of the type *Error.
@@ -25,7 +25,7 @@ func NewClient(address, fingerprint string, key *ecdsa.PrivateKey) (*Client, err
 		return nil, err
 	}
 	return &Client{
-		relay: endpoint{address: address, fingerprint: fingerprint, dialer: proxy.FromEnvironment()},
+		relay: endpoint{address: address, fingerprint: fingerprint, dialer: dial.FromEnvironment()},
 		cert:  cert,
 	}, nil
 }

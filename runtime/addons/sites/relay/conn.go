@@ -21,7 +21,7 @@ import (
 	"unicode"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/proxy"
+	"warren.io/warren/runtime/internal/dial"
 )
 
 const (
@@ -63,9 +63,9 @@ func ClientTLS(fingerprint string) *tls.Config {
 	}
 }
 
-// dialer is a proxy.Dialer, except in tests.
+// dialer is a dial.Dialer, except in tests.
 type dialer interface {
-	DialAvoiding(ctx context.Context, address string, avoid proxy.Way) (net.Conn, proxy.Way, error)
+	DialAvoiding(ctx context.Context, address string, avoid dial.Way) (net.Conn, dial.Way, error)
 	Applies(address string) bool
 }
 
@@ -118,7 +118,7 @@ func (e *endpoint) do(ctx context.Context, cert tls.Certificate, r request) (net
 func (e *endpoint) handshake(ctx context.Context, cert tls.Certificate) (*tls.Conn, error) {
 	dialing, cancel := context.WithTimeout(ctx, cmp.Or(e.dialTimeout, requestTimeout))
 	defer cancel()
-	raw, way, err := e.dialer.DialAvoiding(dialing, e.address, proxy.Way(e.failedWay.Load()))
+	raw, way, err := e.dialer.DialAvoiding(dialing, e.address, dial.Way(e.failedWay.Load()))
 	if err != nil {
 		return nil, e.unreachable(err)
 	}

@@ -14,7 +14,7 @@ import (
 
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/proxy"
+	"warren.io/warren/runtime/internal/dial"
 )
 
 // BoxTimeout is the silence after which either end gives up the connection of a box.
@@ -51,7 +51,7 @@ func (l *BoxLink) Report(r BoxReport) {
 
 // Run connects again and again until ctx ends.
 func (l *BoxLink) Run(ctx context.Context) {
-	e := &endpoint{fingerprint: l.Token.Fingerprint, dialer: proxy.FromEnvironment().WithoutKeepAlive()}
+	e := &endpoint{fingerprint: l.Token.Fingerprint, dialer: dial.FromEnvironment().WithoutKeepAlive()}
 	for failures := 1; ; failures++ {
 		conn, err := l.connect(ctx, e)
 		if ctx.Err() == nil {

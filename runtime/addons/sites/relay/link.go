@@ -18,7 +18,7 @@ import (
 	"warren.io/warren/runtime/addons/sites/batches"
 	"warren.io/warren/runtime/cluster/succession"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/proxy"
+	"warren.io/warren/runtime/internal/dial"
 )
 
 // Link keeps a manager connected to a relay.
@@ -53,7 +53,7 @@ const (
 )
 
 // Run connects again and again until ctx ends.
-func (l *Link) Run(ctx context.Context) { l.run(ctx, proxy.FromEnvironment().WithoutKeepAlive()) }
+func (l *Link) Run(ctx context.Context) { l.run(ctx, dial.FromEnvironment().WithoutKeepAlive()) }
 
 func (l *Link) run(ctx context.Context, d dialer) {
 	e := &endpoint{fingerprint: l.Fingerprint, dialer: d}

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"warren.io/warren/runtime/internal/proxy"
+	"warren.io/warren/runtime/internal/dial"
 )
 
 // stickyDeadline never clears a deadline, like the HTTP server of Go 1.26.6.
@@ -62,12 +62,12 @@ func TestLinkWithoutPrefaceEnds(t *testing.T) {
 
 // firewall refuses the first dial, and drops all others.
 type firewall struct {
-	proxy.Dialer
+	dial.Dialer
 	dials   []time.Time
 	longest time.Duration
 }
 
-func (f *firewall) DialAvoiding(ctx context.Context, _ string, _ proxy.Way) (net.Conn, proxy.Way, error) {
+func (f *firewall) DialAvoiding(ctx context.Context, _ string, _ dial.Way) (net.Conn, dial.Way, error) {
 	began := time.Now()
 	f.dials = append(f.dials, began)
 	if len(f.dials) == 1 {

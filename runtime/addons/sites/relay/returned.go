@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"warren.io/warren/runtime/internal/proxy"
+	"warren.io/warren/runtime/internal/dial"
 )
 
 // MaxUnsaved is how many volumes a replaced machine names.
@@ -72,7 +72,7 @@ func ReturnedRemedy(site string) string {
 
 // ReportUnsaved makes one attempt to tell the relay at an address what a replaced machine has.
 func ReportUnsaved(ctx context.Context, address, fingerprint string, cert tls.Certificate, r UnsavedReport) error {
-	c := Client{relay: endpoint{address: address, fingerprint: fingerprint, dialer: proxy.FromEnvironment()}, cert: cert}
+	c := Client{relay: endpoint{address: address, fingerprint: fingerprint, dialer: dial.FromEnvironment()}, cert: cert}
 	return c.call(ctx, http.MethodPost, "/v1/unsaved", r, nil)
 }
 

@@ -18,7 +18,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/addons/sites/relay/relaytest"
-	"warren.io/warren/runtime/addons/sites/sitemetrics"
 )
 
 func TestChoiceOfManager(t *testing.T) {
@@ -207,7 +206,7 @@ func TestStreamsAreLimitedAndFreed(t *testing.T) {
 
 func (f *fixture) metrics() string {
 	w := httptest.NewRecorder()
-	f.MetricsHandler(sitemetrics.Collector{Sites: f.Sites}).ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
+	f.MetricsHandler(SiteCollector{Sites: f.Sites}).ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
 	return w.Body.String()
 }
 

@@ -17,7 +17,7 @@ import (
 	"syscall"
 	"time"
 
-	upgrade "warren.io/warren/runtime/addons/upgrades/order"
+	"warren.io/warren/runtime/addons/upgrades/upgrade"
 )
 
 // child is a process of the program on trial, as its guard sees it.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/go-logr/logr"
 
-	upgrade "warren.io/warren/runtime/addons/upgrades/order"
+	"warren.io/warren/runtime/addons/upgrades/upgrade"
 )
 
 // Config is what a launch works with.

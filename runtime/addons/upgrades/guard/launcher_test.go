@@ -11,9 +11,9 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	upgrade "warren.io/warren/runtime/addons/upgrades/order"
 	"warren.io/warren/runtime/addons/upgrades/release"
 	"warren.io/warren/runtime/addons/upgrades/release/releasetest"
+	"warren.io/warren/runtime/addons/upgrades/upgrade"
 )
 
 func TestBadProgramsAreReplaced(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	upgrade "warren.io/warren/runtime/addons/upgrades/order"
+	"warren.io/warren/runtime/addons/upgrades/upgrade"
 )
 
 func TestUntrustedStateIsNotOverwritten(t *testing.T) {

@@ -2,7 +2,7 @@
 // See hack/design/upgrades.md#the-guard.
 package guard
 
-import upgrade "warren.io/warren/runtime/addons/upgrades/order"
+import "warren.io/warren/runtime/addons/upgrades/upgrade"
 
 // The names in this file are a contract between the programs of all releases. They can be added to, but not changed.
 

@@ -14,9 +14,9 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	v1 "warren.io/warren/apis/v1"
-	upgrade "warren.io/warren/runtime/addons/upgrades/order"
 	"warren.io/warren/runtime/addons/upgrades/release"
 	"warren.io/warren/runtime/addons/upgrades/release/releasetest"
+	"warren.io/warren/runtime/addons/upgrades/upgrade"
 )
 
 // prelude spells the protocol out for the programs of the tests, as a later release speaks it.

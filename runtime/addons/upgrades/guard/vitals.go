@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	upgrade "warren.io/warren/runtime/addons/upgrades/order"
+	"warren.io/warren/runtime/addons/upgrades/upgrade"
 	"warren.io/warren/runtime/internal/delay"
 )
 

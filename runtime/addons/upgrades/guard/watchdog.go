@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
-	upgrade "warren.io/warren/runtime/addons/upgrades/order"
+	"warren.io/warren/runtime/addons/upgrades/upgrade"
 )
 
 // limits are counted in ticks of the guard and not read from a clock, so that time in which the whole machine stood

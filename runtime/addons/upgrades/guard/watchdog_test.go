@@ -3,7 +3,7 @@ package guard
 import (
 	"testing"
 
-	upgrade "warren.io/warren/runtime/addons/upgrades/order"
+	"warren.io/warren/runtime/addons/upgrades/upgrade"
 )
 
 func TestPatience(t *testing.T) {

@@ -16,7 +16,6 @@ import (
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/api/access"
-	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/pki"
 )
 
@@ -101,7 +100,7 @@ func (r *recent) isNew(entry string, interval time.Duration) bool {
 	if _, known := r.at[entry]; known {
 		return false
 	}
-	nilmap.Set(&r.at, entry, time.Now())
+	meta.SetEntry(&r.at, entry, time.Now())
 	return true
 }
 

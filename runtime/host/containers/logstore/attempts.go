@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containers/noatime"
 	"warren.io/warren/runtime/host/containers/tasklog"
 )
 
@@ -56,7 +55,7 @@ func attemptsFile(dir string) string { return filepath.Join(dir, "attempts") }
 
 // readAttempts returns the last two attempts of a log, the older one first.
 func readAttempts(dir string) (all []attemptStart) {
-	data, _ := noatime.ReadFile(attemptsFile(dir))
+	data, _ := tasklog.ReadFileNoAtime(attemptsFile(dir))
 	for line := range strings.Lines(string(data)) {
 		number, at, _ := strings.Cut(strings.TrimSpace(line), " ")
 		n, err := strconv.Atoi(number)

@@ -13,7 +13,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containers/logmeter"
 	"warren.io/warren/runtime/host/containers/tasklog"
 	"warren.io/warren/runtime/internal/delay"
 )
@@ -59,7 +58,7 @@ func ShimQuery(t *host.Task, meterDir string) url.Values {
 // ReportDrops tells people what the log of a running container drops, until ctx ends.
 func ReportDrops(ctx context.Context, task, meterDir string, emit func(host.Event), log logr.Logger) {
 	pause := minDropPause
-	err := logmeter.WatchDrops(ctx, meterDir, func(c logmeter.Counts) {
+	err := tasklog.WatchDrops(ctx, meterDir, func(c tasklog.Counts) {
 		emit(host.Event{Task: task, Warning: true, Reason: reasonOutputDropped, Message: fmt.Sprintf(
 			"at least %d lines of its output were dropped for exceeding %s per second; to keep all, raise logging.maxRate: warrenctl help inside",
 			c.Dropped, meta.Bytes(c.Rate))})

@@ -24,7 +24,6 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containers/noatime"
 	"warren.io/warren/runtime/host/containers/tasklog"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/osfile"
@@ -104,7 +103,7 @@ func (s *Store) SetOrigin(name string, uid int64, of host.LogOrigin) error {
 // readOrigin returns the origin of a log. If there is none, as after a power cut, only the start is known.
 func readOrigin(dir string) origin {
 	var o origin
-	if data, err := noatime.ReadFile(filepath.Join(dir, originFile)); err == nil && json.Unmarshal(data, &o) == nil {
+	if data, err := tasklog.ReadFileNoAtime(filepath.Join(dir, originFile)); err == nil && json.Unmarshal(data, &o) == nil {
 		return o
 	}
 	_ = tasklog.Read(context.Background(), dir, tasklog.Options{Tail: -1}, func(first tasklog.Line) error {
@@ -176,7 +175,7 @@ func (s *Store) add(base string) {
 }
 
 func namesIn(dir string) ([]string, error) {
-	names, err := noatime.Names(dir)
+	names, err := tasklog.NamesNoAtime(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

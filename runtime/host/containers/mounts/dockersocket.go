@@ -9,7 +9,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containers/apisocket"
 	"warren.io/warren/runtime/host/containers/layout"
 	"warren.io/warren/runtime/host/containers/runtimespec"
 	"warren.io/warren/runtime/host/containers/taskexec"
@@ -21,7 +20,7 @@ func dockerSocketMounts(p layout.Paths, t host.Task) []specs.Mount {
 	if t.Template.DockerSocket == "" {
 		return nil
 	}
-	return []specs.Mount{runtimespec.Bind(apisocket.DockerPath(p.TaskFiles(t.Name), t.DockerID), path.Clean(t.Template.DockerSocket), "rw")}
+	return []specs.Mount{runtimespec.Bind(dockerSocketPath(p.TaskFiles(t.Name), t.DockerID), path.Clean(t.Template.DockerSocket), "rw")}
 }
 
 // ReplaceSocket mounts a socket in a running container, in place of the one that an earlier warren has served.

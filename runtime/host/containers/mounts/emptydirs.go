@@ -15,7 +15,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containers/layout"
 	"warren.io/warren/runtime/host/containers/runtimespec"
-	"warren.io/warren/runtime/host/machine/disklimit"
+	"warren.io/warren/runtime/host/machine/gauge"
 )
 
 // An emptyDir is the directory emptydirs/TASK/UID/NAME in DATA_DIR, with these entries.
@@ -80,7 +80,7 @@ func (mk *Maker) WatchEmptyDirs(ctx context.Context, task string, uid int64, spa
 			continue
 		}
 		spawn(func() {
-			if disklimit.Await(ctx, []string{filepath.Join(top, e.Name(), emptyDirFiles)}, limit) > 0 {
+			if gauge.AwaitDiskLimit(ctx, []string{filepath.Join(top, e.Name(), emptyDirFiles)}, limit) > 0 {
 				exceeded <- fmt.Sprintf("its emptyDir %s exceeds its size of %s", e.Name(), v1.Size(meta.Bytes(limit)))
 			}
 		})

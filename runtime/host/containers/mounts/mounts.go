@@ -18,17 +18,14 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containers/apisocket"
-	"warren.io/warren/runtime/host/containers/hostdata"
+	"warren.io/warren/runtime/host/containers/embedded"
 	"warren.io/warren/runtime/host/containers/layout"
-	"warren.io/warren/runtime/host/containers/programs"
 	"warren.io/warren/runtime/host/containers/roots"
 	"warren.io/warren/runtime/host/containers/runtimespec"
 	"warren.io/warren/runtime/host/containers/sources"
 	"warren.io/warren/runtime/host/containers/taskexec"
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/host/volumes/shares"
-	"warren.io/warren/runtime/host/volumes/taskshares"
 )
 
 // Maker makes the mounts of the containers of one host.
@@ -38,8 +35,8 @@ type Maker struct {
 	Log       logr.Logger
 	Emit      func(host.Event)
 	Sources   sources.Store
-	HostPaths *hostdata.Paths
-	Shares    *taskshares.Supervisor
+	HostPaths *HostPaths
+	Shares    *shares.Supervisor
 	Volumes   *volumes.Store
 	// ReadPart returns a blob of an image that a task mounts.
 	ReadPart func(digest.Digest) ([]byte, error)
@@ -240,7 +237,7 @@ func apiSocketMounts(p layout.Paths, t host.Task) []specs.Mount {
 	if !t.Template.APISocket {
 		return nil
 	}
-	return []specs.Mount{runtimespec.Bind(apisocket.Dir(p.TaskFiles(t.Name)), path.Dir(v1.APISocketPath), "ro")}
+	return []specs.Mount{runtimespec.Bind(apiSocketDir(p.TaskFiles(t.Name)), path.Dir(v1.APISocketPath), "ro")}
 }
 
 // timeZoneMounts returns the mount of a file with the node's time zone. Many machines lack /etc/timezone, or have a
@@ -249,7 +246,7 @@ func timeZoneMounts(m *v1.Mount) []specs.Mount {
 	if info, err := os.Stat(m.HostPath); err != nil || !info.Mode().IsRegular() {
 		return nil
 	}
-	return []specs.Mount{runtimespec.BindHostPath(hostdata.ResolveExisting(m.HostPath), m.Target(), true)}
+	return []specs.Mount{runtimespec.BindHostPath(resolveExisting(m.HostPath), m.Target(), true)}
 }
 
 // With CVE-2026-64600, whoever can read a file on XFS and write to that file system can alter the file. So of the files
@@ -268,7 +265,7 @@ func (mk *Maker) CopySharedFiles(t host.Task, s *specs.Spec, initProgram string)
 			continue
 		}
 		own := filepath.Join(mk.Paths.TaskFiles(t.Name), fmt.Sprint("copy-", i))
-		if err := programs.CopyUnshared(m.Source, own); err != nil {
+		if err := embedded.CopyUnshared(m.Source, own); err != nil {
 			return fmt.Errorf("copy %s for the task: %w", m.Source, err)
 		}
 		m.Source = own

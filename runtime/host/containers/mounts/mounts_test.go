@@ -8,14 +8,13 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containers/hostdata"
 	"warren.io/warren/runtime/host/containers/runtimespec"
 )
 
 // TestHostPathsFollowUnmounts: a task keeps nothing that the machine has unmounted, but where it may not write, what is mounted later stays away.
 func TestHostPathsFollowUnmounts(t *testing.T) {
 	dir := t.TempDir()
-	mk := &Maker{HostPaths: &hostdata.Paths{Fixed: []string{dir}}}
+	mk := &Maker{HostPaths: &HostPaths{Fixed: []string{dir}}}
 	task := host.Task{Template: v1.TaskTemplate{Command: []string{"x"}, Mounts: []v1.Mount{{Path: "/a", HostPath: dir}, {Path: "/b", HostPath: dir, ReadOnly: true}}}}
 	made := &Set{}
 	defer made.Close()

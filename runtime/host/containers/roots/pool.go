@@ -10,9 +10,9 @@ import (
 	"github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/containers"
 
+	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/host/containers/lifecycle"
 	"warren.io/warren/runtime/host/images"
-	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // PooledPrefix begins the names of the snapshots in a Pool. They are named after no task, since their holders change.
@@ -46,7 +46,7 @@ func newPooledRoot() pooledRoot { return pooledRoot{key: PooledPrefix + rand.Tex
 func (p *Pool) hold(container string, r pooledRoot) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	nilmap.Set(&p.held, container, r)
+	meta.SetEntry(&p.held, container, r)
 }
 
 // claim returns the root that a container holds, and keeps others from taking it.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/opencontainers/runtime-spec/specs-go"
 
-	"warren.io/warren/runtime/host/containers/attach"
+	"warren.io/warren/runtime/host"
 )
 
 // InitPath is where a task has init, beside the files that it reads. /dev is in memory, so they leave nothing in the
@@ -51,11 +51,11 @@ func initArgs(in Input) []string {
 	program := InitPathOf(in.Mounts)
 	envPath, argsPath := beside(program, EnvFile), beside(program, ArgsFile)
 	switch stay := in.Task.Template.Init; {
-	case attach.Awaits(&in.Task.Template) && in.SecretArgs:
+	case host.AwaitsAttach(&in.Task.Template) && in.SecretArgs:
 		return []string{program, waitFlag, "-e", envPath, "-a", argsPath, "--"}
-	case attach.Awaits(&in.Task.Template) && in.SecretEnv:
+	case host.AwaitsAttach(&in.Task.Template) && in.SecretEnv:
 		return []string{program, waitFlag, "-e", envPath, "--"}
-	case attach.Awaits(&in.Task.Template):
+	case host.AwaitsAttach(&in.Task.Template):
 		return []string{program, waitFlag, "--"}
 	case stay && in.SecretArgs:
 		return []string{program, "-e", envPath, "-a", argsPath, "--"}

@@ -18,7 +18,6 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containers/attach"
 	"warren.io/warren/runtime/host/images/ociarchive"
 	"warren.io/warren/runtime/host/machine/cgroups"
 )
@@ -95,7 +94,7 @@ func Build(in Input) (*specs.Spec, error) {
 // arguments returns what a task runs. A command replaces the image's entry point and drops its arguments; args replace only those.
 func arguments(t v1.TaskTemplate, image ocispec.ImageConfig) ([]string, error) {
 	command, args := t.Command, t.Args
-	if attach.Awaits(&t) {
+	if host.AwaitsAttach(&t) {
 		command = command[1:]
 	}
 	if len(command) == 0 {

@@ -16,10 +16,10 @@ import (
 	"github.com/containerd/ttrpc"
 	"github.com/prometheus/procfs"
 
+	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containers/sharedshim"
 	"warren.io/warren/runtime/host/machine/proc"
-	"warren.io/warren/runtime/internal/nilmap"
 )
 
 const (
@@ -48,7 +48,7 @@ type hungShims struct {
 func (h *hungShims) add(task string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	nilmap.Set(&h.tasks, task, true)
+	meta.SetEntry(&h.tasks, task, true)
 }
 
 // WasHung reports whether a task was stopped because its shim hung.
@@ -100,7 +100,7 @@ func (s *Set) KillIfHung(shim Process) error {
 			delete(s.hung.checks, shim.PID)
 			return err
 		})
-		nilmap.Set(&s.hung.checks, shim.PID, check)
+		meta.SetEntry(&s.hung.checks, shim.PID, check)
 	}
 	s.hung.mu.Unlock()
 	return check()

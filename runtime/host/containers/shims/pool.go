@@ -15,9 +15,9 @@ import (
 
 	"github.com/opencontainers/runtime-spec/specs-go"
 
+	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containers/sharedshim"
-	"warren.io/warren/runtime/internal/nilmap"
 )
 
 const (
@@ -65,7 +65,7 @@ func (s *Set) Assign(want host.Task, spec *specs.Spec, program string) {
 		s.pool.leave(want.Name)
 		return
 	}
-	nilmap.Set(&spec.Annotations, sharedshim.Annotation, socket)
+	meta.SetEntry(&spec.Annotations, sharedshim.Annotation, socket)
 }
 
 // join adds a container to a shim, which it starts if none is suitable, and returns its socket.

@@ -26,10 +26,9 @@ import (
 	"github.com/prometheus/procfs"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containers/attach"
 	"warren.io/warren/runtime/host/containers/runtimespec"
 	"warren.io/warren/runtime/host/machine/cgroups"
-	"warren.io/warren/runtime/host/machine/procwatch"
+	"warren.io/warren/runtime/host/machine/proc"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 )
@@ -53,7 +52,7 @@ var errShimHangs = errors.New("the shim that supervises the task does not answer
 func (t Tasks) Exec(ctx context.Context, task string, c host.Command) (int, error) {
 	code := 0
 	s, err := t.State(task)
-	if err == nil && c.Args[0] == attach.Program {
+	if err == nil && c.Args[0] == host.AttachProgram {
 		code, err = t.attach(ctx, task, s.PID, c)
 	} else if err == nil {
 		code, err = t.Run(ctx, task, c)
@@ -288,7 +287,7 @@ func (e *execution) wait(ctx context.Context) (int, error) {
 // expectReport suspects the shim if the command dies and ctx does not end. Until the shim has reaped the command, the
 // task's first process cannot die either, so this may be the only sign that the task has ended.
 func (e *execution) expectReport(ctx context.Context) {
-	if procwatch.Find(int(e.process.Pid())).Wait(ctx) && delay.Sleep(ctx, ReportTimeout) {
+	if proc.Find(int(e.process.Pid())).Wait(ctx) && delay.Sleep(ctx, ReportTimeout) {
 		e.tasks.Suspect(e.task)
 	}
 }

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"time"
-
-	"warren.io/warren/runtime/host/containers/logmeter"
 )
 
 const (
@@ -24,7 +22,7 @@ type limiter struct {
 	streams             map[string]*heldStream
 	release             *time.Timer // nil unless records are held back
 	dropped             int64
-	meter               *logmeter.Writer
+	meter               *countsWriter
 }
 
 // heldStream has the latest records of a stream that are not written yet.
@@ -41,9 +39,9 @@ func (l *Log) LimitRate(rate, burst int64, meterDir string) {
 		rate: float64(rate), burst: float64(burst), credit: float64(burst), at: l.now(),
 		tail:    int(min(max(rate, maxBatch), maxTail)),
 		streams: map[string]*heldStream{},
-		meter:   logmeter.NewWriter(meterDir),
+		meter:   newCountsWriter(meterDir),
 	}
-	if last := logmeter.Read(meterDir); last.Rate != 0 {
+	if last := ReadCounts(meterDir); last.Rate != 0 {
 		l.limit.credit, l.limit.at = float64(last.Credit), time.Unix(0, last.At)
 	}
 	l.publish()
@@ -99,7 +97,7 @@ func (l *Log) spend(batch []byte, lines int) {
 
 func (l *Log) publish() {
 	b := l.limit
-	b.meter.Write(logmeter.Counts{
+	b.meter.Write(Counts{
 		Written: l.written, Dropped: b.dropped, Rate: int64(b.rate), Credit: int64(b.credit), At: b.at.UnixNano(),
 	})
 }

@@ -8,8 +8,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"warren.io/warren/runtime/host/containers/logmeter"
 )
 
 const testRate, testBurst = 64 << 10, 1 << 20
@@ -80,7 +78,7 @@ func TestRateLimit(t *testing.T) {
 				if most := int64(testBurst + (seconds+3)*testRate); Size(dir) > most {
 					t.Errorf("the log has %d bytes, want at most %d", Size(dir), most)
 				}
-				if got := logmeter.Read(dir); got.Written != Size(dir) || got.Dropped != int64(dropped) {
+				if got := ReadCounts(dir); got.Written != Size(dir) || got.Dropped != int64(dropped) {
 					t.Errorf("counts = %+v, want %d written and %d dropped", got, Size(dir), dropped)
 				}
 			})

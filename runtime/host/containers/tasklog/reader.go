@@ -12,7 +12,6 @@ import (
 
 	"github.com/fsnotify/fsnotify"
 
-	"warren.io/warren/runtime/host/containers/noatime"
 	"warren.io/warren/runtime/internal/osfile"
 )
 
@@ -94,7 +93,7 @@ func openAll(dir string) ([]*os.File, error) {
 	var files []*os.File
 	missing := 0
 	for i := 0; missing < 2; i++ { // one may be missing for a moment while it is renamed
-		f, err := noatime.Open(filepath.Join(dir, fileName(i)))
+		f, err := openNoAtime(filepath.Join(dir, fileName(i)))
 		if errors.Is(err, fs.ErrNotExist) {
 			missing++
 			continue

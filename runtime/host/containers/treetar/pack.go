@@ -16,7 +16,7 @@ import (
 	"path"
 	"path/filepath"
 
-	"warren.io/warren/runtime/internal/winfs"
+	"warren.io/warren/runtime/internal/osfile"
 )
 
 // Pack writes the file or tree with a name in root.
@@ -88,7 +88,7 @@ func (p *packer) header(info fs.FileInfo, as, link string, size int64) error {
 	if err != nil {
 		return err
 	}
-	h.Mode = int64(winfs.Mode(fs.FileMode(h.Mode)))
+	h.Mode = int64(osfile.ModeFromWindows(fs.FileMode(h.Mode)))
 	h.Name, h.Size, h.Uname, h.Gname, h.Format = as, size, "", "", tar.FormatPAX
 	return p.tar.WriteHeader(h)
 }

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/internal/osfile"
-	"warren.io/warren/runtime/internal/winfs"
 )
 
 // Options are for Unpack.
@@ -35,7 +34,7 @@ var ErrTypeMismatch = errors.New("a file and a directory cannot replace each oth
 
 // Unpack unpacks an archive of Pack into root under a name. Existing files are replaced. Existing directories stay, with their other files.
 func Unpack(root *os.Root, name string, from io.Reader, o Options) error {
-	u := &unpacker{root: root, name: name, o: o, names: winfs.Names{}}
+	u := &unpacker{root: root, name: name, o: o, names: osfile.WindowsNames{}}
 	defer u.leave()
 	for in := tar.NewReader(from); ; {
 		h, err := in.Next()
@@ -59,7 +58,7 @@ type unpacker struct {
 	entered bool
 	folders []folder // mode and time are set when everything in it was made
 
-	names winfs.Names
+	names osfile.WindowsNames
 	unfit string // the last name that was left out; what is below a directory follows it
 }
 
@@ -119,7 +118,7 @@ func (u *unpacker) isUnfit(name string) bool {
 }
 
 // CheckWindowsName returns an error if Windows does not allow a name for a file.
-func CheckWindowsName(name string) error { return winfs.Names{}.Add(name) }
+func CheckWindowsName(name string) error { return osfile.WindowsNames{}.Add(name) }
 
 // enter opens the directory that is being unpacked, so that nothing leads out of it.
 func (u *unpacker) enter() error {

@@ -21,8 +21,8 @@ import (
 	"github.com/opencontainers/image-spec/specs-go"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/host/images/standin"
-	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // ImageSet has the images of several archives in a directory, with each blob once, where an OCI layout has it. It needs no node.
@@ -77,7 +77,7 @@ func (c *ImageSet) Add(ctx context.Context, from io.Reader, name string) (names 
 		d := img.Target
 		d.Annotations = map[string]string{images.AnnotationImageName: img.Name, ocispec.AnnotationRefName: img.Name[strings.LastIndex(img.Name, ":")+1:]}
 		if original := img.Target.Annotations[standin.AnnotationRestore]; original != "" {
-			nilmap.Set(&c.originals, d.Digest, original)
+			meta.SetEntry(&c.originals, d.Digest, original)
 		}
 		c.images = slices.DeleteFunc(c.images, func(o ocispec.Descriptor) bool { return o.Annotations[images.AnnotationImageName] == img.Name })
 		c.images = append(c.images, d)

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"warren.io/warren/runtime/internal/trust"
+	"warren.io/warren/runtime/internal/dial"
 )
 
 // clients is the part of a Source that Configure replaces.
@@ -52,7 +52,7 @@ func (s *Source) trustedWith(authorities []string) *x509.CertPool {
 	}
 	text := []byte(strings.Join(authorities, "\n"))
 	if s.trusted == nil {
-		pool, _ := trust.Roots(text)
+		pool, _ := dial.Roots(text)
 		return pool
 	}
 	pool := s.trusted.Clone()

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"warren.io/warren/runtime/internal/proxy"
+	"warren.io/warren/runtime/internal/dial"
 )
 
 // Limits of a credential helper.
@@ -102,7 +102,7 @@ func helperEnv() []string {
 		name, _, _ := strings.Cut(variable, "=")
 		return !slices.Contains(helperVariables, name) && !slices.ContainsFunc(helperPrefixes, func(p string) bool { return strings.HasPrefix(name, p) })
 	})
-	env = append(env, proxy.Variables()...)
+	env = append(env, dial.ProxyVariables()...)
 	return append(env, "HOME="+homeDir())
 }
 

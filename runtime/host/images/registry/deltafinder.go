@@ -13,8 +13,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	layerdelta "warren.io/warren/runtime/addons/deltas"
-	"warren.io/warren/runtime/host/images/metered"
+	"warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/host/images/standin"
 )
 
@@ -49,7 +48,7 @@ func (x *deltaFinder) lookUp(ctx context.Context, f fetcher, b *blob) {
 	}
 	slices.SortStableFunc(x.earlier, func(a, b images.Image) int { return b.CreatedAt.Compare(a.CreatedAt) })
 	// The index can be larger than the whole budget of the layer that happens to ask for it.
-	ctx = metered.With(WithoutPeers(ctx), func(int) int64 { return maxDeltaIndex })
+	ctx = WithCharge(WithoutPeers(ctx), func(int) int64 { return maxDeltaIndex })
 	r := x.resolver
 	err := x.persist(ctx, r.servedBy > 0, func() error { return x.readIndex(ctx, f, b) })
 	isAbsent, isFromAfar := errdefs.IsNotFound(err), r.servedBy == 0 && r.peersAreRemote
@@ -99,7 +98,7 @@ type usableDelta struct {
 // choose returns the delta to take for a layer, or why there is none. It returns neither if none is to be expected.
 func (x *deltaFinder) choose(ctx context.Context, f fetcher, layer ocispec.Descriptor, b *blob) (*usableDelta, *miss) {
 	store, missing := f.source.Local.Deltas, layer.Size-b.present()
-	if !images.IsLayerType(layer.MediaType) || missing < layerdelta.MinLayer {
+	if !images.IsLayerType(layer.MediaType) || missing < deltas.MinLayer {
 		return nil, nil
 	}
 	x.once.Do(func() { x.lookUp(ctx, f, b) })

@@ -12,7 +12,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	layerdelta "warren.io/warren/runtime/addons/deltas"
+	"warren.io/warren/runtime/addons/deltas"
 )
 
 // The deltas to an image are the layers of a manifest of their own, the delta index. Its tag follows from the image's
@@ -75,7 +75,7 @@ func deltasIn(index ocispec.Manifest) (all []publishedDelta) {
 			layer: digest.Digest(d.Annotations[annotationLayer]), base: digest.Digest(d.Annotations[annotationBase]),
 		}
 		hasDigests := d.Digest.Validate() == nil && delta.layer.Validate() == nil && delta.base.Validate() == nil
-		if d.MediaType == layerdelta.MediaType && d.Size > 0 && hasDigests {
+		if d.MediaType == deltas.MediaType && d.Size > 0 && hasDigests {
 			all = append(all, delta)
 		}
 	}

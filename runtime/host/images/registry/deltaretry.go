@@ -15,7 +15,7 @@ import (
 	remoteerrors "github.com/containerd/containerd/v2/core/remotes/errors"
 	"github.com/containerd/errdefs"
 
-	layerdelta "warren.io/warren/runtime/addons/deltas"
+	"warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/internal/delay"
 )
 
@@ -64,7 +64,7 @@ func isPassing(err error) bool {
 // isDamage reports whether a delta or its index has come, and is wrong.
 func isDamage(err error) bool {
 	isNoIndex := errors.Is(err, errLongIndex) || errors.As(err, new(*json.SyntaxError)) || errors.As(err, new(*json.UnmarshalTypeError))
-	return isNoIndex || errdefs.IsFailedPrecondition(err) || errors.Is(err, layerdelta.ErrInvalid)
+	return isNoIndex || errdefs.IsFailedPrecondition(err) || errors.Is(err, deltas.ErrInvalid)
 }
 
 // isRefusal reports whether a registry has answered that it will not send something. A token may merely have expired.

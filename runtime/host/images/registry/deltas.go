@@ -13,10 +13,9 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	layerdelta "warren.io/warren/runtime/addons/deltas"
-	"warren.io/warren/runtime/host/images/metered"
+	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/host/images/standin"
-	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // Deltas is what a Source needs to make layers from deltas.
@@ -47,7 +46,7 @@ func (d *Deltas) remember(index digest.Digest, list deltaList) {
 	if len(d.indexes) == most {
 		clear(d.indexes)
 	}
-	nilmap.Set(&d.indexes, index, list)
+	meta.SetEntry(&d.indexes, index, list)
 }
 
 func (d *Deltas) refusal(layer digest.Digest) error {
@@ -59,7 +58,7 @@ func (d *Deltas) refusal(layer digest.Digest) error {
 func (d *Deltas) refuse(layer digest.Digest, cause error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	nilmap.Set(&d.refusals, layer, cause)
+	meta.SetEntry(&d.refusals, layer, cause)
 }
 
 // errHasStandIn ends the fetch of a layer that is no longer needed. The pull ignores it.
@@ -84,14 +83,14 @@ func (f fetcher) patch(ctx context.Context, layer ocispec.Descriptor, b *blob) (
 		if received > 0 && isPassing(err) {
 			broken, err = err, nil
 		}
-		if err != nil && !metered.Affords(ctx, layer.Size+delta.blob.Size) { // the layer's budget pays for each try
+		if err != nil && !affords(ctx, layer.Size+delta.blob.Size) { // the layer's budget pays for each try
 			return fmt.Errorf("%w: %w", errNoMoreTries, err)
 		}
 		return err
 	})
 	switch {
 	case broken != nil:
-		return nil, fmt.Errorf("delta for layer %s: %w: %w", layer.Digest, layerdelta.ErrInterrupted, broken)
+		return nil, fmt.Errorf("delta for layer %s: %w: %w", layer.Digest, deltas.ErrInterrupted, broken)
 	case err == nil && delta.layer == layer.Digest:
 		err = p.open(layer)
 		if err == nil {
@@ -196,7 +195,7 @@ func (p *patching) open(result ocispec.Descriptor) (err error) {
 	if p.file, err = p.store().Content.ReaderAt(p.ctx, p.delta); err != nil {
 		return err
 	}
-	if p.result, err = layerdelta.OpenLayer(p.ctx, onlyBase{p.store().Content, p.base}, content.NewReader(p.file), result); err != nil {
+	if p.result, err = deltas.OpenLayer(p.ctx, onlyBase{p.store().Content, p.base}, content.NewReader(p.file), result); err != nil {
 		_ = p.file.Close()
 	}
 	return err
@@ -208,7 +207,7 @@ type onlyBase struct {
 	blob  digest.Digest
 }
 
-// ReaderAt implements layerdelta.Store.
+// ReaderAt implements deltas.Store.
 func (b onlyBase) ReaderAt(ctx context.Context, _ ocispec.Descriptor) (content.ReaderAt, error) {
 	return b.store.ReaderAt(ctx, ocispec.Descriptor{Digest: b.blob})
 }
@@ -219,7 +218,7 @@ func (p *patching) storeArchive(diffID digest.Digest) error {
 	if err != nil {
 		return err
 	}
-	header, err := layerdelta.Open(content.NewReader(file))
+	header, err := deltas.Open(content.NewReader(file))
 	if err := errors.Join(err, file.Close()); err != nil {
 		return err
 	}
@@ -253,7 +252,7 @@ func (p *patching) Read(buf []byte) (int, error) {
 	n, err := p.result.Read(buf)
 	p.fetcher.source.board.noteActivity() // nodes that wait for the layer must not give up
 	p.isComplete = errors.Is(err, io.EOF)
-	if errors.Is(err, layerdelta.ErrInvalid) {
+	if errors.Is(err, deltas.ErrInvalid) {
 		p.refuse(err)
 		err = fmt.Errorf("%w: %w", errdefs.ErrFailedPrecondition, err)
 	}

@@ -32,9 +32,8 @@ import (
 	"github.com/opencontainers/image-spec/specs-go"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	layerdelta "warren.io/warren/runtime/addons/deltas"
+	"warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/images/metered"
 	"warren.io/warren/runtime/host/images/registry/registrytest"
 )
 
@@ -272,7 +271,7 @@ func TestOutageCostsNoBudgetAndOneIndex(t *testing.T) {
 	s.count.Set(registrytest.Rules{Lose: map[string]int64{index.Layers[0].Digest.String(): 0, digest.FromBytes(layerOf(2)).String(): 0}})
 	s.node.patience = 0
 	var charged atomic.Int64
-	ctx := metered.With(t.Context(), func(bytes int) int64 { return 1<<20 - charged.Add(int64(bytes)) })
+	ctx := WithCharge(t.Context(), func(bytes int) int64 { return 1<<20 - charged.Add(int64(bytes)) })
 	for range 3 {
 		if _, err := s.pull(ctx, 2); err == nil {
 			t.Fatal("the pull has succeeded without its layer")
@@ -291,7 +290,7 @@ func TestBadDeltaCausesTheOrdinaryDownload(t *testing.T) {
 			defer r.Close()
 			data, err := io.ReadAll(r)
 			s.check(err)
-			other := s.push("any", layerdelta.MediaType, change(data))
+			other := s.push("any", deltas.MediaType, change(data))
 			d.Digest, d.Size = other.Digest, other.Size
 		}
 	}

@@ -11,8 +11,6 @@ import (
 	"time"
 
 	"golang.org/x/time/rate"
-
-	"warren.io/warren/runtime/host/images/metered"
 )
 
 // Link is the way to registries. The nodes of a cluster share it: those that download at the same time divide its rate.
@@ -112,7 +110,7 @@ func (l *Link) count(more int) {
 
 // transport returns a transport whose answers arrive within the window, and at the permitted rate all together.
 func (l *Link) transport(t *screen) http.RoundTripper {
-	return metered.Transport(linkTransport{t, l})
+	return withMeter(linkTransport{t, l})
 }
 
 type linkTransport struct {

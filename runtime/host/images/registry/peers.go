@@ -16,11 +16,10 @@ import (
 	"github.com/containerd/errdefs"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/images/metered"
 	"warren.io/warren/runtime/host/images/ociarchive"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // Peer is another node that has an image. It answers like a registry.
@@ -143,7 +142,7 @@ func (r *resolver) askPeers(ctx context.Context, ref string, rank host.PeerRank,
 
 func (p Peer) host() docker.RegistryHost {
 	client := *p.Client
-	client.Transport = metered.Transport(cmp.Or(client.Transport, http.DefaultTransport)) // the node may be at another site
+	client.Transport = withMeter(cmp.Or(client.Transport, http.DefaultTransport)) // the node may be at another site
 	return docker.RegistryHost{Client: &client, Scheme: "https", Host: p.Address, Path: "/v2", Header: p.Header,
 		Capabilities: docker.HostCapabilityPull | docker.HostCapabilityResolve}
 }
@@ -159,7 +158,7 @@ func (r *resolver) noteFailure(p Peer, err error) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	nilmap.Set(&r.unreachable, name+" at "+p.Address, true)
+	meta.SetEntry(&r.unreachable, name+" at "+p.Address, true)
 }
 
 // unreachableError names the nodes that took no connection. Its text is the same for each try, since it goes into the status of a task.

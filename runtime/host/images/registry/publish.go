@@ -25,7 +25,7 @@ import (
 	"github.com/opencontainers/image-spec/specs-go"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	layerdelta "warren.io/warren/runtime/addons/deltas"
+	"warren.io/warren/runtime/addons/deltas"
 )
 
 // Publication is a request to publish deltas.
@@ -65,7 +65,7 @@ func (s *Source) PublishDeltas(ctx context.Context, request Publication) error {
 	if p.layers, err = local.NewStore(dir); err != nil {
 		return err
 	}
-	if p.encoder, err = layerdelta.NewEncoder(dir); err != nil {
+	if p.encoder, err = deltas.NewEncoder(dir); err != nil {
 		return err
 	}
 	defer p.encoder.Close()
@@ -94,7 +94,7 @@ type publisher struct {
 	hosts      docker.RegistryHosts
 	fetcher    remotes.Fetcher
 	layers     content.Store // those that were downloaded
-	encoder    *layerdelta.Encoder
+	encoder    *deltas.Encoder
 	deltas     []publishedDelta
 	covered    []string // for annotationFrom
 	downloaded int64    // bytes of layers
@@ -217,15 +217,15 @@ func (p *publisher) publishVariant(ctx context.Context, from version, to variant
 		}
 		// The layer in the same place is the best guess if no base has a whole chunk in common.
 		same := min(n, len(bases)-1)
-		size, err := p.publishLayer(ctx, layer, slices.Concat(bases[same:], bases[:same]), func(size int64, blobs []layerdelta.Blob) {
-			if !explains || !layerdelta.IsPoor(size, layer.Size) {
+		size, err := p.publishLayer(ctx, layer, slices.Concat(bases[same:], bases[:same]), func(size int64, blobs []deltas.Blob) {
+			if !explains || !deltas.IsPoor(size, layer.Size) {
 				return
 			}
 			if why := p.encoder.Explain(ctx, blobs[0], blobs[1:]); why != "" {
 				p.OnSkipped(fmt.Errorf("nodes still download %d%% of layer %d for %s: %s", 100*size/layer.Size, n+1, to.Platform, why))
 			}
 		})
-		if errors.Is(err, layerdelta.ErrCodec) || errors.Is(err, layerdelta.ErrNoSaving) {
+		if errors.Is(err, deltas.ErrCodec) || errors.Is(err, deltas.ErrNoSaving) {
 			p.OnSkipped(fmt.Errorf("layer %d for %s has no delta from %s: %w", n+1, to.Platform, from.Tag, err))
 			size, err = layer.Size, nil
 		}
@@ -245,11 +245,11 @@ func hasLayer(layers []ocispec.Descriptor, sum digest.Digest) bool {
 // publishLayer returns how much a node with some bases has to download for a layer, once its delta is pushed. It lets
 // review see that size, with the layer and then the bases.
 func (p *publisher) publishLayer(ctx context.Context, layer ocispec.Descriptor, bases []ocispec.Descriptor,
-	review func(int64, []layerdelta.Blob)) (int64, error) {
-	if layer.Size < layerdelta.MinLayer {
+	review func(int64, []deltas.Blob)) (int64, error) {
+	if layer.Size < deltas.MinLayer {
 		return layer.Size, nil
 	}
-	var blobs []layerdelta.Blob
+	var blobs []deltas.Blob
 	for _, d := range append([]ocispec.Descriptor{layer}, bases...) {
 		if err := remotes.Fetch(ctx, p.layers, p.fetcher, d); err == nil {
 			p.downloaded += d.Size
@@ -261,7 +261,7 @@ func (p *publisher) publishLayer(ctx context.Context, layer ocispec.Descriptor, 
 			return 0, err
 		}
 		defer file.Close()
-		blobs = append(blobs, layerdelta.Blob{Digest: d.Digest, Size: d.Size, Data: file})
+		blobs = append(blobs, deltas.Blob{Digest: d.Digest, Size: d.Size, Data: file})
 	}
 	var made []publishedDelta
 	var cause error
@@ -269,7 +269,7 @@ func (p *publisher) publishLayer(ctx context.Context, layer ocispec.Descriptor, 
 		switch delta, err := p.publishDelta(ctx, encode, blobs); {
 		case err == nil:
 			made = append(made, delta)
-		case errors.Is(err, layerdelta.ErrCodec), errors.Is(err, layerdelta.ErrNoSaving):
+		case errors.Is(err, deltas.ErrCodec), errors.Is(err, deltas.ErrNoSaving):
 			cause = err
 		default:
 			return 0, err
@@ -285,16 +285,16 @@ func (p *publisher) publishLayer(ctx context.Context, layer ocispec.Descriptor, 
 }
 
 // encodeFunc makes one of the two forms of a delta.
-type encodeFunc func(context.Context, layerdelta.Blob, []layerdelta.Blob) (layerdelta.Result, error)
+type encodeFunc func(context.Context, deltas.Blob, []deltas.Blob) (deltas.Result, error)
 
 // publishDelta pushes a delta to the first blob from one of the others.
-func (p *publisher) publishDelta(ctx context.Context, encode encodeFunc, blobs []layerdelta.Blob) (publishedDelta, error) {
+func (p *publisher) publishDelta(ctx context.Context, encode encodeFunc, blobs []deltas.Blob) (publishedDelta, error) {
 	result, err := encode(ctx, blobs[0], blobs[1:])
 	if err != nil {
 		return publishedDelta{}, err
 	}
 	delta := publishedDelta{layer: result.Header.Layer, base: result.Header.Base,
-		blob: ocispec.Descriptor{MediaType: layerdelta.MediaType, Digest: result.Digest, Size: result.Size}}
+		blob: ocispec.Descriptor{MediaType: deltas.MediaType, Digest: result.Digest, Size: result.Size}}
 	file, err := os.Open(result.File)
 	if err != nil {
 		return delta, err

@@ -15,7 +15,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	layerdelta "warren.io/warren/runtime/addons/deltas"
+	"warren.io/warren/runtime/addons/deltas"
 )
 
 // history is what a repository remembers. It has the layers of each version, since Quay and others forget a manifest
@@ -88,7 +88,7 @@ func layersOf(versions []version) (layers []ocispec.Descriptor) {
 	for _, v := range versions {
 		for _, x := range v.Variants {
 			for _, d := range x.Layers {
-				layers = append(layers, ocispec.Descriptor{MediaType: layerdelta.MediaType, Digest: d.Digest, Size: d.Size})
+				layers = append(layers, ocispec.Descriptor{MediaType: deltas.MediaType, Digest: d.Digest, Size: d.Size})
 			}
 		}
 	}
@@ -149,7 +149,7 @@ func (p *publisher) newIndex(ctx context.Context, next history) (ocispec.Manifes
 	if err != nil {
 		return ocispec.Manifest{}, err
 	}
-	blob := describe(layerdelta.MediaType, data)
+	blob := describe(deltas.MediaType, data)
 	blob.Annotations = map[string]string{annotationHistory: "true"}
 	var layers []ocispec.Descriptor
 	for _, d := range p.deltas {

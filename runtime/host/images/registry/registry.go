@@ -22,8 +22,7 @@ import (
 	"github.com/containerd/containerd/v2/core/remotes/docker"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/proxy"
-	"warren.io/warren/runtime/internal/trust"
+	"warren.io/warren/runtime/internal/dial"
 	"warren.io/warren/runtime/manifest/textfile"
 )
 
@@ -102,7 +101,7 @@ func authorities(file string) (*x509.CertPool, error) {
 		return nil, fmt.Errorf("read certificate authorities: %w", err)
 	}
 	text, _ := textfile.Decode(data) // other text may stand between the PEM blocks
-	pool, ok := trust.Roots(text)
+	pool, ok := dial.Roots(text)
 	if ok {
 		return pool, nil
 	}
@@ -119,7 +118,7 @@ func authorities(file string) (*x509.CertPool, error) {
 func (s *Source) transport(trusted *x509.CertPool, patience time.Duration, closed func() []netip.Prefix) *screen {
 	return &screen{
 		base: &http.Transport{
-			Proxy: proxy.ForRequest, TLSClientConfig: &tls.Config{RootCAs: trusted},
+			Proxy: dial.ProxyForRequest, TLSClientConfig: &tls.Config{RootCAs: trusted},
 			TLSHandshakeTimeout: min(patience, 10*time.Second), ResponseHeaderTimeout: patience,
 			MaxIdleConns: 10, IdleConnTimeout: 30 * time.Second, ExpectContinueTimeout: 5 * time.Second,
 		},

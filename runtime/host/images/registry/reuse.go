@@ -15,8 +15,8 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/host/images/registry/chunked"
-	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // Local has the images that are here. Parts of new layers are taken from them.
@@ -67,7 +67,7 @@ func (l *Local) mayReuse(ctx context.Context, d ocispec.Descriptor) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if ctx.Value(withoutPeers{}) != nil {
-		nilmap.Set(&l.whole, d.Digest, true)
+		meta.SetEntry(&l.whole, d.Digest, true)
 	}
 	return !l.whole[d.Digest]
 }

@@ -14,7 +14,7 @@ import (
 
 	"github.com/containerd/callscreen"
 
-	"warren.io/warren/runtime/internal/proxy"
+	"warren.io/warren/runtime/internal/dial"
 )
 
 // screen is a transport that keeps a registry from making this machine call any address, by a redirect or as its token
@@ -58,7 +58,7 @@ func (s *screen) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	// A proxy may well be in a closed range, and has its own rules for where it connects.
-	if via, _ := proxy.ForRequest(r); via == nil && r.URL.Hostname() != server.Hostname() {
+	if via, _ := dial.ProxyForRequest(r); via == nil && r.URL.Hostname() != server.Hostname() {
 		r = r.WithContext(context.WithValue(r.Context(), elsewhereKey{}, true))
 	}
 	answer, err := client.Transport.RoundTrip(r)

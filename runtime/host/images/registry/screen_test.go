@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"warren.io/warren/runtime/internal/proxy"
+	"warren.io/warren/runtime/internal/dial"
 )
 
 // waysToSend are the answers by which a registry names another server.
@@ -42,10 +42,10 @@ func bystander(t *testing.T) (string, *atomic.Int32) {
 
 // A proxy on loopback plays a server on the internet.
 func TestRegistryElsewhereCannotNameTheLoopback(t *testing.T) {
-	defer proxy.Set(proxy.Current())
+	defer dial.SetProxy(dial.CurrentProxy())
 	for name, send := range waysToSend {
 		base, requests := bystander(t)
-		proxy.Set(proxy.Config{HTTPProxy: "http://" + listen(t, send(base))})
+		dial.SetProxy(dial.ProxyConfig{HTTPProxy: "http://" + listen(t, send(base))})
 		s := newSource(t, Config{Mirrors: []Mirror{{Registry: "127.0.0.1:1", URL: url.URL{Scheme: "http", Host: "r.example"}}}})
 		_, err := s.Resolve(t.Context(), "127.0.0.1:1/app:1", TaskCredentials{})
 		if requests.Load() > 0 || err == nil || !strings.Contains(err.Error(), "r.example may not send this machine to 127.0.0.2") {

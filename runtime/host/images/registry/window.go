@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/policy/clock"
 )
 
 // Window has the times of the day at which registries may be asked for anything. The zero value is always open.
@@ -61,7 +61,7 @@ type ClosedError struct {
 // Error implements error.
 func (e ClosedError) Error() string {
 	text := "waits for the pull window, " + e.Window.String()
-	if !clock.IsSet(e.Now) {
+	if !meta.IsClockSet(e.Now) {
 		text += ", and for the clock of this machine to be set: it says " + e.Now.UTC().Format(time.DateOnly)
 	}
 	return text
@@ -79,7 +79,7 @@ func (w Window) check(now time.Time) error {
 	}
 	open, next := v1.InWindow(w.times, w.zone, now)
 	switch {
-	case !clock.IsSet(now): // it could be noon
+	case !meta.IsClockSet(now): // it could be noon
 		return ClosedError{w, now, now.Add(time.Minute)}
 	case !open:
 		return ClosedError{w, now, next}

@@ -10,7 +10,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/host/images/metered"
+	"warren.io/warren/runtime/host/images/registry"
 )
 
 // budgetOf returns how much may be downloaded for a blob, until a day has passed without any. The rest to three times
@@ -47,7 +47,7 @@ func Fetch(ctx context.Context, d ocispec.Descriptor, present func() int64, fetc
 	if err := m.afford(d.Size-have, nil); err != nil {
 		return err
 	}
-	err := fetch(metered.With(context.WithValue(ctx, meterKey{}, m), m.charge))
+	err := fetch(registry.WithCharge(context.WithValue(ctx, meterKey{}, m), m.charge))
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
@@ -95,7 +95,7 @@ func (m *meter) afford(bytes int64, cause error) error {
 	return spentError{cause: cause, spent: a.Spent, size: m.size, at: a.At}
 }
 
-// charge is a metered.Charge.
+// charge is a registry.Charge.
 func (m *meter) charge(bytes int) (left int64) {
 	l := m.ledger
 	l.mu.Lock()

@@ -16,8 +16,8 @@ import (
 	"github.com/distribution/reference"
 	"github.com/go-logr/logr"
 
+	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/host/images/room"
-	"warren.io/warren/runtime/policy/clock"
 	"warren.io/warren/runtime/store/durable"
 )
 
@@ -110,7 +110,7 @@ func Repository(name string) string {
 // a battery, ends nothing. One that was far ahead does not prolong anything without end.
 func hasPassed(d time.Duration, since time.Time) bool {
 	now := time.Now()
-	return d == 0 || now.Sub(since) >= d || since.Sub(now) > day && clock.IsSet(now)
+	return d == 0 || now.Sub(since) >= d || since.Sub(now) > day && meta.IsClockSet(now)
 }
 
 func (l *Ledger) prune() {

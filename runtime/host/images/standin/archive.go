@@ -15,7 +15,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"warren.io/warren/runtime/internal/nilmap"
+	"warren.io/warren/apis/meta"
 )
 
 const (
@@ -78,13 +78,13 @@ func (b Blobs) Rewrite(ctx context.Context, cs content.Store, target ocispec.Des
 	if sameDigests(before, slices.Concat(doc.Layers, doc.Manifests)) {
 		return target, nil
 	}
-	nilmap.Set(&doc.Annotations, annotationOriginal, base64.StdEncoding.EncodeToString(original))
+	meta.SetEntry(&doc.Annotations, annotationOriginal, base64.StdEncoding.EncodeToString(original))
 	data, err := json.Marshal(doc)
 	if err != nil {
 		return target, err
 	}
 	target.Annotations = maps.Clone(target.Annotations)
-	nilmap.Set(&target.Annotations, AnnotationRestore, target.Digest.String())
+	meta.SetEntry(&target.Annotations, AnnotationRestore, target.Digest.String())
 	return replace(ctx, cs, target, data)
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/opencontainers/cgroups/devices/config"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
-	"warren.io/warren/runtime/host/machine/memlock"
+	"warren.io/warren/runtime/host/machine/proc"
 )
 
 // SetAccess replaces the rules of a running container, which runc update cannot do. dirs are those of its cgroup.
@@ -68,5 +68,5 @@ func setRules(dirs []string, rules []*config.Rule) error {
 		return errors.New("the task has no cgroup for devices")
 	}
 	// The library lifts this limit for its eBPF program, and later tasks would inherit that.
-	return memlock.Lifted(func() error { return cgroups.DevicesSetV2(dirs[i], resources) })
+	return proc.WithoutMemlockLimit(func() error { return cgroups.DevicesSetV2(dirs[i], resources) })
 }

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // claims has the numbers, paths and names of the devices of a task. The value is true if the task shares the device.
@@ -42,7 +41,7 @@ func (p *Pool) holder(task string, keys []string, shared bool) string {
 
 // hold replaces the claims of a task. The caller holds the lock.
 func (p *Pool) hold(task string, c claims) {
-	nilmap.Set(&p.held, task, c)
+	meta.SetEntry(&p.held, task, c)
 }
 
 // usedFirst puts the devices first that some task has. The scheduler relies on it that shared requests leave the

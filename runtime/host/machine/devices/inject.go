@@ -9,7 +9,7 @@ import (
 
 	"github.com/opencontainers/runtime-spec/specs-go"
 
-	"warren.io/warren/runtime/internal/nilmap"
+	"warren.io/warren/apis/meta"
 )
 
 // Inject adds devices to the specification of a container, with permission to use them. The program finds them in variables like
@@ -39,7 +39,7 @@ func (p *Pool) Inject(ctx context.Context, s *specs.Spec, given []Device) error 
 		paths := pathsOf(d.Path, targets[i], targets)
 		variables[d.Class] = append(variables[d.Class], paths[0])
 		if targets[i] != "" {
-			nilmap.Set(&s.Annotations, declaredPathAnnotation+d.Class, d.Path)
+			meta.SetEntry(&s.Annotations, declaredPathAnnotation+d.Class, d.Path)
 		}
 		nodes, err := nodesAt(ctx, d.ID, paths, s.Process.User)
 		if err != nil {

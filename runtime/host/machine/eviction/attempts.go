@@ -8,7 +8,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containers/tasklist"
+	"warren.io/warren/runtime/host/containers/lifecycle"
 	"warren.io/warren/runtime/host/machine/cgroups"
 	"warren.io/warren/runtime/host/machine/gauge"
 	"warren.io/warren/runtime/host/machine/shortage"
@@ -57,7 +57,7 @@ func (s *Supervisor) containerOf(name string) *container {
 }
 
 // each calls visit for all containers of the host, with the lock held.
-func (s *Supervisor) each(visit func(*tasklist.Task, *container)) {
+func (s *Supervisor) each(visit func(*lifecycle.ListedTask, *container)) {
 	all := s.cfg.Tasks().Tasks
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -101,7 +101,7 @@ func (s *Supervisor) Begin(a Attempt) {
 }
 
 // inheritEviction makes a new task of a job a try, if an earlier one has filled a disk. The caller holds the lock.
-func (s *Supervisor) inheritEviction(c *container, all tasklist.List) {
+func (s *Supervisor) inheritEviction(c *container, all lifecycle.TaskList) {
 	if c.openEviction(c.last) != nil || c.currentEviction(c.last) != nil {
 		return
 	}

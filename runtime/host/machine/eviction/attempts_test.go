@@ -5,7 +5,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containers/tasklist"
+	"warren.io/warren/runtime/host/containers/lifecycle"
 	"warren.io/warren/runtime/host/machine/shortage"
 )
 
@@ -21,11 +21,11 @@ func TestNextTaskOfAJobIsATry(t *testing.T) {
 		"there is room again": {job: "export-1", resource: v1.SharedDisk, isOver: true},
 		"after a leak":        {job: "export-1", resource: v1.SharedMemory},
 	} {
-		var all tasklist.List
+		var all lifecycle.TaskList
 		add := func(task string, uid int64, job, cronJob string) host.State {
 			want, state := &host.Task{}, host.State{Name: task, UID: uid, Attempt: 1}
 			want.Origin.Workload.Kind, want.Origin.Workload.Name, want.Origin.CronJob = v1.JobKind.Name, job, cronJob
-			all.Tasks = append(all.Tasks, tasklist.Task{Name: task, Want: want, State: state})
+			all.Tasks = append(all.Tasks, lifecycle.ListedTask{Name: task, Want: want, State: state})
 			return state
 		}
 		s := New(t.Context(), Config{})

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containers/tasklist"
+	"warren.io/warren/runtime/host/containers/lifecycle"
 	"warren.io/warren/runtime/host/machine/cgroups"
 	"warren.io/warren/runtime/host/machine/gauge"
 	"warren.io/warren/runtime/host/machine/proc"
@@ -159,7 +159,7 @@ func (s *Supervisor) announce(e shortage.Eviction, message string) {
 // endHolds ends the holds for a resource early, if there is room or the operator has opted out.
 func (s *Supervisor) endHolds(key sharedResource, hasRoom func(shortage.Eviction) bool) {
 	changed := false
-	s.each(func(t *tasklist.Task, c *container) {
+	s.each(func(t *lifecycle.ListedTask, c *container) {
 		e := c.openEviction(t.State)
 		if e == nil || key != (sharedResource{e.Resource, e.Path}) {
 			return

@@ -5,14 +5,14 @@ import (
 	"slices"
 	"time"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host/containers/layout"
-	"warren.io/warren/runtime/host/containers/tasklist"
+	"warren.io/warren/runtime/host/containers/lifecycle"
 	"warren.io/warren/runtime/host/machine/cgroups"
 	"warren.io/warren/runtime/host/machine/gauge"
 	"warren.io/warren/runtime/host/machine/shortage"
 	"warren.io/warren/runtime/host/volumes"
-	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // Dir is a place on the machine where a container can write.
@@ -93,7 +93,7 @@ func (s *Supervisor) disksInUse() []string {
 			disks = append(disks, dir)
 		}
 	}
-	s.each(func(t *tasklist.Task, c *container) {
+	s.each(func(t *lifecycle.ListedTask, c *container) {
 		for _, dir := range c.tenancy.storage {
 			add(dir.disk)
 		}
@@ -136,7 +136,7 @@ func (s *Supervisor) lookAtStorage(t *shortage.Tracker, d *diskWatch, room int64
 
 // startingOn returns the tasks without a process that need room on a disk. Every start needs some in the data directory.
 func (s *Supervisor) startingOn(disk string) (all []shortage.Task) {
-	s.each(func(t *tasklist.Task, c *container) {
+	s.each(func(t *lifecycle.ListedTask, c *container) {
 		if t.State.PID != 0 || c.openEviction(t.State) != nil || !shortage.NeedsRoom(t.Want, t.State) {
 			return
 		}
@@ -239,7 +239,7 @@ func (d *diskWatch) chargeHostPath(a shortage.Account, written int64) shortage.A
 	if last, known := d.hostPaths[a.ID]; known {
 		now.charged = max(last.charged+min(a.Used-last.size, max(written-last.written, 0)), 0)
 	}
-	nilmap.Set(&d.hostPaths, a.ID, now)
+	meta.SetEntry(&d.hostPaths, a.ID, now)
 	return shortage.Account{ID: a.ID, Used: now.charged, New: min(a.New, written)}
 }
 

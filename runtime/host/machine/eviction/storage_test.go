@@ -6,7 +6,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containers/tasklist"
+	"warren.io/warren/runtime/host/containers/lifecycle"
 	"warren.io/warren/runtime/host/machine/shortage"
 )
 
@@ -43,7 +43,7 @@ func TestWhoCanWriteToADisk(t *testing.T) {
 		"another disk":         {readOnly, []Dir{root, elsewhere}, false, false},
 	} {
 		for resource, want := range map[v1.SharedResource]bool{v1.SharedDisk: c.space, v1.SharedInodes: c.inodes} {
-			s := New(t.Context(), Config{Tasks: func() tasklist.List { return tasklist.List{} }})
+			s := New(t.Context(), Config{Tasks: func() lifecycle.TaskList { return lifecycle.TaskList{} }})
 			all := []tenant{{group: "none", want: c.task, tenancy: tenancy{storage: c.dirs}}}
 			tracker := &shortage.Tracker{Resource: resource, Path: "/data"}
 			u := s.measureStorage(tracker, &diskWatch{pool: 2}, all, time.Now(), false)

@@ -20,7 +20,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containers/layout"
-	"warren.io/warren/runtime/host/containers/tasklist"
+	"warren.io/warren/runtime/host/containers/lifecycle"
 	"warren.io/warren/runtime/host/machine/cgroups"
 	"warren.io/warren/runtime/host/machine/gauge"
 	"warren.io/warren/runtime/host/machine/shortage"
@@ -34,7 +34,7 @@ type Config struct {
 	Groups  *cgroups.Tree
 	Support cgroups.Support
 	Log     logr.Logger
-	Tasks   tasklist.Source
+	Tasks   lifecycle.TaskSource
 	// Off leaves shortages to the kernel. They are still reported. SetOff changes it.
 	Off bool
 	// StopSettings returns the stop signal and the grace period of a container. It must not use the disk.
@@ -128,7 +128,7 @@ func (s *Supervisor) Shortages() []v1.Shortage {
 
 // tenants returns the containers that have processes.
 func (s *Supervisor) tenants() (all []tenant) {
-	s.each(func(task *tasklist.Task, c *container) {
+	s.each(func(task *lifecycle.ListedTask, c *container) {
 		name, state := task.Name, task.State
 		if state.PID == 0 || !sameAttemptOf(c.last, state) {
 			return

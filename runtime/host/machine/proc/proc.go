@@ -1,4 +1,4 @@
-// Package proc reads processes and the limits of the kernel in /proc.
+// Package proc reads processes, their sockets and the limits of the kernel in /proc, and waits for processes.
 package proc
 
 import (

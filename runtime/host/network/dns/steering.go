@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/machine/memlock"
+	"warren.io/warren/runtime/host/machine/proc"
 )
 
 // A socket that is bound to port 53 would keep other DNS servers from listening on all addresses, and the reverse.
@@ -144,7 +144,7 @@ func loadSteering(at netip.Addr, sockets []int) (program *ebpf.Program, err erro
 		return err
 	}
 	if errors.Is(load(), unix.EPERM) { // this is how Linux 5.9 and 5.10 report RLIMIT_MEMLOCK
-		err = memlock.Lifted(load)
+		err = proc.WithoutMemlockLimit(load)
 	}
 	return program, err
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/miekg/dns"
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/internal/nilmap"
+	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/policy/fence"
 )
 
@@ -97,7 +97,7 @@ func (n *Names) remember(key lookup, name string) {
 	if len(n.recent) >= maxLookups {
 		n.recent, n.older = nil, n.recent
 	}
-	nilmap.Set(&n.recent, key, names)
+	meta.SetEntry(&n.recent, key, names)
 }
 
 func (n *Names) namesOf(key lookup) []string {
@@ -138,7 +138,7 @@ func (n *Names) allow(task netip.Addr, name string, written int64, addresses []n
 		if err != nil && !hasNoIPv6 {
 			return fmt.Errorf("let %s reach %s at %s: %w", task, name, a, err)
 		}
-		nilmap.Set(&n.allowed, key, time.Now())
+		meta.SetEntry(&n.allowed, key, time.Now())
 	}
 	return nil
 }

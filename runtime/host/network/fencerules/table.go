@@ -16,8 +16,8 @@ import (
 	"github.com/google/nftables"
 	"golang.org/x/sys/unix"
 
+	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/host/network/nftables/nft"
-	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/policy/fence"
 )
 
@@ -95,7 +95,7 @@ func (t *Table) Prepare(at netip.Addr, task Task) (names []string, err error) {
 	if len(names) == 0 {
 		return nil, nil
 	}
-	nilmap.Set(&t.prepared, at, task)
+	meta.SetEntry(&t.prepared, at, task)
 	err = commit(func(c *nftables.Conn) error {
 		c.AddTable(ipTable)
 		return addSets(c, t.network.setsOf(at, task))

@@ -9,8 +9,8 @@ import (
 	"github.com/mdlayher/socket"
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/host/network/arp"
 	"warren.io/warren/runtime/host/network/floating/election"
+	"warren.io/warren/runtime/host/network/netif"
 )
 
 // encode returns a request for address from a link.
@@ -21,22 +21,22 @@ func encode(kind election.Kind, from uplink, address netip.Addr) []byte {
 	} else if kind == election.Announcement {
 		sender = address
 	}
-	return arp.NewRequest(from.mac[:], sender, address)
+	return netif.NewARPRequest(from.mac[:], sender, address)
 }
 
 // decode returns what a packet means for the election of address, and false if nothing. packetType says to whom it was sent.
 func decode(b []byte, packetType uint8, address netip.Addr) (election.Packet, bool) {
-	got, ok := arp.Parse(b)
+	got, ok := netif.ParseARP(b)
 	if !ok || packetType != unix.PACKET_HOST && packetType != unix.PACKET_BROADCAST {
 		return election.Packet{}, false
 	}
 	p := election.Packet{Peer: got.SenderMAC}
 	switch sender, target := got.Sender, got.Target; {
-	case sender == address && got.Operation == arp.Reply:
+	case sender == address && got.Operation == netif.ARPReply:
 		p.Kind = election.Reply
 	case sender == address: // any request updates the cache of those who get it
 		p.Kind = election.Announcement
-	case target != address || !sender.IsUnspecified() || got.Operation != arp.Request:
+	case target != address || !sender.IsUnspecified() || got.Operation != netif.ARPRequest:
 		return election.Packet{}, false
 	case packetType == unix.PACKET_HOST:
 		p.Kind = election.Offer
@@ -54,7 +54,7 @@ type arpConn struct {
 }
 
 func listenARP(link uplink, address netip.Addr) (*arpConn, error) {
-	s, err := arp.Listen(link.index, address)
+	s, err := netif.ListenARP(link.index, address)
 	if err != nil {
 		return nil, fmt.Errorf("listen for ARP on %s: %w", link.name, err)
 	}
@@ -63,14 +63,14 @@ func listenARP(link uplink, address netip.Addr) (*arpConn, error) {
 
 func (c *arpConn) send(p election.Packet) error {
 	if p.Peer == (election.MAC{}) {
-		p.Peer = arp.Broadcast
+		p.Peer = netif.BroadcastMAC
 	}
-	return arp.Send(c.Conn, c.link.index, p.Peer, encode(p.Kind, c.link, c.address))
+	return netif.SendARP(c.Conn, c.link.index, p.Peer, encode(p.Kind, c.link, c.address))
 }
 
 // receive returns the next packet that matters.
 func (c *arpConn) receive() (election.Packet, error) {
-	var b [arp.PacketSize]byte
+	var b [netif.ARPSize]byte
 	for {
 		n, from, err := c.Recvfrom(context.Background(), b[:], 0)
 		if err != nil && !errors.Is(err, unix.ENETDOWN) { // which is reported once; the socket works again with the link

@@ -10,7 +10,6 @@ import (
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/host/network/arp"
 	"warren.io/warren/runtime/host/network/floating/election"
 	"warren.io/warren/runtime/host/network/netif"
 )
@@ -46,13 +45,13 @@ func TestLinkFor(t *testing.T) {
 
 func TestPackets(t *testing.T) {
 	address, link := netip.MustParseAddr("192.0.2.50"), uplink{mac: election.MAC{2, 1}, own: netip.MustParseAddr("192.0.2.10")}
-	kernel, err := bpf.NewVM(arp.Filter(address))
+	kernel, err := bpf.NewVM(netif.ARPFilter(address))
 	if err != nil {
 		t.Fatal(err)
 	}
 	answer := encode(election.Announcement, link, address)
 	const atOperation = 7
-	answer[atOperation] = arp.Reply
+	answer[atOperation] = netif.ARPReply
 	const ignored = election.Kind(-1)
 	for name, c := range map[string]struct {
 		packet []byte
@@ -66,13 +65,13 @@ func TestPackets(t *testing.T) {
 		"offer to another": {encode(election.Offer, link, address), unix.PACKET_OTHERHOST, ignored},
 		"query":            {encode(election.Query, link, address), unix.PACKET_HOST, ignored},
 		"another address":  {encode(election.Probe, link, address.Next()), unix.PACKET_BROADCAST, ignored},
-		"short":            {answer[:arp.PacketSize-1], unix.PACKET_HOST, ignored},
+		"short":            {answer[:netif.ARPSize-1], unix.PACKET_HOST, ignored},
 	} {
 		p, ok := decode(c.packet, c.to, address)
 		if ok != (c.want != ignored) || ok && p != (election.Packet{Kind: c.want, Peer: link.mac}) {
 			t.Errorf("%s: %+v, %v", name, p, ok)
 		}
-		if n, _ := kernel.Run(c.packet); ok && n != arp.PacketSize || name == "query" && n != 0 {
+		if n, _ := kernel.Run(c.packet); ok && n != netif.ARPSize || name == "query" && n != 0 {
 			t.Errorf("%s: the filter passes %d bytes", name, n)
 		}
 	}

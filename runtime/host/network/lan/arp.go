@@ -12,7 +12,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/host/network/arp"
+	"warren.io/warren/runtime/host/network/netif"
 	"warren.io/warren/runtime/internal/delay"
 )
 
@@ -39,7 +39,7 @@ type arpConn struct {
 }
 
 func listenARP(link netlink.Link, address netip.Addr) (*arpConn, error) {
-	conn, err := arp.Listen(link.Attrs().Index, address)
+	conn, err := netif.ListenARP(link.Attrs().Index, address)
 	if err != nil {
 		return nil, fmt.Errorf("listen for ARP: %w", err)
 	}
@@ -47,7 +47,7 @@ func listenARP(link netlink.Link, address netip.Addr) (*arpConn, error) {
 }
 
 func (c *arpConn) request(sender netip.Addr) error {
-	return arp.Send(c.Conn, c.link.Index, arp.Broadcast, arp.NewRequest(c.link.HardwareAddr, sender, c.address))
+	return netif.SendARP(c.Conn, c.link.Index, netif.BroadcastMAC, netif.NewARPRequest(c.link.HardwareAddr, sender, c.address))
 }
 
 // announce updates the caches of switches and neighbours. Without it they only take longer.
@@ -77,7 +77,7 @@ func (c *arpConn) drain(counts func(claim) bool) (rival net.HardwareAddr, err er
 		return nil, err
 	}
 	err = raw.Control(func(fd uintptr) {
-		packet := make([]byte, arp.PacketSize)
+		packet := make([]byte, netif.ARPSize)
 		for {
 			n, _, err := unix.Recvfrom(int(fd), packet, unix.MSG_DONTWAIT)
 			if err != nil {
@@ -93,7 +93,7 @@ func (c *arpConn) drain(counts func(claim) bool) (rival net.HardwareAddr, err er
 
 // awaitUse waits until another device uses the address.
 func (c *arpConn) awaitUse(ctx context.Context) error {
-	packet := make([]byte, arp.PacketSize)
+	packet := make([]byte, netif.ARPSize)
 	for {
 		n, _, err := c.Recvfrom(ctx, packet, 0)
 		if err != nil {
@@ -106,7 +106,7 @@ func (c *arpConn) awaitUse(ctx context.Context) error {
 }
 
 func (c *arpConn) decode(packet []byte) (claim, bool) {
-	p, ok := arp.Parse(packet)
+	p, ok := netif.ParseARP(packet)
 	got := claim{from: p.SenderMAC[:], isProbe: p.Sender != c.address}
 	return got, ok && !bytes.Equal(got.from, c.link.HardwareAddr)
 }

@@ -15,12 +15,12 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/network/arp"
+	"warren.io/warren/runtime/host/network/netif"
 	"warren.io/warren/runtime/internal/chans"
 )
 
 // linkGroup marks the links that this package creates, from their first instant.
-const linkGroup = arp.TaskLinkGroup
+const linkGroup = netif.TaskLinkGroup
 
 // config is a parsed v1.LANInterface.
 type config struct {

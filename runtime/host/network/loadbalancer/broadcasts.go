@@ -8,15 +8,13 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
-
-	"warren.io/warren/runtime/host/network/loadbalancer/broadcast"
 )
 
 // broadcasts are the published ports that get the broadcasts and multicasts of the machine's networks.
 type broadcasts struct {
 	ports  map[uint16]bool
-	relay  *broadcast.Relay // nil while there are no ports
-	failed bool             // the relay lacks some
+	relay  *broadcastRelay // nil while there are no ports
+	failed bool            // the relay lacks some
 }
 
 // RelayBroadcasts makes published UDP ports receive broadcasts and multicasts, until ctx ends. It is called before the
@@ -81,11 +79,11 @@ func (r *broadcasts) apply(networks networkConfig) error {
 		return err
 	}
 	if r.relay == nil {
-		if r.relay, err = broadcast.Open(); err != nil {
+		if r.relay, err = openBroadcastRelay(); err != nil {
 			return err
 		}
 	}
-	return r.relay.Set(broadcast.Config{
+	return r.relay.Set(broadcastConfig{
 		Ports:   slices.Sorted(maps.Keys(r.ports)),
 		Bridge:  bridge.Index,
 		Cluster: []netip.Prefix{networks.Tasks, networks.Services},

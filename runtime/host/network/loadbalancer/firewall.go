@@ -11,7 +11,6 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/network/nftables/nft"
-	"warren.io/warren/runtime/host/network/nftables/reentry"
 )
 
 // A redirected packet is forwarded, and misses the rules for the machine's own programs. So the first packet of a
@@ -150,7 +149,7 @@ func (b *Balancer) chooseAsking() asking {
 	// A firewall that reloads is gone for a moment.
 	b.hadFirewall = b.hadFirewall || b.HasFirewall == nil || b.HasFirewall()
 	b.canCopy = b.canCopy || canCopy(b.kernel)
-	if b.obstacle = reentry.Check(); !b.canCopy {
+	if b.obstacle = nft.CheckReentry(); !b.canCopy {
 		b.obstacle = errors.New("the kernel lacks nft_dup_ipv4")
 	}
 	switch {

@@ -11,7 +11,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/host/machine/listeners"
+	"warren.io/warren/runtime/host/machine/proc"
 )
 
 // heldPort is the first port of a service that another program has. One stands for all, since they may be thousands.
@@ -89,7 +89,7 @@ func (b *Balancer) HeldPorts() (all []v1.Blockage, known bool) {
 		}
 		all = append(all, v1.Blockage{Traffic: v1.TrafficPort, Service: service,
 			Message: fmt.Sprintf("%s holds %s port %d%s, so connections to it do not reach service %s",
-				listeners.Describe(protocol, int(p.port)), strings.ToUpper(protocol), p.port, family, service),
+				proc.DescribeListeners(protocol, int(p.port)), strings.ToUpper(protocol), p.port, family, service),
 			Remedy: fmt.Sprintf("ss -lnp --%s sport = :%d   # stop that program, or publish another port", protocol, p.port)})
 	}
 	return all, held != nil

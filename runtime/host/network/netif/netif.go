@@ -1,4 +1,4 @@
-// Package netif reads and watches the network interfaces, addresses and routes of this machine.
+// Package netif reads and watches the network interfaces, addresses and routes of this machine, and speaks ARP on them.
 package netif
 
 import (

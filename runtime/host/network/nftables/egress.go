@@ -19,7 +19,6 @@ import (
 	"warren.io/warren/runtime/host/network/loadbalancer"
 	"warren.io/warren/runtime/host/network/nftables/iptables"
 	"warren.io/warren/runtime/host/network/nftables/nft"
-	"warren.io/warren/runtime/host/network/nftables/reentry"
 )
 
 // TableName is the name of our table, of the family ip.
@@ -89,7 +88,7 @@ func namePrefixes(names []string) (out [][]byte) {
 
 // Remove deletes our tables, and our rules in other chains. It is no error if there are none.
 func Remove() error {
-	if err := errors.Join(loadbalancer.Remove(), isolation.Remove(), reentry.Remove()); err != nil {
+	if err := errors.Join(loadbalancer.Remove(), isolation.Remove(), nft.RemoveReentry()); err != nil {
 		return err
 	}
 	c, err := nftables.New()

@@ -10,7 +10,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/host/volumes/fsxattr"
 	"warren.io/warren/runtime/host/volumes/reflink"
 )
 
@@ -129,9 +128,9 @@ func (c *capture) baselineOf(f *changedFile) *baseline {
 // limitPreallocation keeps XFS from setting aside 128 KiB for each write to a shared block. It would not give them back
 // while the file is open, so a database would come to take twice its size.
 func limitPreallocation(f *os.File, blockSize int64) {
-	if a, err := fsxattr.Get(f); err == nil && a.Flags&fsxattr.HasCowExtentSize == 0 {
-		a.Flags, a.CowExtentSize = a.Flags|fsxattr.HasCowExtentSize, uint32(blockSize)
-		_ = fsxattr.Set(f, a) // XFS frees them when it is full
+	if a, err := reflink.GetAttributes(f); err == nil && a.Flags&reflink.HasCowExtentSize == 0 {
+		a.Flags, a.CowExtentSize = a.Flags|reflink.HasCowExtentSize, uint32(blockSize)
+		_ = reflink.SetAttributes(f, a) // XFS frees them when it is full
 	}
 }
 

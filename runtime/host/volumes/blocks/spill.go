@@ -10,7 +10,7 @@ import (
 	"runtime"
 	"sync"
 
-	"warren.io/warren/runtime/internal/nilmap"
+	"warren.io/warren/apis/meta"
 )
 
 // blob is data that never changes, and need not be in memory.
@@ -92,7 +92,7 @@ func (s *blobStore) freeSlot(freed slot) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f, size := freed.file, slotSize(freed.length)
-	nilmap.Set(&f.free, size, append(f.free[size], freed.at))
+	meta.SetEntry(&f.free, size, append(f.free[size], freed.at))
 	if f.used--; f.used == 0 {
 		f.Close()
 		s.file = nil

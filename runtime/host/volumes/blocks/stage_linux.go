@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/host/volumes/fsxattr"
+	"warren.io/warren/runtime/host/volumes/reflink"
 )
 
 // stage is the directory in which a round waits for its commit:
@@ -96,7 +96,7 @@ func projectOf(dir string) uint32 {
 		return 0
 	}
 	defer f.Close()
-	a, _ := fsxattr.Get(f) // the file system may have no projects
+	a, _ := reflink.GetAttributes(f) // the file system may have no projects
 	return a.Project
 }
 
@@ -106,12 +106,12 @@ func setProject(dir string, project uint32) error {
 		return err
 	}
 	defer f.Close()
-	a, err := fsxattr.Get(f)
+	a, err := reflink.GetAttributes(f)
 	if err != nil {
 		return err
 	}
-	a.Flags, a.Project = a.Flags|fsxattr.ProjectInherit, project
-	return fsxattr.Set(f, a)
+	a.Flags, a.Project = a.Flags|reflink.ProjectInherit, project
+	return reflink.SetAttributes(f, a)
 }
 
 // blockWriter writes blocks to files, of which it keeps the last one open. It joins adjacent blocks.

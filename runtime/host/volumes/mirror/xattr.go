@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/internal/nilmap"
+	"warren.io/warren/apis/meta"
 )
 
 // xattrFile is a file with extended attributes: an open one, or a path for links and pipes, which cannot be opened.
@@ -90,7 +90,7 @@ func (a xattrFile) all() (out map[string][]byte, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("read attribute %s: %w", name, err)
 		}
-		nilmap.Set(&out, name, value)
+		meta.SetEntry(&out, name, value)
 	}
 	return out, err
 }

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"warren.io/warren/runtime/internal/nilmap"
+	"warren.io/warren/apis/meta"
 )
 
 // maxKnown is the number of extents that a Cloner remembers, in 16 MiB.
@@ -33,6 +33,6 @@ func (c *Cloner) take(inode uint64, size int64) []extent {
 func (c *Cloner) keep(inode uint64, known []extent) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	nilmap.Set(&c.known, inode, slices.Clone(known[:min(len(known), maxKnown-c.count)]))
+	meta.SetEntry(&c.known, inode, slices.Clone(known[:min(len(known), maxKnown-c.count)]))
 	c.count += len(c.known[inode])
 }

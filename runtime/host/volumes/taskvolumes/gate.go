@@ -8,7 +8,6 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/volumes/restores"
 	"warren.io/warren/runtime/internal/delay"
 )
 
@@ -47,7 +46,7 @@ func (m mountUsers) AwaitIdle(ctx context.Context, id, dir string) (release func
 		}
 		if !isReported {
 			volume, _ := v1.ParseDataID(id)
-			m.Emit(host.Event{Volume: volume, Reason: restores.ReasonDeferred,
+			m.Emit(host.Event{Volume: volume, Reason: host.ReasonRestoreDeferred,
 				Message: "the restore of a snapshot waits " + obstacle})
 		}
 		if !delay.Sleep(ctx, gateInterval) {

@@ -7,7 +7,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containers/tasklist"
+	"warren.io/warren/runtime/host/containers/lifecycle"
 	"warren.io/warren/runtime/host/machine/cgroups"
 	"warren.io/warren/runtime/host/volumes/leases"
 )
@@ -19,9 +19,9 @@ func TestStartingWriterIsAwaitedButNotReplaced(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := &host.Task{Template: v1.TaskTemplate{Mounts: []v1.Mount{{Path: "/data", Volume: "db"}}}}
-	starting := tasklist.Task{Name: "db-1", Want: want, State: host.State{Phase: host.Creating}}
+	starting := lifecycle.ListedTask{Name: "db-1", Want: want, State: host.State{Phase: host.Creating}}
 	v := &Supervisor{cfg: Config{Groups: groups, Leases: leases.ForDir(t.TempDir()),
-		Tasks: func() tasklist.List { return tasklist.List{Tasks: []tasklist.Task{starting}} }}}
+		Tasks: func() lifecycle.TaskList { return lifecycle.TaskList{Tasks: []lifecycle.ListedTask{starting}} }}}
 	if tasks, err := v.unleasedWriters("db-7", t.TempDir()); len(tasks) > 0 || !errors.Is(err, errWriterStarts) {
 		t.Errorf("unleased = %q, %v; want none, and that one starts", tasks, err)
 	}

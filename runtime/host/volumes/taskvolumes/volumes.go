@@ -15,7 +15,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/compose/upload"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containers/tasklist"
+	"warren.io/warren/runtime/host/containers/lifecycle"
 	"warren.io/warren/runtime/host/machine/cgroups"
 	"warren.io/warren/runtime/host/machine/gauge"
 	"warren.io/warren/runtime/host/volumes"
@@ -29,7 +29,7 @@ type Config struct {
 	Log      logr.Logger
 	Groups   *cgroups.Tree
 	Leases   *leases.Table
-	Tasks    tasklist.Source
+	Tasks    lifecycle.TaskSource
 	Emit     func(host.Event)
 	Go       func(func()) // starts work that the host waits for when it closes
 	// SignalStop sends a container its stop signal, and returns its grace period.
@@ -66,7 +66,7 @@ func (v *Supervisor) ReconcileVolumes(ctx context.Context, all []host.Volume) []
 }
 
 // volumeInUse reports whether a process may have a volume mounted.
-func volumeInUse(all tasklist.List, volume string) bool {
+func volumeInUse(all lifecycle.TaskList, volume string) bool {
 	if !all.Complete {
 		return true
 	}

@@ -10,7 +10,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/host/volumes/fsxattr"
 	"warren.io/warren/runtime/host/volumes/reflink"
 	"warren.io/warren/runtime/internal/osfile"
 )
@@ -95,8 +94,8 @@ func (m Image) inflate(was, size int64) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	pinned := fsxattr.Attributes{Flags: fsxattr.NoDefrag} // xfs_fsr would give the holes to other files
-	if err = fsxattr.Set(balloon, pinned); err == nil && size > was {
+	pinned := reflink.Attributes{Flags: reflink.NoDefrag} // xfs_fsr would give the holes to other files
+	if err = reflink.SetAttributes(balloon, pinned); err == nil && size > was {
 		err = unix.Fallocate(int(balloon.Fd()), 0, was, size-was)
 	}
 	if err := errors.Join(err, balloon.Sync()); err != nil {

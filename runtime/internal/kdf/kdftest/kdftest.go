@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"warren.io/warren/runtime/internal/kdf"
+	"warren.io/warren/runtime/encryption"
 )
 
 var derivations atomic.Int64
@@ -22,8 +22,8 @@ func UseOneRound() {
 	if !testing.Testing() {
 		panic("kdftest: not in a test")
 	}
-	derive := kdf.Key
-	kdf.Key = func(passphrase string, salt []byte, rounds int) ([]byte, error) {
+	derive := encryption.PassphraseKey
+	encryption.PassphraseKey = func(passphrase string, salt []byte, rounds int) ([]byte, error) {
 		derivations.Add(1)
 		return derive(passphrase, binary.BigEndian.AppendUint64(slices.Clip(salt), uint64(rounds)), 1)
 	}

@@ -22,7 +22,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/node/cluster"
 	"warren.io/warren/runtime/node/hosts"
-	"warren.io/warren/runtime/node/logs/finder"
+	"warren.io/warren/runtime/node/logs"
 	"warren.io/warren/runtime/policy/health"
 	"warren.io/warren/runtime/policy/why"
 	"warren.io/warren/runtime/store"
@@ -33,7 +33,7 @@ type Explainer struct {
 	Link   *cluster.Link
 	Leader *leader.Leader
 	Hosts  *hosts.Hosts
-	Logs   finder.Finder
+	Logs   logs.Finder
 	Store  store.Store // as people see it
 	Checks func(context.Context) []server.Check
 	// ImportsRecovered reports whether this node is importing the images of a backup.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	v1 "warren.io/warren/apis/v1"
-	apistore "warren.io/warren/runtime/api/admission"
+	"warren.io/warren/runtime/api/admission"
 	"warren.io/warren/runtime/host"
 )
 
@@ -79,7 +79,7 @@ func (h recorded) RemoveImage(ctx context.Context, ref string) error {
 		return err
 	}
 	if s := h.records.Store(); s != nil {
-		if err := apistore.CheckImageRemoval(ctx, s, recordsOf(ref)); err != nil {
+		if err := admission.CheckImageRemoval(ctx, s, recordsOf(ref)); err != nil {
 			return fmt.Errorf("remove image %s: %w", ref, err)
 		}
 	}

@@ -1,4 +1,4 @@
-// Package imagecopies keeps on a manager what controllers/agent/imagecopies wants, and records in the store which images people have imported or
+// Package imagecopies keeps on a manager what controllers/agent/images wants, and records in the store which images people have imported or
 // pinned, and which they have removed.
 package imagecopies
 

@@ -13,9 +13,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	apistore "warren.io/warren/runtime/api/admission"
+	"warren.io/warren/runtime/api/admission"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/retry"
 	"warren.io/warren/runtime/store"
 )
 
@@ -142,7 +141,7 @@ func (r *Records) each(ctx context.Context, images []host.Image, change func(*v1
 
 // change changes the record of an image, which ends when there is no reason for it.
 func (r *Records) change(ctx context.Context, s store.Store, name string, change func(*v1.ImageCopy)) error {
-	return retry.OnConflict(retry.Forever, func() error {
+	return store.RetryOnConflict(store.RetryForever, func() error {
 		key := v1.ImageCopyKey(name)
 		record, old := meta.New[v1.ImageCopy](key.Name), &v1.ImageCopy{}
 		found, err := s.Get(ctx, key)
@@ -165,7 +164,7 @@ func (r *Records) change(ctx context.Context, s store.Store, name string, change
 			op = store.DeleteOp(record)
 		default:
 			record.Metadata.Generation++
-			if err := apistore.CheckReleases(ctx, s, r.Node(), record); err != nil {
+			if err := admission.CheckReleases(ctx, s, r.Node(), record); err != nil {
 				return err
 			}
 		}

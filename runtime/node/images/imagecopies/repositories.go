@@ -11,10 +11,9 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	apistore "warren.io/warren/runtime/api/admission"
+	"warren.io/warren/runtime/api/admission"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/store/listwatch"
 )
 
 // Repositories are the images of all managers as clients of registries see them. It records pushes, and deletes images: on request, and old
@@ -41,7 +40,7 @@ func (r *Repositories) Delete(ctx context.Context, repository, reference string)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	records, _, err := listwatch.List[*v1.ImageCopy](ctx, s, v1.ImageCopyKind.Name)
+	records, _, err := store.ListOf[*v1.ImageCopy](ctx, s, v1.ImageCopyKind.Name)
 	if err != nil {
 		return err
 	}
@@ -69,7 +68,7 @@ func (r *Repositories) Delete(ctx context.Context, repository, reference string)
 			return fmt.Errorf("%s: %w by %s; to delete it anyway: warrenctl image rm --all %[1]s", v1.ImageName(i.Name), host.ErrImageNeeded, who)
 		}
 	}
-	if err := apistore.CheckImageRemoval(ctx, s, isAmong(doomed)); err != nil {
+	if err := admission.CheckImageRemoval(ctx, s, isAmong(doomed)); err != nil {
 		return err
 	}
 	return r.remove(ctx, s, doomed, records, managers)
@@ -125,7 +124,7 @@ type listing struct {
 const listTimeout = 10 * time.Second
 
 func (r *Repositories) managers(ctx context.Context, s store.Store) (all []listing, _ error) {
-	nodes, _, err := listwatch.List[*v1.Node](ctx, s, v1.NodeKind.Name)
+	nodes, _, err := store.ListOf[*v1.Node](ctx, s, v1.NodeKind.Name)
 	for _, n := range nodes {
 		if n.Status.Role != v1.RoleManager {
 			continue

@@ -15,7 +15,6 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/fake"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/store/listwatch"
 	"warren.io/warren/runtime/store/memstore"
 )
 
@@ -115,7 +114,7 @@ func (r *repositories) push(images ...string) {
 // check compares the records and the images of the managers, under both names, with a sorted list.
 func (r *repositories) check(want string) {
 	r.t.Helper()
-	records, _, err := listwatch.List[*v1.ImageCopy](r.t.Context(), r.store, v1.ImageCopyKind.Name)
+	records, _, err := store.ListOf[*v1.ImageCopy](r.t.Context(), r.store, v1.ImageCopyKind.Name)
 	if err != nil {
 		r.t.Fatal(err)
 	}

@@ -9,7 +9,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/store/listwatch"
 )
 
 // users says who needs an image, by its full name or digest.
@@ -75,7 +74,7 @@ var userKinds = []*meta.Kind{
 func (r *Repositories) users(ctx context.Context, s store.Store) (users, error) {
 	u, awaited := users{}, map[string]bool{}
 	for _, kind := range userKinds {
-		all, _, err := listwatch.List[meta.Object](ctx, s, kind.Name)
+		all, _, err := store.ListOf[meta.Object](ctx, s, kind.Name)
 		if err != nil {
 			return nil, err
 		}

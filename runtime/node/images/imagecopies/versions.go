@@ -12,9 +12,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/policy/imported"
+	"warren.io/warren/runtime/policy/imagechoice"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/store/listwatch"
 )
 
 // annotationPushed on an ImageCopy has the repository to which the image was pushed. Only such images count as versions, so none that was
@@ -97,7 +96,7 @@ func (w *sweep) find(ctx context.Context, repository string) error {
 		return err
 	}
 	keep := cluster.(*v1.Cluster).Spec.KeptImageVersions()
-	records, _, err := listwatch.List[*v1.ImageCopy](ctx, w.store, v1.ImageCopyKind.Name)
+	records, _, err := store.ListOf[*v1.ImageCopy](ctx, w.store, v1.ImageCopyKind.Name)
 	all := slices.DeleteFunc(versionsOf(records), func(v *version) bool { return v.repository != repository })
 	if err != nil || keep == 0 || len(all) <= keep {
 		return err
@@ -109,7 +108,7 @@ func (w *sweep) find(ctx context.Context, repository string) error {
 	if err != nil {
 		return err
 	}
-	objects, err := manifest.ListKinds(ctx, w.store, imported.Kinds()...)
+	objects, err := manifest.ListKinds(ctx, w.store, imagechoice.KindsWithImports()...)
 	if err != nil {
 		return err
 	}
@@ -122,7 +121,7 @@ func (w *sweep) find(ctx context.Context, repository string) error {
 		replaced--
 	}
 	w.old = slices.DeleteFunc(all[:replaced], func(v *version) bool {
-		user, _ := imported.Orphan(objects, isAmong(recordedImages(v.records)))
+		user, _ := imagechoice.Orphan(objects, isAmong(recordedImages(v.records)))
 		return v.newer < keep || user != nil || isNeeded(v)
 	})
 	return nil

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"warren.io/warren/runtime/host/machine/ospackages"
 	"warren.io/warren/runtime/host/machine/systemd"
 	"warren.io/warren/runtime/internal/stall"
 )
@@ -54,7 +53,7 @@ func packageManagerIn(root string) activity {
 		if stall.IsStalled() { // the look could hang, and only a reboot may help
 			return "", nil
 		}
-		who, err := ospackages.Running(root)
+		who, err := packageManagerAtWork(root)
 		if who != "" {
 			who = fmt.Sprintf("the package manager is running (%s)", who)
 		}

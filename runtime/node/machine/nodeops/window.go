@@ -9,7 +9,6 @@ import (
 
 	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/machine/ospackages"
 	"warren.io/warren/runtime/internal/delay"
 )
 
@@ -24,7 +23,7 @@ var errLocksUnknown = errors.New("it does not know the update locks of its tasks
 // Window implements host.Rebooter. It shares the way of a reboot that an administrator asks for.
 type Window struct {
 	Local   *Local
-	Request *ospackages.RebootRequest
+	Request *rebootRequest
 	// Check plans a reboot as far as the machine decides it. Plan also asks the managers.
 	Check, Plan func(context.Context) (Plan, error)
 	// ConfirmTurn returns nil once a majority of the managers has stored that this node takes its turn.
@@ -62,7 +61,7 @@ func (w *Window) RebootFacts() host.RebootFacts {
 	facts := host.RebootFacts{Boot: w.Local.BootID, File: w.Request.Time(), Busy: w.busy,
 		Begun: w.begun, Requested: !w.begun && w.Local.isRebooting(), Stalled: w.Local.hasStalled()}
 	if !facts.File.IsZero() {
-		facts.Kernel = ospackages.NextKernel("/")
+		facts.Kernel = nextKernel("/")
 	}
 	return facts
 }

@@ -11,14 +11,13 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/host/machine/ospackages"
 )
 
 func windowOf(t *testing.T, m *machine, confirmation error) *Window {
 	m.risks = nil
 	return &Window{
 		Local: &m.Local, Check: m.PlanReboot, Plan: m.PlanReboot,
-		Request:     ospackages.RequestByFile(filepath.Join(t.TempDir(), "reboot-required")),
+		Request:     RebootRequestByFile(filepath.Join(t.TempDir(), "reboot-required")),
 		ConfirmTurn: func(context.Context) error { return confirmation },
 		work:        func(f func(context.Context)) { go f(t.Context()) },
 	}

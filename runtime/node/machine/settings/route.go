@@ -8,7 +8,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/proxy"
+	"warren.io/warren/runtime/internal/dial"
 	"warren.io/warren/runtime/policy/nodesettings"
 )
 
@@ -49,9 +49,9 @@ func (r route) changeFrom(old route) (added []v1.NodeSetting, change string) {
 }
 
 // configOf returns the proxies of this machine with a route. After an error they lack the login.
-func (k *Keeper) configOf(r route) (proxy.Config, error) {
+func (k *Keeper) configOf(r route) (dial.ProxyConfig, error) {
 	s, _ := nodesettings.Resolve(k.Local, k.Locked, r.Values)
-	config := proxy.Config{HTTPProxy: s.HTTPProxy, HTTPSProxy: s.HTTPSProxy, NoProxy: s.NoProxy}
+	config := dial.ProxyConfig{HTTPProxy: s.HTTPProxy, HTTPSProxy: s.HTTPSProxy, NoProxy: s.NoProxy}
 	var declared []*string // the machine's own proxies have their own login
 	if s.HTTPProxy != k.Local.HTTPProxy {
 		declared = append(declared, &config.HTTPProxy)

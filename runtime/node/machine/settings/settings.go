@@ -18,10 +18,9 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/machine/hostpaths"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/proxy"
+	"warren.io/warren/runtime/internal/dial"
 	"warren.io/warren/runtime/policy/nodesettings"
 	"warren.io/warren/runtime/store/durable"
 )
@@ -52,7 +51,7 @@ type Keeper struct {
 	Upstreams func(context.Context) ([]Upstream, error)
 
 	// HostPaths are those in force.
-	HostPaths hostpaths.Allowed
+	HostPaths host.AllowedPaths
 
 	wake chans.Signal
 
@@ -160,7 +159,7 @@ func (k *Keeper) useCurrent() {
 	if err != nil {
 		k.Log.Error(err, "using the proxy without a login")
 	}
-	proxy.Set(config)
+	dial.SetProxy(config)
 }
 
 // Status returns what is in force, and what is not.

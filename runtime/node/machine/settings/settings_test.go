@@ -16,7 +16,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/proxy"
+	"warren.io/warren/runtime/internal/dial"
 	"warren.io/warren/runtime/policy/nodesettings"
 )
 
@@ -52,7 +52,7 @@ func withSite(t *testing.T, test func(*site)) {
 func (s *site) reboot() {
 	s.kill()
 	synctest.Wait()
-	proxy.Set(proxy.Config{})
+	dial.SetProxy(dial.ProxyConfig{})
 	s.keeper = &Keeper{
 		DataDir: s.dir, Local: s.local, Locked: s.locked,
 		Upstreams: func(context.Context) ([]Upstream, error) { return []Upstream{{"its relay", s.probe}}, nil },
@@ -67,7 +67,7 @@ func (s *site) reboot() {
 	synctest.Wait()
 }
 
-func (s *site) probe(_ context.Context, c proxy.Config) error {
+func (s *site) probe(_ context.Context, c dial.ProxyConfig) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.probes = append(s.probes, c.HTTPSProxy)
@@ -98,7 +98,7 @@ func (s *site) declareAll(all v1.NodeSettings, sealed string) {
 
 func (s *site) check(address, message string) {
 	s.Helper()
-	if got := proxy.Current().HTTPSProxy; got != address {
+	if got := dial.CurrentProxy().HTTPSProxy; got != address {
 		s.Errorf("proxy = %q, want %q", got, address)
 	}
 	status := s.keeper.Status()
@@ -206,10 +206,10 @@ func TestLogin(t *testing.T) {
 
 func TestNoProxyAppliesAtOnce(t *testing.T) {
 	withSite(t, func(s *site) {
-		dialer := proxy.FromEnvironment()
+		dialer := dial.FromEnvironment()
 		s.declareAll(v1.NodeSettings{HTTPSProxy: oldProxy, NoProxy: ".shop.test"}, "")
 		for address, want := range map[string]bool{"mirror.shop.test:443": false, "registry.test:443": true} {
-			via, _ := proxy.ForRequest(&http.Request{URL: &url.URL{Scheme: "https", Host: address}})
+			via, _ := dial.ProxyForRequest(&http.Request{URL: &url.URL{Scheme: "https", Host: address}})
 			if (via != nil) != want || dialer.Applies(address) != want {
 				s.Errorf("%s: proxy = %v, for connections = %v, want one = %v", address, via, dialer.Applies(address), want)
 			}

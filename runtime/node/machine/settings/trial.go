@@ -8,14 +8,14 @@ import (
 	"sync"
 	"time"
 
-	"warren.io/warren/runtime/internal/proxy"
+	"warren.io/warren/runtime/internal/dial"
 )
 
 // Upstream is a server through which a node is managed: its managers, its relay or a git repository.
 type Upstream struct {
 	Name string // unique, and for people
 	// Probe makes a new connection with some proxies, and returns nil if the right server answers.
-	Probe func(context.Context, proxy.Config) error
+	Probe func(context.Context, dial.ProxyConfig) error
 }
 
 const (
@@ -89,7 +89,7 @@ func (k *Keeper) probe(ctx context.Context, upstreams []Upstream, r route) []err
 }
 
 // probeAll returns a result for each upstream. Those in skip count as reached.
-func probeAll(ctx context.Context, upstreams []Upstream, config proxy.Config, skip map[string]bool) []error {
+func probeAll(ctx context.Context, upstreams []Upstream, config dial.ProxyConfig, skip map[string]bool) []error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	results := make([]error, len(upstreams))

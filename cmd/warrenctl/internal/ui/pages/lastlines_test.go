@@ -12,7 +12,6 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/ctltest"
 	"warren.io/warren/cmd/warrenctl/internal/ui/site"
-	"warren.io/warren/cmd/warrenctl/internal/ui/sitetest"
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
@@ -39,10 +38,10 @@ func TestLastLinesOfFailedRevisionsAreShownAsText(t *testing.T) {
 	config := server.Config{Store: mem, Why: func(_ context.Context, key meta.Key) ([]string, error) {
 		return []string{"was rolled back", "  web-1-2 wrote: <" + key.Name + ">"}, nil
 	}}
-	s := site.New(t.Context(), &ctl.Program{Getenv: os.Getenv}, "north", sitetest.Serve(t, config), func() {})
+	s := site.New(t.Context(), &ctl.Program{Getenv: os.Getenv}, "north", ctltest.ServeSite(t, config), func() {})
 	s.Use()
 	for _, want := range []string{"wrote: <web>", "wrote: <web-second>"} {
-		sitetest.Await(t, want, func() bool {
+		ctltest.AwaitSite(t, want, func() bool {
 			page := ParseRoute(&url.URL{Path: "/north/services/web"}, []*site.Site{s}).Render(ctltest.Noon)
 			return strings.Contains(textOf(page.HTML), want)
 		})

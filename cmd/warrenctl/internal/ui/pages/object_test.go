@@ -7,7 +7,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/cmd/warrenctl/internal/ctltest"
-	"warren.io/warren/cmd/warrenctl/internal/ui/sitetest"
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/policy/health"
 )
@@ -22,7 +21,7 @@ func TestHealthyServiceTellsOfKillsForMemory(t *testing.T) {
 	if got := textOf(render("/north/services/web")); !strings.Contains(got, "web Healthy") {
 		t.Fatal(got)
 	}
-	sitetest.Await(t, "the page has the trend", func() bool {
+	ctltest.AwaitSite(t, "the page has the trend", func() bool {
 		shown, _, _ := strings.Cut(render("/north/services/web"), "<details")
 		return strings.Contains(shown, trend)
 	})

@@ -12,7 +12,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/ui/site"
-	"warren.io/warren/runtime/policy/fold"
 	"warren.io/warren/runtime/policy/health"
 	"warren.io/warren/runtime/policy/why"
 )
@@ -106,10 +105,10 @@ func (v *view) finding(f health.Finding, a why.Answer) finding {
 		_, reason, _ := strings.Cut(line, ": ")
 		return reason != "" && strings.HasSuffix(a.Cause, ": "+reason) && !strings.Contains(line, " ago")
 	})
-	details := fold.Split(more)
+	details := why.FoldSplit(more)
 	out := finding{Health: f.Health, Subject: link{name, v.urlOf(f.Key.Kind, f.Key.Name)}, Cause: strings.TrimPrefix(a.Cause, name+" "),
 		Quotes: details.Quotes, More: details.Others, Try: a.Try, Folded: details.History}
-	if !fold.LeadsWithUndo(a.Try) {
+	if !why.LeadsWithUndo(a.Try) {
 		return out
 	}
 	out.More, out.Try, out.Folded, out.FoldedTry = nil, a.Try[:1], slices.Concat(details.Others, details.History), a.Try[1:]

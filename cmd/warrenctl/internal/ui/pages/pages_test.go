@@ -16,7 +16,6 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/ctltest"
 	"warren.io/warren/cmd/warrenctl/internal/ui/site"
-	"warren.io/warren/cmd/warrenctl/internal/ui/sitetest"
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy/health"
@@ -39,9 +38,9 @@ func openWith(t *testing.T, config server.Config, name string, objects ...meta.O
 			t.Fatal(err)
 		}
 	}
-	s := site.New(t.Context(), &ctl.Program{Getenv: os.Getenv}, name, sitetest.Serve(t, config), func() {})
+	s := site.New(t.Context(), &ctl.Program{Getenv: os.Getenv}, name, ctltest.ServeSite(t, config), func() {})
 	s.Use()
-	sitetest.Await(t, "the first list", func() bool { return s.State().Snapshot != nil })
+	ctltest.AwaitSite(t, "the first list", func() bool { return s.State().Snapshot != nil })
 	return func(address string) string {
 		u, err := url.ParseRequestURI(address)
 		if err != nil {

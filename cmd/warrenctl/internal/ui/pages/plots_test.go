@@ -14,8 +14,8 @@ import (
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/ctltest"
 	"warren.io/warren/cmd/warrenctl/internal/ui/site"
-	"warren.io/warren/cmd/warrenctl/internal/ui/sitetest"
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/host/fake"
 	"warren.io/warren/runtime/policy/usage"
@@ -52,10 +52,10 @@ func TestPlotsShowLastNight(t *testing.T) {
 	}
 	stored, _ := mem.Get(t.Context(), web.Key())
 	nodes := lastNight{uid: stored.Meta().UID, calls: new(atomic.Int32)}
-	s := site.New(t.Context(), &ctl.Program{Getenv: os.Getenv}, "s", sitetest.Serve(t, server.Config{Store: mem, Hosts: nodes}), func() {})
+	s := site.New(t.Context(), &ctl.Program{Getenv: os.Getenv}, "s", ctltest.ServeSite(t, server.Config{Store: mem, Hosts: nodes}), func() {})
 	s.Use()
 	route, page := ParseRoute(&url.URL{Path: "/s/services/web", RawQuery: "range=24h"}, []*site.Site{s}), ""
-	sitetest.Await(t, "the history", func() bool {
+	ctltest.AwaitSite(t, "the history", func() bool {
 		page = route.Render(time.Now()).HTML
 		return strings.Contains(page, "in volumes")
 	})

@@ -14,7 +14,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/ctltest"
-	"warren.io/warren/cmd/warrenctl/internal/ui/sitetest"
 	"warren.io/warren/runtime/api/access"
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/control"
@@ -27,9 +26,9 @@ import (
 var web = meta.Key{Kind: v1.ServiceKind.Name, Name: "web"}
 
 func open(t *testing.T, config server.Config) (s *Site, release func()) {
-	s = New(t.Context(), &ctl.Program{Getenv: os.Getenv}, Local, sitetest.Serve(t, config), func() {})
+	s = New(t.Context(), &ctl.Program{Getenv: os.Getenv}, Local, ctltest.ServeSite(t, config), func() {})
 	release = s.Use()
-	sitetest.Await(t, "the first list", func() bool { return s.State().Snapshot != nil })
+	ctltest.AwaitSite(t, "the first list", func() bool { return s.State().Snapshot != nil })
 	return s, release
 }
 
@@ -67,7 +66,7 @@ func TestWatchThatFallsBehindIsReplaced(t *testing.T) {
 	var revision atomic.Int64
 	s, _ := open(t, server.Config{Store: deafStore{mem}, Info: func(context.Context) (server.Info, error) { return server.Info{Revision: revision.Load()}, nil }})
 	revision.Store(put(t, mem, ctltest.Service("web", 1, 1, 1, 0)))
-	sitetest.Await(t, "the service appears", func() bool { return has(s, web) && s.State().Stale == "" })
+	ctltest.AwaitSite(t, "the service appears", func() bool { return has(s, web) && s.State().Stale == "" })
 }
 
 // slowStore has watches that report one change each second.
@@ -96,7 +95,7 @@ func TestWatchThatLagsIsStale(t *testing.T) {
 	for i := range 100 {
 		revision.Store(put(t, mem, meta.New[v1.VIP](fmt.Sprint("v", i))))
 	}
-	sitetest.Await(t, "it is stale", func() bool { return strings.Contains(s.State().Stale, "changes arrive more slowly") })
+	ctltest.AwaitSite(t, "it is stale", func() bool { return strings.Contains(s.State().Stale, "changes arrive more slowly") })
 }
 
 // hangingStore answers no read while it hangs.
@@ -125,9 +124,9 @@ func (s frozenStore) List(ctx context.Context) ([]meta.Object, store.Revision, e
 func TestNodeThatHangsDuringTheListIsReported(t *testing.T) {
 	t.Parallel()
 	config := server.Config{Store: frozenStore{hangingStore{memstore.New(), new(atomic.Bool)}}}
-	s := New(t.Context(), &ctl.Program{Getenv: os.Getenv}, Local, sitetest.Serve(t, config), func() {})
+	s := New(t.Context(), &ctl.Program{Getenv: os.Getenv}, Local, ctltest.ServeSite(t, config), func() {})
 	s.Use()
-	sitetest.Await(t, "it is reported", func() bool { state := s.State(); return state.Stale != "" && !state.Reachable })
+	ctltest.AwaitSite(t, "it is reported", func() bool { state := s.State(); return state.Stale != "" && !state.Reachable })
 }
 
 func TestNodeThatHangsMakesTheStateStale(t *testing.T) {
@@ -135,14 +134,14 @@ func TestNodeThatHangsMakesTheStateStale(t *testing.T) {
 	var hangs atomic.Bool
 	s, _ := open(t, server.Config{Store: hangingStore{memstore.New(), &hangs}})
 	hangs.Store(true)
-	sitetest.Await(t, "it is stale", func() bool { state := s.State(); return state.Stale != "" && !state.Reachable })
-	sitetest.Await(t, "the connection is given up", func() bool {
+	ctltest.AwaitSite(t, "it is stale", func() bool { state := s.State(); return state.Stale != "" && !state.Reachable })
+	ctltest.AwaitSite(t, "the connection is given up", func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		return s.session == nil
 	})
 	hangs.Store(false)
-	sitetest.Await(t, "it is current again", func() bool { state := s.State(); return state.Stale == "" && state.Reachable })
+	ctltest.AwaitSite(t, "it is current again", func() bool { state := s.State(); return state.Stale == "" && state.Reachable })
 }
 
 func TestStateIsStaleAfterTheMachineHasSlept(t *testing.T) {
@@ -171,7 +170,7 @@ func TestSiteWithoutPagesIsForgotten(t *testing.T) {
 		t.Fatal("the old snapshot is kept")
 	}
 	s.Use()
-	sitetest.Await(t, "the next page has the present state", func() bool { return s.State().Snapshot != nil && has(s, web) })
+	ctltest.AwaitSite(t, "the next page has the present state", func() bool { return s.State().Snapshot != nil && has(s, web) })
 }
 
 func TestClusterIsAskedWhyOnlyAfterAChange(t *testing.T) {
@@ -187,12 +186,12 @@ func TestClusterIsAskedWhyOnlyAfterAChange(t *testing.T) {
 			return a.Cause == cause && slices.Equal(a.More, []string{"detail"}) && slices.Equal(a.Try, []string{"this"})
 		}
 	}
-	sitetest.Await(t, "the first answer", says("service/web answer I"))
+	ctltest.AwaitSite(t, "the first answer", says("service/web answer I"))
 	for range 100 {
 		says("")()
 	}
 	put(t, mem, ctltest.Service("web", 2, 2, 7, 0))
-	sitetest.Await(t, "the second answer", says("service/web answer II"))
+	ctltest.AwaitSite(t, "the second answer", says("service/web answer II"))
 }
 
 func TestUsageIsSummed(t *testing.T) {
