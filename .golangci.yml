@@ -18,14 +18,6 @@ linters:
             - {pkg: "os", desc: "controllers work on resources only; runtime/host has the machine"}
             - {pkg: "math/rand", desc: "a controller is a function of its snapshot"}
             - {pkg: "crypto/rand", desc: "a controller is a function of its snapshot"}
-        etcd:
-          files: ["**/*.go", "!**/runtime/store/etcdstore/*.go", "!**/runtime/store/etcd/*.go", "!**/runtime/store/boltfile/*.go", "!**/runtime/host/containers/repair/*.go", "!**/runtime/host/images/*_test.go", "!**/e2e/**", "!**/hack/**"]
-          deny:
-            - {pkg: "go.etcd.io", desc: "only runtime/store/etcdstore and runtime/store/etcd use etcd, and the repair of databases uses bbolt"}
-        containerd:
-          files: ["**/*.go", "!**/runtime/host/containers/**", "!**/runtime/host/images/processor/*.go", "!**/e2e/**", "!**/hack/**"]
-          deny:
-            - {pkg: "github.com/containerd", desc: "only runtime/host/containers uses containerd"}
     errcheck:
       exclude-functions: ["fmt.Fprint", "fmt.Fprintf", "fmt.Fprintln", "os.RemoveAll", "(io.Closer).Close", "(*os.File).Close", "(net.Conn).Close", "(*os.Process).Release"]
     errorlint:

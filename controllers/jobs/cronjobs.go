@@ -18,7 +18,7 @@ import (
 // This file starts the jobs of CronJobs on schedule. If a CronJob is bound to a node, that node starts the runs instead, and
 // this package creates the Jobs and Tasks that mirror the node's reports.
 
-// CronJobsName of the controller.
+// CronJobsName is the name of the controller.
 const CronJobsName = "cronjobs"
 
 // CronJobs works on one CronJob at a time.

@@ -12,7 +12,7 @@ import (
 // This file removes the store's members whose nodes should no longer be managers, or no longer exist. It adds no members: new
 // managers join by themselves.
 
-// ManagersName of the controller.
+// ManagersName is the name of the controller.
 const ManagersName = "managers"
 
 // Members are the managers, which store the state of the cluster.

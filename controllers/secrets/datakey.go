@@ -12,7 +12,7 @@ import (
 // This file keeps all secrets encrypted with the newest data key. It rotates the key when the Cluster asks for that, and reports
 // the rotation as complete once every secret has been encrypted again.
 
-// DataKeyName of the controller.
+// DataKeyName is the name of the controller.
 const DataKeyName = "datakey"
 
 // DataKeys does what needs the data keys.

@@ -21,7 +21,7 @@ func checkDates(f *File) []string {
 	}
 	return inspect(f, func(n ast.Node) string {
 		if isFixedDate(n) || comparesYear(n) {
-			return f.At(n, "only apis/meta knows from when a date is plausible: use clock.IsSet")
+			return f.At(n, "only apis/meta knows from when a date is plausible: use meta.IsClockSet")
 		}
 		return ""
 	})

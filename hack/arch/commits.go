@@ -17,7 +17,7 @@ var committers = struct {
 	// others have no store of a cluster, or play its users.
 	others []string
 }{
-	wrappers: []string{"runtime/api/access/reports.go", "runtime/api/customkinds/guard.go",
+	wrappers: []string{"runtime/api/access/reports.go", "runtime/manifest/customkinds/guard.go",
 		"runtime/control/engine.go", "runtime/store", "runtime/client/store.go", "runtime/api/admission/guard.go", "runtime/api/access/kinds.go",
 		"runtime/api/access/policy.go", "runtime/policy/why/recorder.go", "runtime/manifest/plan.go", "runtime/cluster/uplink/uplink.go",
 		"runtime/client/deltas.go", "runtime/api/access/technician.go", "runtime/api/access/serviceview.go", "runtime/manifest/cleanup.go",

@@ -31,7 +31,8 @@ func checkOutside(f *File) []string {
 
 // checkController checks that the controllers and their policy deal with resources only.
 func checkController(f *File) []string {
-	if !below(f.Dir(), "controllers") && !controllerPolicy.has(f.Dir()) {
+	isPolicy := below(f.Dir(), "runtime/policy") && !policyForPeople.has(f.Dir())
+	if !below(f.Dir(), "controllers") && !isPolicy {
 		return nil
 	}
 	var found []string

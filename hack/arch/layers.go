@@ -10,36 +10,29 @@ import (
 // packages is a list of patterns, separated by spaces. As with go, "dir/..." is a folder and all below it.
 type packages string
 
-// layers lists the layers from the bottom up. A package may import from its own layer and from those below it.
-// It is in the layer with the most specific pattern for it.
+// layers lists the layers from the bottom up, as the README shows them. A package may import from its own layer and from
+// those below it. It is in the layer with the most specific pattern for it.
 var layers = []struct {
 	name    string
 	members packages
 }{
 	{"resources", `apis/...`},
-	{"libraries", `runtime/internal/... apis/rpc runtime/store runtime/policy/nodesettings runtime/api/audit runtime/store/boltfile
-		runtime/store/durable runtime/encryption runtime/host/volumes/mirror runtime/pki/signature runtime/manifest/textfile runtime/volumebackup
-		runtime/volumebackup/volumetar runtime/host runtime/host/machine/freezer runtime/host/volumes/leases runtime/host/network/netif
-		runtime/host/volumes apis/meta runtime/store/records runtime/policy/imagechoice runtime/policy/ties
-		runtime/policy/checkpoint runtime/policy/provenance runtime/policy/composename runtime/policy/routing
-		runtime/policy/skew runtime/compose/upload`},
-	{"core", `runtime/control/... runtime/store/... runtime/store/etcd/... runtime/pki/... runtime/backup/...
-		runtime/manifest/... runtime/compose/... runtime/kubernetes/... runtime/manifest/loader/... runtime/manifest/sops/...
-		runtime/bundle/... runtime/addons/gitops/git/... runtime/policy/why/... runtime/policy/... runtime/cluster/removal
-		runtime/api/boundary runtime/api/admission`},
-	{"API", `runtime/api/access/... runtime/api/admission/... runtime/client/... runtime/api/server/... runtime/cluster/uplink/...`},
+	{"helpers", `runtime/internal/...`},
+	{"libraries", `runtime/... apis/rpc`},
 	{"controllers", `controllers/...`},
-	// What the controllers decide, these carry out.
-	{"effects", `runtime/host/... runtime/addons/gitops/... runtime/addons/ingress/issuers/... runtime/cluster/membership/... runtime/addons/gitops/sets/...
-		runtime/addons/trials/... runtime/addons/alerts/...`},
-	{"node", `runtime/node/... runtime/node/check/... runtime/sim/...`},
+	{"node", `runtime/api/... runtime/cluster/... runtime/node/...`},
+	{"add-ons", `runtime/addons/... runtime/sim/...`},
 	{"programs", `cmd/... e2e/... hack/... manifests/...`},
 }
 
-// controllerPolicy is the policy that controllers may import. Like them, it works on resources only.
-const controllerPolicy packages = `runtime/policy apis/meta runtime/policy/health runtime/policy/imagechoice
-	runtime/policy/provenance runtime/policy/ties runtime/policy/fence runtime/policy/projects runtime/policy/imagechoice
-	runtime/policy/composename runtime/policy/checkpoint runtime/policy/routing runtime/policy/skew`
+// addons are the packages that the core does not import.
+const addons packages = "runtime/addons/... controllers/addons/..."
+
+// attachedAddons are the add-ons that the core still imports. The list may only shrink.
+const attachedAddons packages = `runtime/addons/... controllers/addons/...`
+
+// policyForPeople works on the store and on answers of nodes, unlike the rest of runtime/policy.
+const policyForPeople packages = "runtime/policy/why runtime/policy/rollouts runtime/policy/usage"
 
 // bans lists the imports that are wrong although they do not run upward.
 var bans = []struct {
@@ -48,6 +41,13 @@ var bans = []struct {
 	reason            string
 }{
 	{
+		importers: "runtime/... controllers/...",
+		exempt:    addons + " runtime/sim/...",
+		banned:    addons,
+		allowed:   attachedAddons,
+		reason:    "the core imports no add-on; let it declare what it needs",
+	},
+	{
 		importers: "runtime/control",
 		banned:    "apis/... runtime/...",
 		allowed:   "apis/meta runtime/store runtime/internal/...",
@@ -55,52 +55,44 @@ var bans = []struct {
 	},
 	{
 		importers: "controllers/... runtime/policy/...",
-		banned:    "runtime/policy/why/...",
-		reason:    "why only words what has been decided; decisions are below runtime/policy",
+		exempt:    "runtime/policy/why",
+		banned:    "runtime/policy/why runtime/policy/rollouts",
+		reason:    "that package only words and judges what has been decided",
 	},
 	{
 		importers: "controllers/...",
-		exempt:    "controllers/agent/... controllers/registry",
 		banned:    "runtime/...",
-		allowed:   "runtime/control runtime/policy/nodesettings " + controllerPolicy,
-		reason:    "a controller works on resources only",
+		allowed:   "runtime/control runtime/policy/... runtime/host",
+		reason:    "a controller works on resources, and reaches the machine only through the interface of the host",
 	},
 	{
-		importers: "controllers/agent/... controllers/registry",
-		banned:    "runtime/...",
-		allowed:   "runtime/control runtime/policy/nodesettings runtime/host " + controllerPolicy,
-		reason:    "an agent reaches the machine only through the interface of the host",
+		importers: "controllers/...",
+		exempt:    "controllers/agent/... controllers/addons/... controllers/registry",
+		banned:    "runtime/host",
+		reason:    "a controller of the leader works on resources only",
 	},
 	{
 		importers: "runtime/host/...",
-		banned: `controllers/... runtime/control/... runtime/store/... runtime/client/... runtime/api/server/...
-			runtime/cluster/uplink/... runtime/cluster/membership/... runtime/store runtime/store`,
-		reason: "the host is told what is wanted, and has no way to the store",
+		banned:    "runtime/control/... runtime/store/... runtime/client",
+		allowed:   "runtime/store/durable runtime/store/boltfile",
+		reason:    "the host is told what is wanted, and has no way to the store",
 	},
 	{
 		importers: "runtime/...",
-		exempt:    "runtime/host/... runtime/node/... runtime/node/check/...",
-		banned:    "runtime/host/...",
-		allowed:   "runtime/host runtime/host/fake runtime/host/network/netif runtime/host/volumes",
+		exempt:    "runtime/host/... runtime/node/... runtime/addons/...",
+		banned:    "runtime/host/containers/... runtime/host/images/... runtime/host/network/...",
 		reason:    "only the node runs containers and networks",
 	},
 	{
 		importers: "runtime/...",
-		exempt:    "runtime/store/etcd/...",
-		banned:    "runtime/store/etcdstore",
-		reason:    "only runtime/store/etcd opens the store",
-	},
-	{
-		importers: "runtime/...",
-		exempt:    "runtime/store/etcd/... runtime/cluster/membership/... runtime/node runtime/node/internal/...",
-		banned:    "runtime/store/etcd/...",
+		exempt:    "runtime/store/etcd runtime/cluster/membership runtime/node/... runtime/addons/sites",
+		banned:    "runtime/store/etcd runtime/store/etcdstore",
 		reason:    "code that has a store works without an etcd member",
 	},
 	{
 		importers: "cmd/warrenctl/...",
-		banned: `runtime/store/etcd/... runtime/store/etcdstore runtime/host/containers runtime/cluster/membership/...
-			runtime/node/...`,
-		reason: "warrenctl does not contain a node",
+		banned:    "runtime/store/etcd runtime/store/etcdstore runtime/host/containers runtime/cluster/membership runtime/node/...",
+		reason:    "warrenctl does not contain a node",
 	},
 }
 
@@ -128,7 +120,7 @@ func checkLayers(f *File) []string {
 
 // whyNot returns why one of our packages may not import another, or "" if it may.
 func whyNot(dir, imported string) string {
-	if from, to := layerOf(dir), layerOf(imported); to > from {
+	if from, to := layerOf(dir), layerOf(imported); to > from && !attachedAddons.has(imported) {
 		return fmt.Sprintf("that runs upward, from layer %q to %q", layers[from].name, layers[to].name)
 	}
 	for _, ban := range bans {

@@ -10,21 +10,17 @@ func TestImports(t *testing.T) {
 	const allowed, upward = "", "runs upward"
 	for _, c := range []struct{ dir, imported, want string }{
 		{"apis/v1", "runtime/store", upward},
-		{"runtime/internal/new", "runtime/store", allowed},
-		{"runtime/internal/new", "runtime/host", allowed},
-		{"runtime/internal/new", "runtime/host/dns", upward},
-		{"runtime/internal/new", "runtime/access", upward},
-		{"runtime/internal/new", "runtime/server", upward},
-		{"runtime/internal/new", "runtime/uplink", upward},
-		{"runtime/internal/new", "runtime/membership", upward},
-		{"runtime/internal/new", "runtime/node/hosts", upward},
-		{"runtime/internal/new", "controllers/events", upward},
-		{"runtime/internal/trust/former", "runtime/server", upward},
-		{"runtime/server", "controllers/events", upward},
-		{"runtime/membership", "runtime/node", upward},
+		{"runtime/internal/new", "apis/meta", allowed},
+		{"runtime/internal/new", "runtime/store", upward},
+		{"runtime/store", "runtime/api/access", upward},
+		{"runtime/client", "runtime/cluster/uplink", upward},
+		{"runtime/manifest", "controllers/events", upward},
 		{"runtime/node", "cmd/warrenctl/help", upward},
-		{"runtime/node/internal/new", "runtime/server", allowed},
-		{"runtime/node/internal/new", "controllers/events", allowed},
+		{"runtime/node/new", "runtime/api/server", allowed},
+		{"runtime/node/new", "controllers/events", allowed},
+		{"runtime/addons/new", "runtime/node", allowed},
+		{"runtime/node", "runtime/addons/new", upward},
+		{"controllers/registry", "controllers/addons/new", "imports no add-on"},
 
 		{"controllers/vip", "controllers/scheduler", "only in the store"},
 		{"controllers/internal/new", "controllers/scheduler", "only in the store"},
@@ -32,28 +28,23 @@ func TestImports(t *testing.T) {
 		{"controllers/vip", "controllers/vip/internal/new", allowed},
 		{"controllers/vip/internal/new", "controllers/vip/internal/other", allowed},
 		{"controllers/vip/internal/new", "runtime/control", allowed},
-		{"controllers/vip/internal/new", "runtime/store", "resources only"},
+		{"controllers/vip/internal/new", "runtime/store", "works on resources"},
 		{"controllers/vip", "runtime/host", "resources only"},
-		{"controllers/reconciler", "runtime/why", "only words"},
-		{"controllers/internal/new", "runtime/why", "only words"},
-		{"controllers/agent/tasks", "runtime/why", "only words"},
-		{"runtime/policy/rollouts", "runtime/why", "only words"},
+		{"controllers/reconciler", "runtime/policy/why", "only words"},
+		{"controllers/reconciler", "runtime/policy/rollouts", "only words"},
+		{"runtime/policy/rollouts", "runtime/policy/why", "only words"},
 		{"controllers/scheduler", "runtime/policy", allowed},
 		{"controllers/reconciler", "runtime/policy/health", allowed},
-		{"controllers/reconciler", "runtime/policy/rollouts", "resources only"},
-		{"runtime/why", "runtime/policy/health", allowed},
+		{"runtime/policy/why", "runtime/policy/health", allowed},
 		{"controllers/agent/tasks", "runtime/host", allowed},
-		{"controllers/agent/tasks", "runtime/host/containerd", upward},
 		{"controllers/agent/tasks", "runtime/host/volumes", "interface of the host"},
 
 		{"runtime/control", "apis/v1", "knows no kind"},
 		{"runtime/control/controltest", "apis/v1", allowed},
-		{"runtime/host/dns", "runtime/store", "no way to the store"},
-		{"runtime/host/dns", "runtime/internal/retry", "no way to the store"},
-		{"runtime/host/dns", "runtime/internal/delay", allowed},
-		{"runtime/membership", "runtime/host/containerd", "only the node"},
-		{"runtime/node", "runtime/store/etcdstore", "only runtime/etcd"},
-		{"runtime/node/agent", "runtime/etcd", "without an etcd member"},
+		{"runtime/host/network/dns", "runtime/store", "no way to the store"},
+		{"runtime/host/network/dns", "runtime/store/durable", allowed},
+		{"runtime/cluster/membership", "runtime/host/containers", "only the node"},
+		{"runtime/api/server", "runtime/store/etcd", "without an etcd member"},
 		{"cmd/warrenctl", "runtime/node", "does not contain a node"},
 		{"cmd/warren", "runtime/node", allowed},
 	} {
@@ -66,7 +57,7 @@ func TestImports(t *testing.T) {
 
 // A ban that names a folder which has moved would silently ban nothing.
 func TestPatternsNameFolders(t *testing.T) {
-	lists := []packages{sharedControllers, mayNameDates}
+	lists := []packages{sharedControllers, mayNameDates, attachedAddons, policyForPeople}
 	for _, layer := range layers {
 		lists = append(lists, layer.members)
 	}

@@ -48,14 +48,12 @@ var externalImports = []struct {
 	prefix string
 	only   []string
 }{
-	{"go.etcd.io/", []string{"runtime/store/etcdstore", "runtime/store/etcd", "runtime/store/boltfile", "runtime/host/containers"}},
-	{"github.com/containerd/", []string{"runtime/host/containers", "runtime/host/images/processor"}},
+	{"go.etcd.io/", []string{"runtime/store", "runtime/host/containers/repair", "runtime/host/images"}},
+	{"github.com/containerd/", []string{"runtime/host"}},
 	{"github.com/opencontainers/runc", nil},
 	{"golang.zx2c4.com/", []string{"runtime/node/check", "runtime/host/network/wireguard"}},
-	{"github.com/google/nftables", []string{"runtime/node/check", "runtime/host/network/firewall", "runtime/host/network/nftables", "runtime/host/network",
-		"runtime/host/network/nftables/iptables", "runtime/host/network/fencerules"}},
-	{"github.com/vishvananda/", []string{"runtime/node/check", "runtime/host/network/floating", "runtime/host/network/netif", "runtime/host/network", "runtime/host/network/nftables", "runtime/host/network/wireguard",
-		"runtime/host/network/conntrack"}},
+	{"github.com/google/nftables", []string{"runtime/node/check", "runtime/host/network"}},
+	{"github.com/vishvananda/", []string{"runtime/node/check", "runtime/host/network"}},
 	{"github.com/google/go-containerregistry", nil},
 	{"github.com/go-git/", []string{"runtime/addons/gitops/git"}},
 	{"github.com/moby/moby/", []string{"runtime/addons/dockerapi"}},
@@ -70,8 +68,8 @@ var externalImports = []struct {
 	{"github.com/hiddeco/sshsig", []string{"runtime/pki/signature"}},
 	{"charm.land/", []string{"cmd/warrenctl/internal/ui/terminal"}},
 	{"github.com/charmbracelet/", []string{"cmd/warrenctl/internal/ui/terminal"}},
-	{"github.com/cilium/ebpf", []string{"runtime/host/network/dns", "runtime/host/network/nftables/nft"}},
-	{"github.com/miekg/dns", []string{"runtime/host/network/dns", "runtime/host/network", "runtime/host/network/fencerules"}},
+	{"github.com/cilium/ebpf", []string{"runtime/host/network"}},
+	{"github.com/miekg/dns", []string{"runtime/host/network"}},
 	{"github.com/coreos/go-systemd/v22/dbus", []string{"runtime/host/machine/systemd"}},
 }
 

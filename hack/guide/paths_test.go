@@ -12,7 +12,7 @@ import (
 var toolPath = regexp.MustCompile(`\bhack/[\w./-]*\w`)
 
 // inventPaths are tests whose inputs are made-up trees.
-var inventPaths = []string{"hack/arch/arch_test.go", "hack/arch/sourcemap_test.go", "hack/tiers/selection_test.go"}
+var inventPaths = []string{"hack/arch/arch_test.go", "hack/tiers/selection_test.go"}
 
 // TestToolPaths finds mistakes that would otherwise show only when a rarely used script or test runs.
 func TestToolPaths(t *testing.T) {

@@ -36,22 +36,17 @@ const everyTest, noSubject = "every test", "no subject"
 // graph says what uses what in the repository.
 type graph struct {
 	users    map[node][]node
-	places   sourceMap
 	packages map[string]bool // the directories with Go files
 	product  map[string]bool // the packages in the programs that users get
 	tests    map[node]*test
 }
 
 func newGraph(root fs.FS, all suite, subjects string) (*graph, error) {
-	guide, err := fs.ReadFile(root, mapFile)
-	if err != nil {
-		return nil, err
-	}
 	sources, err := readSources(root)
 	if err != nil {
 		return nil, err
 	}
-	g := &graph{users: map[node][]node{}, places: parseSourceMap(string(guide)),
+	g := &graph{users: map[node][]node{},
 		packages: map[string]bool{}, product: map[string]bool{}, tests: map[node]*test{}}
 	g.findProduct(sources)
 	scopes := map[string]scope{}
@@ -88,7 +83,7 @@ func (g *graph) findProduct(sources []*source) {
 	for _, s := range sources {
 		if s.isGo() && !s.isTest() {
 			imports[s.dir()] = append(imports[s.dir()], s.imports...)
-			if s.isMain && !g.places.of(s.dir()).isTooling() {
+			if s.isMain && !isTooling(s.dir()) {
 				waiting = append(waiting, s.dir())
 			}
 		}
@@ -161,9 +156,9 @@ func (g *graph) addSubjects(root fs.FS, all suite, text string) error {
 	hasSubject := map[string]bool{}
 	for _, a := range assignments {
 		k := subjectNode
-		if !g.places.hasSubject(a.subject) {
+		if !isSubject(a.subject) {
 			if _, err := fs.Stat(root, a.subject); err != nil {
-				return fmt.Errorf("hack/tiers/subjects.txt: %s is neither a subject in %s nor a path", a.subject, mapFile)
+				return fmt.Errorf("hack/tiers/subjects.txt: %s is neither a subject in subjects.go nor a path", a.subject)
 			}
 			k = pathNode
 		}

@@ -48,7 +48,7 @@ func (g *graph) causes(file string) []cause {
 	for _, subject := range g.subjectsOf(pkg) {
 		all = append(all, g.cause(fmt.Sprintf("they test %s, which depends on %s", subject, pkg), node{subjectNode, subject}))
 	}
-	if g.places.of(pkg).isCentral() {
+	if isCentral(pkg) {
 		return append(all, g.cause("every subject depends on "+pkg, node{subjectNode, everyTest}))
 	}
 	smoke := g.cause("they are smoke tests, and the program has changed", node{subjectNode, everyTest})
@@ -80,12 +80,12 @@ func (g *graph) hasUnitTests(dir string) bool {
 // subjectsOf returns the subject of a package, and those of the packages that import it. It does not follow imports
 // through central packages, which tie all subjects together.
 func (g *graph) subjectsOf(pkg string) []string {
-	subjects := map[string]bool{g.places.of(pkg).subject: true}
+	subjects := map[string]bool{subjectOf(pkg): true}
 	isOfOneSubject := func(n node) bool {
-		return n.kind == packageNode && g.product[n.name] && !g.places.of(n.name).isCentral()
+		return n.kind == packageNode && g.product[n.name] && !isCentral(n.name)
 	}
 	for _, n := range g.reach([]node{{packageNode, pkg}}, isOfOneSubject) {
-		subjects[g.places.of(n.name).subject] = true
+		subjects[subjectOf(n.name)] = true
 	}
 	delete(subjects, "")
 	return slices.Sorted(maps.Keys(subjects))

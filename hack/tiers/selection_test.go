@@ -9,28 +9,6 @@ import (
 	"testing/fstest"
 )
 
-const smallMap = `# Find your way in the source
-## The core
-| subject | what | where |
-|---|---|---|
-| [node](design/node.md) | the program | 'cmd/warren/', 'runtime/node/' |
-## Workloads
-| subject | what | where |
-|---|---|---|
-| [jobs](design/jobs.md) | Jobs | 'controllers/jobs/' |
-| | their plans | 'controllers/plan/' |
-| gitops | sets | 'controllers/sets/' |
-| logs | shipping | 'controllers/logs/' |
-## Shared code
-| what | where |
-|---|---|
-| writes | 'runtime/durable/' |
-## Tools
-| what | where |
-|---|---|
-| benchmarks | 'hack/bench/' |
-`
-
 // goFile returns a file with the imports of this module, followed by some code.
 func goFile(pkg, imports, code string) string {
 	text := "package " + pkg + "\n"
@@ -46,19 +24,18 @@ func smallGraph(t *testing.T, subjects string) (*graph, error) {
 	t.Helper()
 	root := fstest.MapFS{}
 	for name, text := range map[string]string{
-		mapFile:                             strings.ReplaceAll(smallMap, "'", "`"),
 		"Makefile":                          "",
 		"cmd/warren/main.go":                goFile("main", "runtime/node", ""),
 		"cmd/warren/main_test.go":           goFile("main", "", ""),
-		"runtime/node/a.go":                 goFile("p", "controllers/jobs controllers/sets controllers/logs runtime/unmapped", ""),
+		"runtime/node/a.go":                 goFile("p", "controllers/jobs controllers/gitops controllers/logs runtime/unmapped", ""),
 		"runtime/unmapped/a.go":             goFile("p", "", ""),
 		"runtime/durable/a.go":              goFile("p", "", ""),
-		"controllers/plan/a.go":             goFile("p", "", ""),
-		"controllers/jobs/a.go":             goFile("p", "controllers/plan", ""),
+		"controllers/jobplan/a.go":          goFile("p", "", ""),
+		"controllers/jobs/a.go":             goFile("p", "controllers/jobplan", ""),
 		"controllers/jobs/a_test.go":        goFile("p", "controllers/jobs/jobstest", ""),
 		"controllers/jobs/jobstest/a.go":    goFile("p", "", ""),
-		"controllers/sets/a.go":             goFile("p", "controllers/plan", `const dir = "manifests/"`),
-		"controllers/sets/a_test.go":        goFile("p", "", `var files = "../../manifests/examples/*.yaml"`),
+		"controllers/gitops/a.go":           goFile("p", "controllers/jobplan", `const dir = "manifests/"`),
+		"controllers/gitops/a_test.go":      goFile("p", "", `var files = "../../manifests/examples/*.yaml"`),
 		"controllers/logs/a.go":             goFile("p", "runtime/durable", ""),
 		"controllers/logs/a_e2e_test.go":    e2eFile("", "func TestShipper(t *testing.T) {}"),
 		"hack/bench/main.go":                goFile("main", "hack/bench/plot", ""),
@@ -104,11 +81,11 @@ func TestChangesChooseTests(t *testing.T) {
 	const onNodes = "Forgotten GitOps Jobs Logs Smoke"
 	for _, c := range []struct{ what, file, packages, tests string }{
 		{"a controller", "controllers/jobs/a.go", "cmd/warren controllers/jobs", "Forgotten Jobs Smoke"},
-		{"a package of two subjects", "controllers/plan/a.go", "cmd/warren controllers/jobs controllers/sets", "Forgotten GitOps Jobs Smoke"},
+		{"a package of two subjects", "controllers/jobplan/a.go", "cmd/warren controllers/gitops controllers/jobs", "Forgotten GitOps Jobs Smoke"},
 		{"a package with a test as root", "controllers/logs/a.go", "cmd/warren", "Forgotten Logs Shipper Smoke"},
 		{"the core", "runtime/node/a.go", "cmd/warren", onNodes},
 		{"shared code", "runtime/durable/a.go", "cmd/warren", "Forgotten GitOps Jobs Logs Shipper Smoke"},
-		{"a package that is not on the map", "runtime/unmapped/a.go", "cmd/warren", onNodes},
+		{"a package without a subject", "runtime/unmapped/a.go", "cmd/warren", onNodes},
 		{"an embedded file", "controllers/jobs/templates/a.html", "cmd/warren controllers/jobs", "Forgotten Jobs Smoke"},
 		{"a helper of unit tests", "controllers/jobs/jobstest/a.go", "controllers/jobs", ""},
 		{"a tool", "hack/bench/plot/a.go", "", ""},
@@ -119,12 +96,12 @@ func TestChangesChooseTests(t *testing.T) {
 		{"a helper of one", "e2e/node/helpers_test.go", "", "Jobs"},
 		{"data of one", "e2e/node/testdata/lines/1", "", "Logs"},
 		{"a page of the help", "cmd/warren/help/gitops.md", "cmd/warren", "GitOps"},
-		{"a manifest", "manifests/examples/web.yaml", "controllers/sets", ""},
+		{"a manifest", "manifests/examples/web.yaml", "controllers/gitops", ""},
 		{"a script that a script calls", "hack/fixtures/unpack", "", "Jobs"},
 		{"a script in a comment", "hack/other", "", ""},
 		{"a file in subjects.txt", "Makefile", "", "Smoke"},
 		{"the build", "hack/build/ldflags", "", "Forgotten GitOps Jobs Logs Shipper Smoke"},
-		{"the dependencies", "go.mod", "cmd/warren controllers/jobs controllers/sets hack/arch", "Forgotten GitOps Jobs Logs Shipper Smoke"},
+		{"the dependencies", "go.mod", "cmd/warren controllers/gitops controllers/jobs hack/arch", "Forgotten GitOps Jobs Logs Shipper Smoke"},
 	} {
 		chosen := choose(g.causes(c.file))
 		affected, readers := chosen.packages()
@@ -222,7 +199,7 @@ func checkInputsHaveTests(t *testing.T, g *graph) {
 	}
 }
 
-// TestSelectionInThisSource fails if the map or the tests change in a way that the selection does not understand.
+// TestSelectionInThisSource fails if the tree or the tests change in a way that the selection does not understand.
 func TestSelectionInThisSource(t *testing.T) {
 	all := allTests(t)
 	g, err := newGraph(os.DirFS("../.."), all, subjectsFile)
@@ -231,12 +208,8 @@ func TestSelectionInThisSource(t *testing.T) {
 	}
 	checkInputsHaveTests(t, g)
 	for pkg := range g.product {
-		p := g.places.of(pkg)
-		if p.isCentral() {
-			continue
-		}
-		if len(g.users[node{subjectNode, p.subject}]) == 0 {
-			t.Errorf("no test in subjects.txt has the subject %q of %s", p.subject, pkg)
+		if !isCentral(pkg) && len(g.users[node{subjectNode, subjectOf(pkg)}]) == 0 {
+			t.Errorf("no test in subjects.txt has the subject %q of %s", subjectOf(pkg), pkg)
 		}
 	}
 	for _, c := range []struct{ file, chosen, notChosen string }{

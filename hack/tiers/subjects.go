@@ -1,10 +1,10 @@
 package main
 
 import (
+	"cmp"
 	_ "embed"
 	"fmt"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -12,66 +12,39 @@ import (
 //go:embed subjects.txt
 var subjectsFile string
 
-// mapFile has the map of the source, which gives each package its subject.
-const mapFile = "hack/guide/source-map.md"
+// centralSubjects are those on which every test on real nodes may depend. That is assumed of a package without a subject, too.
+var centralSubjects = strings.Fields("apis store api control node machine pki")
 
-// place is where the map lists a package.
-type place struct{ section, subject string }
+// otherSubjects have tests of their own.
+var otherSubjects = strings.Fields(`rollouts jobs containers images logs volumes backups network ingress manifest customkinds
+	gitops upgrades sites alerts ui`)
 
-// isTooling reports whether the package is no part of what users get.
-func (p place) isTooling() bool { return p.section == "Tests" || p.section == "Tools" }
-
-// isCentral reports whether every test on real nodes may depend on the package. That is assumed of one that is not on the map.
-func (p place) isCentral() bool {
-	return p.section == "The core" || p.subject == "command line" || p.subject == ""
+// partOf has the folders that belong to a subject of another name.
+var partOf = map[string]string{
+	"reconciler": "rollouts", "scheduler": "rollouts", "rollback": "rollouts", "trials": "rollouts", "tasks": "containers",
+	"vip": "network", "floating": "network", "fences": "network", "logship": "logs", "deltas": "images", "jobplan": "jobs",
+	"compose": "manifest", "kubernetes": "manifest", "bundle": "gitops", "backup": "backups", "volumebackup": "backups",
 }
 
-// sourceMap has the places of the paths that the map names.
-type sourceMap map[string]place
-
-var (
-	codeSpan     = regexp.MustCompile("`([^`]+)`")
-	markdownLink = regexp.MustCompile(`\[(.*)\]\(.*\)`)
-)
-
-func parseSourceMap(text string) sourceMap {
-	places, at := sourceMap{}, place{}
-	for line := range strings.Lines(text) {
-		if heading, ok := strings.CutPrefix(line, "## "); ok {
-			at = place{section: strings.TrimSpace(heading)}
-		}
-		cells := strings.Split(line, "|")
-		if cells = cells[:len(cells)-1]; len(cells) < 3 || !codeSpan.MatchString(cells[len(cells)-1]) {
-			continue
-		}
-		// A row without a subject continues the one above.
-		if first := strings.TrimSpace(cells[1]); len(cells) == 4 && first != "" {
-			at.subject = markdownLink.ReplaceAllString(first, "$1")
-		}
-		for _, match := range codeSpan.FindAllStringSubmatch(cells[len(cells)-1], -1) {
-			places[path.Clean(match[1])] = at
-		}
-	}
-	return places
+func isSubject(name string) bool {
+	return slices.Contains(centralSubjects, name) || slices.Contains(otherSubjects, name)
 }
 
-// of returns the place of a package, or of the closest directory above it that the map names.
-func (m sourceMap) of(dir string) place {
-	for ; dir != "."; dir = path.Dir(dir) {
-		if p, ok := m[dir]; ok {
-			return p
+// subjectOf returns the last subject that the path of a package names, or "".
+func subjectOf(pkg string) string {
+	for _, folder := range slices.Backward(strings.Split(pkg, "/")) {
+		if name := cmp.Or(partOf[folder], folder); isSubject(name) {
+			return name
 		}
 	}
-	return place{}
+	return ""
 }
 
-func (m sourceMap) hasSubject(name string) bool {
-	for _, p := range m {
-		if p.subject == name {
-			return true
-		}
-	}
-	return false
+func isCentral(pkg string) bool { return !slices.Contains(otherSubjects, subjectOf(pkg)) }
+
+// isTooling reports whether a package is no part of what users get.
+func isTooling(pkg string) bool {
+	return strings.HasPrefix(pkg, "hack/") || strings.HasPrefix(pkg, "e2e/")
 }
 
 // assignment is a line of subjects.txt.

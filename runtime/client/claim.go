@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"warren.io/warren/apis/rpc"
-	"warren.io/warren/runtime/cluster/succession"
+	"warren.io/warren/runtime/pki/succession"
 )
 
 // Claim returns what the manager says of its store. It is empty if the manager says nothing.

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"warren.io/warren/apis/rpc"
-	"warren.io/warren/runtime/cluster/succession"
+	"warren.io/warren/runtime/pki/succession"
 )
 
 // SuccessorEpoch returns the epoch in which the manager has replaced another machine, or 0. Only nodes get an answer.

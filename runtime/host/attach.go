@@ -6,7 +6,7 @@ import v1 "warren.io/warren/apis/v1"
 // streams. No output can be lost before that.
 
 // AttachProgram makes a task wait for a client, for up to a minute, if it is the first word of its command. The rest of the template means
-// what it does without that word. A client executes Program in the task to start it, and the task ends when that ends, with the same exit
+// what it does without that word. A client executes AttachProgram in the task to start it, and the task ends when that ends, with the same exit
 // code. There is no such file.
 const AttachProgram = "/dev/warren/attach"
 

@@ -11,8 +11,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/api/customkinds"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/manifest/customkinds"
 )
 
 const definitionVersion = "apiextensions.k8s.io/v1"

@@ -12,7 +12,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/api/customkinds"
+	"warren.io/warren/runtime/manifest/customkinds"
 	"warren.io/warren/runtime/policy/projects"
 	"warren.io/warren/runtime/policy/rights"
 	"warren.io/warren/runtime/store"

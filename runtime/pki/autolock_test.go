@@ -13,7 +13,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/encryption"
-	"warren.io/warren/runtime/internal/kdf/kdftest"
+	"warren.io/warren/runtime/encryption/kdftest"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
 )

@@ -16,7 +16,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/api/boundary"
-	"warren.io/warren/runtime/api/customkinds"
+	"warren.io/warren/runtime/manifest/customkinds"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
 )

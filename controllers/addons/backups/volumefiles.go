@@ -16,7 +16,7 @@ import (
 
 // This file backs up the node's volumes when their backups are due, and reports the results.
 
-// FilesName of the controller. The host enqueues it.
+// FilesName is the name of the controller. The host enqueues it.
 const FilesName = "agent/backups"
 
 // Files works on all volumes of a node at once.

@@ -11,7 +11,7 @@ import (
 
 // This file passes the leader's upgrade order on to the host, and reports the answer.
 
-// OrdersName of the controller.
+// OrdersName is the name of the controller.
 const OrdersName = "agent/upgrade"
 
 // Orders works on its own node.

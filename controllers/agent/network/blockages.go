@@ -18,7 +18,7 @@ import (
 // that are lost on the way to other nodes. It also reports published ports that other programs hold, forward or close,
 // and networks around the machine that overlap with the cluster's.
 
-// BlockagesName of the controller. The host enqueues it when its firewall changes, and when a node becomes silent or is heard again.
+// BlockagesName is the name of the controller. The host enqueues it when its firewall changes, and when a node becomes silent or is heard again.
 const BlockagesName = "agent/blockages"
 
 // Blockages works on its own node.

@@ -18,7 +18,7 @@ import (
 // This file makes a node a candidate for the floating addresses that select it, and reports its state for each. The
 // candidates elect the holder on the local network, so failover needs no manager.
 
-// FloatingName of the controller. The host enqueues it when the state of an address or of a task changes.
+// FloatingName is the name of the controller. The host enqueues it when the state of an address or of a task changes.
 const FloatingName = "agent/floating"
 
 // floatingRetry is the wait while the host has not looked at its tasks yet.

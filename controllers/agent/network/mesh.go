@@ -16,7 +16,7 @@ import (
 
 // This file connects a node to the other nodes: it publishes the node's own endpoints, and configures the host with those of its peers.
 
-// MeshName of the controller.
+// MeshName is the name of the controller.
 const MeshName = "agent/overlay"
 
 // meshRetry is the wait after the host failed while there was something to publish.

@@ -15,7 +15,7 @@ import (
 // This file configures how a machine routes connections to services. It writes nothing. When the node is disconnected, it
 // continues with the last known state, and with what it knows of its own tasks and hears from other nodes.
 
-// ServiceProxyName of the controller. The host enqueues it when a node becomes silent or is heard again.
+// ServiceProxyName is the name of the controller. The host enqueues it when a node becomes silent or is heard again.
 const ServiceProxyName = "agent/vips"
 
 // ServiceProxy works on all services at once.

@@ -15,7 +15,7 @@ import (
 
 // This file reports that the operating system wants a reboot, and carries it out when the leader gives the turn.
 
-// RebootName of the controller.
+// RebootName is the name of the controller.
 const RebootName = "agent/reboot"
 
 const (

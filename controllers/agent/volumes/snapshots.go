@@ -15,7 +15,7 @@ import (
 // This file takes snapshots of the node's volumes when they are due, and reports failures. It writes
 // nothing else to the store: only the node keeps track of its snapshots.
 
-// SnapshotsName of the controller.
+// SnapshotsName is the name of the controller.
 const SnapshotsName = "agent/snapshots"
 
 // Snapshots works on one Volume at a time.

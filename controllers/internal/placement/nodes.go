@@ -15,7 +15,7 @@ type Nodes struct {
 	Live                     []string // the names of those that are not Down
 }
 
-// NodeCache has the last Set of one engine. The zero value is ready to use; a nil Cache keeps nothing.
+// NodeCache has the last Nodes of one engine. The zero value is ready to use; a nil NodeCache keeps nothing.
 type NodeCache struct {
 	set    *Nodes
 	cursor control.Cursor

@@ -13,7 +13,7 @@ import (
 // This file is how a set asks for the update locks of the tasks that its next revision would replace. The set
 // records its wait, and the reconciler, which owns the requests to the nodes, passes it on.
 
-// AnnotationLockWait on a Set has its Wait.
+// AnnotationLockWait on a Set has its LockWait.
 const AnnotationLockWait = "warren.io/lock-wait"
 
 // LockWait is the wait of a revision for update locks.

@@ -65,10 +65,10 @@ var enforcedBy = map[string]string{
 	"Nesting in such a body":                "runtime/api/server.maxBodyDepth",
 	"Operations of a JSON patch":            "runtime/api/server.maxPatchOperations",
 
-	"Kinds of your own":      "runtime/api/customkinds.maxDefinitions",
-	"Objects of such kinds":  "runtime/api/customkinds.maxObjects",
-	"Size of such an object": "runtime/api/customkinds.maxObjectSize",
-	"Size of its status":     "runtime/api/customkinds.maxStatusSize",
+	"Kinds of your own":      "runtime/manifest/customkinds.maxDefinitions",
+	"Objects of such kinds":  "runtime/manifest/customkinds.maxObjects",
+	"Size of such an object": "runtime/manifest/customkinds.maxObjectSize",
+	"Size of its status":     "runtime/manifest/customkinds.maxStatusSize",
 
 	"Name of a Service":               "apis/v1.MaxServiceName",
 	"Name of a CronJob":               "apis/v1.maxCronJobName",

@@ -20,8 +20,8 @@ import (
 	"warren.io/warren/runtime/addons/gitops/git/gittest"
 	"warren.io/warren/runtime/addons/gitops/sets"
 	"warren.io/warren/runtime/addons/trials"
-	"warren.io/warren/runtime/api/customkinds"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/manifest/customkinds"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
 )

@@ -15,9 +15,9 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/addons/sites/relay"
-	"warren.io/warren/runtime/cluster/succession"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/pki/succession"
 	"warren.io/warren/runtime/store"
 )
 

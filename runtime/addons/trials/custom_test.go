@@ -8,8 +8,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/api/customkinds"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/manifest/customkinds"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
 )

@@ -15,7 +15,7 @@ import (
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/api/access"
-	"warren.io/warren/runtime/cluster/succession"
+	"warren.io/warren/runtime/pki/succession"
 	"warren.io/warren/runtime/policy/projects"
 	"warren.io/warren/runtime/policy/skew"
 	"warren.io/warren/runtime/store"

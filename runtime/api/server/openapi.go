@@ -12,7 +12,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/api/customkinds"
+	"warren.io/warren/runtime/manifest/customkinds"
 )
 
 // This file describes the HTTP API as an OpenAPI document. The routes are in routes.yaml, and the schemas are those

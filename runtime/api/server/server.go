@@ -27,7 +27,7 @@ import (
 	"warren.io/warren/runtime/addons/dockerapi"
 	"warren.io/warren/runtime/api/access"
 	"warren.io/warren/runtime/api/server/auditing"
-	"warren.io/warren/runtime/cluster/succession"
+	"warren.io/warren/runtime/pki/succession"
 	"warren.io/warren/runtime/store"
 )
 

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"warren.io/warren/runtime/cluster/succession"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/pki/succession"
 )
 
 // Origin records the recovery from which the store of a manager comes. See hack/design/succession.md.

@@ -10,8 +10,8 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/backup"
-	"warren.io/warren/runtime/cluster/succession"
 	"warren.io/warren/runtime/pki"
+	"warren.io/warren/runtime/pki/succession"
 )
 
 func TestRehearsalStaysOneBesideARestartedManager(t *testing.T) {

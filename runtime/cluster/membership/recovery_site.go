@@ -14,9 +14,9 @@ import (
 	"warren.io/warren/runtime/addons/backups/restore"
 	"warren.io/warren/runtime/addons/backups/target"
 	"warren.io/warren/runtime/backup"
-	"warren.io/warren/runtime/cluster/succession"
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/host/volumes/pool"
+	"warren.io/warren/runtime/pki/succession"
 	"warren.io/warren/runtime/store/etcd"
 )
 

@@ -12,10 +12,10 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/cluster/succession"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/pki"
+	"warren.io/warren/runtime/pki/succession"
 	"warren.io/warren/runtime/policy/nodesettings"
 	"warren.io/warren/runtime/store/durable"
 )

@@ -11,9 +11,9 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/client"
-	"warren.io/warren/runtime/cluster/succession"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/pki"
+	"warren.io/warren/runtime/pki/succession"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/etcd"
 )

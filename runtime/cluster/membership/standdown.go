@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 
-	"warren.io/warren/runtime/cluster/succession"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/pki"
+	"warren.io/warren/runtime/pki/succession"
 )
 
 // What a machine says once another has taken its place.

@@ -13,8 +13,8 @@ import (
 // maxSecrets keeps the Authority at about 250 KiB. Beyond it the oldest records go.
 const maxSecrets = 2000
 
-// FormerAfterRecovery returns the objects of a backup with a record of the node whose place the recovery takes.
-func FormerAfterRecovery(objects []meta.Object, node string, backup, now time.Time) []meta.Object {
+// WithRecoveredNode returns the objects of a backup with a record of the node whose place the recovery takes.
+func WithRecoveredNode(objects []meta.Object, node string, backup, now time.Time) []meta.Object {
 	a := withRecord(objects, v1.FormerNode{Name: node, Left: now.UTC(), Backup: backup})
 	if a == nil {
 		return objects

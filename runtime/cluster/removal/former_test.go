@@ -37,7 +37,7 @@ func TestRecoveredManagerKnewEverything(t *testing.T) {
 	before := []meta.Object{
 		authority(), formerNode("n1", v1.RoleManager), secret("a", 1, "x"), secret("b", 2, "x"), secret("c", 3, "x"), secret("d", 4, "x"),
 	}
-	a := FormerAfterRecovery(before, "n1", time.Now(), time.Now())[0].(*v1.Authority)
+	a := WithRecoveredNode(before, "n1", time.Now(), time.Now())[0].(*v1.Authority)
 	a.Spec.DataKeyNumber++
 	now := []meta.Object{a, secret("a", 1, "x"), secret("b", 2, "y"), secret("c", 5, "y"), secret("later", 6, "x")}
 	var got []string

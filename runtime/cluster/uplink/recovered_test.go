@@ -8,7 +8,7 @@ import (
 
 	"github.com/go-logr/logr"
 
-	"warren.io/warren/runtime/cluster/succession"
+	"warren.io/warren/runtime/pki/succession"
 	"warren.io/warren/runtime/store"
 )
 

@@ -20,9 +20,9 @@ import (
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/cluster/membership"
-	"warren.io/warren/runtime/cluster/succession"
 	"warren.io/warren/runtime/internal/delay"
 	keys "warren.io/warren/runtime/pki"
+	"warren.io/warren/runtime/pki/succession"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
 )

@@ -13,7 +13,7 @@ import (
 // countDelay lets ext4 count an error, which it does in the background.
 const countDelay = 100 * time.Millisecond
 
-// awaitErrorCount returns when a Report includes what a walk of the directory has just met.
+// awaitErrorCount returns when an fsReport includes what a walk of the directory has just met.
 // ext4 may skip a bad block of a directory without telling the reader.
 func awaitErrorCount(dir string) {
 	var disk unix.Statfs_t

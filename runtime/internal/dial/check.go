@@ -12,7 +12,7 @@ import (
 
 type checkKey struct{}
 
-// WithCheck returns a context whose Dialer connects only to the addresses that check accepts.
+// WithCheck returns a context in which Checked connects only to the addresses that check accepts.
 func WithCheck(ctx context.Context, check func(netip.Addr) error) context.Context {
 	return context.WithValue(ctx, checkKey{}, check)
 }

@@ -31,7 +31,7 @@ func CurrentProxy() ProxyConfig {
 	return ProxyEnvironment()
 }
 
-// ProxyForRequest is like http.ProxyFromEnvironment, but follows Set.
+// ProxyForRequest is like http.ProxyFromEnvironment, but follows SetProxy.
 func ProxyForRequest(r *http.Request) (*url.URL, error) {
 	c := CurrentProxy()
 	return c.ProxyFunc()(r.URL)

@@ -149,7 +149,7 @@ func CreatesNothing(ops []store.Op) bool {
 
 // Backup returns a backup of the cluster.
 func (m *ControlPlane) Backup(ctx context.Context) (*backup.Backup, error) {
-	return backups.NewFileScheduler(ctx, m.Service.Store, m.KeysDir(), backup.Header{Warren: m.Version, Cluster: m.Cluster, Node: m.Name})
+	return backup.Take(ctx, m.Service.Store, m.KeysDir(), backup.Header{Warren: m.Version, Cluster: m.Cluster, Node: m.Name})
 }
 
 // SendBackup answers the API.

@@ -52,7 +52,7 @@ type DirImporter struct {
 	looks   int
 }
 
-// NewDirImporter returns an Importer that has not looked yet.
+// NewDirImporter returns a DirImporter that has not looked yet.
 func NewDirImporter(dir string) *DirImporter {
 	return &DirImporter{Dir: dir, first: make(chan struct{}), trigger: make(chan struct{}, 1), failed: map[host.Archive]error{}}
 }

@@ -59,7 +59,7 @@ func splitMD5(hash string) (magic, salt string, ok bool) {
 	return "$" + parts[1] + "$", parts[2], parts[1] == "apr1" || parts[1] == "1"
 }
 
-// MatchesPassword reports whether a password has a hash that Parse has returned.
+// MatchesPassword reports whether a password has a hash that ParsePasswords has returned.
 func MatchesPassword(hash, password string) bool {
 	var computed string
 	switch magic, salt, isMD5 := splitMD5(hash); {

@@ -11,7 +11,7 @@ import (
 // This file shortens what is said about a problem. A program that crashes writes the same lines at each start.
 
 var (
-	// stamps matches dates, times of the day, Unix times, and the count that Lines adds.
+	// stamps matches dates, times of the day, Unix times, and the count that FoldLines adds.
 	stamps = meta.Pattern(`\d{4}[-/]\d\d[-/]\d\d|[0-2]?\d:[0-5]\d:[0-5]\d([.,]\d+)?|\b1\d{9}(\d{3})*(\.\d+)?\b| \(\d+ times\)$`)
 	dated  = meta.Pattern(`^\w+ ago[:,] `)
 )
@@ -38,7 +38,7 @@ func FoldLines(log []string) (out []string) {
 	return out
 }
 
-// FoldLast returns the last n of Lines.
+// FoldLast returns the last n of FoldLines.
 func FoldLast(log []string, n int) []string {
 	lines := FoldLines(log)
 	return lines[max(0, len(lines)-n):]

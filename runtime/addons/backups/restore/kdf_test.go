@@ -1,5 +1,5 @@
 package restore
 
-import "warren.io/warren/runtime/internal/kdf/kdftest"
+import "warren.io/warren/runtime/encryption/kdftest"
 
 func init() { kdftest.UseOneRound() }

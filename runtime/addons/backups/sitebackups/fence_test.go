@@ -11,8 +11,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/addons/backups"
 	"warren.io/warren/controllers/addons/backups/backupseries"
-	"warren.io/warren/runtime/cluster/succession"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/pki/succession"
 )
 
 // fakeSuccession takes the notices of the cluster SHOP for genuine.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"warren.io/warren/runtime/api/customkinds"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/manifest/customkinds"
 	"warren.io/warren/runtime/store"
 )
 

@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/addons/sites/batches"
-	"warren.io/warren/runtime/cluster/succession"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/dial"
+	"warren.io/warren/runtime/pki/succession"
 )
 
 // Link keeps a manager connected to a relay.

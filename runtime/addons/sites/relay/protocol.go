@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/addons/sites/batches"
-	"warren.io/warren/runtime/cluster/succession"
+	"warren.io/warren/runtime/pki/succession"
 )
 
 // The protocols to which a connection is upgraded.

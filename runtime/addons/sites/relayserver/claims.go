@@ -13,7 +13,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/addons/sites/relay"
-	"warren.io/warren/runtime/cluster/succession"
+	"warren.io/warren/runtime/pki/succession"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"warren.io/warren/runtime/addons/sites/relay"
-	"warren.io/warren/runtime/cluster/succession"
+	"warren.io/warren/runtime/pki/succession"
 )
 
 // maxReplacements is how many former machines of a site can still be told to stand down. All are refused.

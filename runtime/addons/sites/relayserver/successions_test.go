@@ -8,7 +8,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/addons/sites/relay/relaytest"
-	"warren.io/warren/runtime/cluster/succession"
+	"warren.io/warren/runtime/pki/succession"
 )
 
 // linkWith returns the link of a manager that says hello.

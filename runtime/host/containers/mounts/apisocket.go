@@ -27,7 +27,7 @@ const (
 // one of the next warren.
 func apiSocketDir(files string) string { return filepath.Join(files, "api", "mount") }
 
-// ListenForAPI creates or replaces the socket in Dir, and calls serve for each connection until ctx ends.
+// ListenForAPI creates or replaces the socket in apiSocketDir, and calls serve for each connection until ctx ends.
 func ListenForAPI(ctx context.Context, files string, serve func(context.Context, net.Conn)) error {
 	l, err := listen(apiSocketDir(files), filepath.Base(v1.APISocketPath))
 	if err != nil {

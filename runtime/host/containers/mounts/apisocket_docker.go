@@ -44,7 +44,7 @@ func (d DockerSocket) keeperName() string {
 	return fmt.Sprintf("%s-%x", DockerKeeperName, sum[:8])
 }
 
-// Open returns the socket that the keeper has. Without one, it creates a socket at DockerPath, and calls mount with that.
+// Open returns the socket that the keeper has. Without one, it creates a socket at dockerSocketPath, and calls mount with that.
 func (d DockerSocket) Open(ctx context.Context, id string, mount func(source string) error) (net.Listener, error) {
 	if kept, err := daemon.Files(d.RunDir, d.keeperName(), 1); err == nil {
 		f := os.NewFile(uintptr(kept[0]), "socket")

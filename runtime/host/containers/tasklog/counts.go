@@ -45,7 +45,7 @@ type countsWriter struct {
 	dropped int64
 }
 
-// newCountsWriter returns a Writer for a directory that exists.
+// newCountsWriter returns a countsWriter for a directory that exists.
 func newCountsWriter(dir string) *countsWriter {
 	file, _ := os.OpenFile(filepath.Join(dir, countsFile), os.O_WRONLY|os.O_CREATE, 0o600)
 	return &countsWriter{dir: dir, file: file}

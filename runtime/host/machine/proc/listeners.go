@@ -19,7 +19,7 @@ func DescribeListeners(protocol string, port int) string {
 	return DescribeListenersAt(protocol, netip.Addr{}, port)
 }
 
-// DescribeListenersAt is Describe for one address, or for all if that is not valid.
+// DescribeListenersAt is DescribeListeners for one address, or for all if that is not valid.
 func DescribeListenersAt(protocol string, address netip.Addr, port int) string {
 	sockets := socketsAt(protocol, address, port)
 	if len(sockets) == 0 {

@@ -33,7 +33,7 @@ const (
 	networksMaxAge = time.Minute
 )
 
-// EchoConfig is what a Transport works with.
+// EchoConfig is what an Echo works with.
 type EchoConfig struct {
 	Instance     string // in the names of the tunnels
 	Mesh         host.Mesh
@@ -55,7 +55,7 @@ type Echo struct {
 	networksAt time.Time
 }
 
-// NewEcho returns a Transport, which works while Run runs.
+// NewEcho returns an Echo, which works while Run runs.
 func NewEcho(c EchoConfig) *Echo {
 	t := &Echo{config: c, hasPeers: make(chan struct{}, 1)}
 	t.exchange = Exchange{Send: t.send, OnChange: c.OnChange}

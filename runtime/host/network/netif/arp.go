@@ -19,7 +19,7 @@ import (
 // ARPSize is the size of ARP for IPv4 on Ethernet (RFC 826).
 const ARPSize = 28
 
-// The values of Packet.Operation.
+// The values of ARP.Operation.
 const ARPRequest, ARPReply = 1, 2
 
 const atOperation, atSenderMAC, atSenderIP, atTargetIP = 7, 8, 14, 24
@@ -69,7 +69,7 @@ func ARPFilter(address netip.Addr) []bpf.Instruction {
 	}
 }
 
-// ListenARP returns a socket that gets what Filter accepts on the link with an index.
+// ListenARP returns a socket that gets what ARPFilter accepts on the link with an index.
 func ListenARP(link int, address netip.Addr) (*socket.Conn, error) {
 	program, err := bpf.Assemble(ARPFilter(address))
 	if err != nil {
