@@ -16,7 +16,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/addons/ingress"
+	"warren.io/warren/runtime/addons"
 	"warren.io/warren/runtime/addons/backups"
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/host"
@@ -97,7 +97,7 @@ func readBypass(c *cli.Context) (host.Bypass, error) {
 
 func readConfig(c *cli.Context) (node.Config, error) {
 	cfg := node.Config{ManifestsDir: c.String("manifests"), BundlesDir: c.String("bundles"), ImagesDir: c.String("images"), NodeName: c.String("node-name"),
-		UnlockKeyFile: c.String("unlock-key-file"), Pprof: c.Bool("pprof"), LogBuffer: &logs.LogBuffer{}}
+		UnlockKeyFile: c.String("unlock-key-file"), Pprof: c.Bool("pprof"), LogBuffer: &logs.LogBuffer{}, Addons: addons.All()}
 	cfg.Containerd = c.String("containerd")
 	cfg.IPv6Publish = c.Bool("ipv6-publish")
 	cfg.IPv6Outbound = c.Bool("ipv6-outbound")
@@ -315,7 +315,7 @@ func ingressFlags() []cli.Flag {
 	}
 }
 
-func readIngress(c *cli.Context) (l ingress.Listen, err error) {
+func readIngress(c *cli.Context) (l host.IngressListen, err error) {
 	for _, name := range []string{"ingress-http-port", "ingress-https-port"} {
 		if port := c.Int(name); port < 0 || port > 65535 {
 			return l, usagef("--%s %d: must be 1 to 65535, or 0 for none", name, port)

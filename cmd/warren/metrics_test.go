@@ -9,6 +9,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"warren.io/warren/cmd/warrenctl"
+	"warren.io/warren/runtime/addons"
+	"warren.io/warren/runtime/addons/ingress/proxy"
+	"warren.io/warren/runtime/addons/logship"
+	"warren.io/warren/runtime/node"
 	"warren.io/warren/runtime/node/metrics"
 )
 
@@ -43,10 +47,8 @@ func TestMetricsAreInTheHelp(t *testing.T) {
 // described are the names of all metrics that /metrics serves, with their labels.
 func described(t *testing.T) map[string]string {
 	t.Helper()
-	m := metrics.New()
-	m.CountBackups()
-	m.CountLogShipping(nil)
-	m.Registry.MustRegister(&metrics.Machine{}, metrics.BackupAge(nil), &metrics.DNS{}, &metrics.Ingress{}, metrics.Floating(nil), metrics.Volumes{}, metrics.SnapshotFailures{}, metrics.VolumeBackupFailures(nil),
+	m := node.New(t.Context(), node.Config{Addons: addons.All()}).Metrics
+	m.Registry.MustRegister(&metrics.Machine{}, logship.Collector(nil), &metrics.DNS{}, &proxy.Collector{}, metrics.Floating(nil), metrics.Volumes{}, metrics.SnapshotFailures{}, metrics.VolumeBackupFailures(nil),
 		metrics.DiskFault(nil))
 	registry, ok := prometheus.DefaultRegisterer.(*prometheus.Registry)
 	if !ok {

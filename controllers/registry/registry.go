@@ -1,5 +1,5 @@
-// Package registry lists all controllers. Warren runs them, `warrenctl graph` shows them, and the simulation tests them: a new
-// controller is added here and nowhere else.
+// Package registry lists the controllers of the core. Warren runs them, `warrenctl graph` shows them, and the simulation
+// tests them: a new one is added here and nowhere else.
 package registry
 
 import (
@@ -9,15 +9,8 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/addons/alerts"
 	"warren.io/warren/controllers/addons/backups"
 	"warren.io/warren/controllers/addons/backups/backupseries"
-	"warren.io/warren/controllers/addons/gitops"
-	"warren.io/warren/controllers/addons/gitops/sets"
-	"warren.io/warren/controllers/addons/ingress"
-	"warren.io/warren/controllers/addons/ingress/certificates"
-	"warren.io/warren/controllers/addons/logship"
-	"warren.io/warren/controllers/addons/trials"
 	"warren.io/warren/controllers/addons/upgrades"
 	"warren.io/warren/controllers/agent/checkpoints"
 	agentimages "warren.io/warren/controllers/agent/images"
@@ -59,19 +52,8 @@ type Leader struct {
 	Secrets  secrets.Controller // how secrets are encrypted for nodes
 	// Balancer is the empty memory of the balancer, for those who explain its decisions. It may be nil.
 	Balancer *scheduler.BalancerMemory
-	// Sets, Repositories and RollBackTrial do the slow work of deployments.
-	Sets          sets.Applier
-	Repositories  gitops.Repositories
-	RollBackTrial func(context.Context, *v1.Trial) (string, error)
 	// FindImage returns nil if the registry of an image has it. credentials names a Secret, or is empty.
 	FindImage func(ctx context.Context, image, credentials string) error
-	// Webhooks posts the messages of Notifications.
-	Webhooks alerts.Sender
-	// FailureLines reads the logs that Notifications ask for. It may be nil.
-	FailureLines alerts.LastLines
-	// IssuerKeys and ACME get the certificates of Ingresses.
-	IssuerKeys certificates.Keys
-	ACME       certificates.ACME
 	// UnlockBackups derives the keys of a BackupTarget.
 	UnlockBackups func(backups.Settings) (backups.Grants, error)
 	// Epoch is that of backups.Targets.
@@ -94,8 +76,6 @@ func (l Leader) Controllers() []control.Controller {
 		scheduler.Balancer{Memory: cmp.Or(l.Balancer, &scheduler.BalancerMemory{})},
 		nodes.Controller{Liveness: l.Liveness},
 		vip.Controller{Applied: l.Applied, Pacer: &vip.Pacer{}, Nodes: &placement.NodeCache{}},
-		ingress.Ingresses{Memory: &ingress.Memory{}},
-		ingress.History{},
 		events.Controller{},
 		l.Secrets,
 		secrets.Revisions{},
@@ -103,11 +83,6 @@ func (l Leader) Controllers() []control.Controller {
 		volumes.Slots{},
 		floating.Controller{},
 		volumes.Controller{},
-		sets.Controller{Applier: l.Sets, Memory: &sets.Memory{}, StableTime: v1.DefaultHealthyTime, FindImage: l.FindImage},
-		gitops.Controller{Repositories: l.Repositories},
-		gitops.Cache{Repositories: l.Repositories},
-		gitops.Bundles{},
-		trials.Controller{RollBack: l.RollBackTrial, Ends: map[string]time.Time{}},
 		volumes.Writers{Expiring: &volumes.ExpiringLeases{}, From: l.WritersFrom},
 		collector.Controller{},
 		authority.Tokens{Seen: map[string]time.Time{}},
@@ -115,13 +90,9 @@ func (l Leader) Controllers() []control.Controller {
 		nodes.Managers{Members: l.Members},
 		authority.Controller{Keys: l.Keys, Self: l.Node},
 		secrets.DataKey{Keys: l.DataKeys, Kinds: v1.Kinds},
-		certificates.Planner{Keys: l.IssuerKeys},
-		certificates.Renewer{Keys: l.IssuerKeys, ACME: l.ACME},
-		logship.Targets{Seal: l.Secrets.Seal, Intact: l.Secrets.Intact},
 		backups.Targets{Unlock: l.UnlockBackups, Epoch: l.Epoch, Seal: l.Secrets.Seal, Intact: l.Secrets.Intact},
 		upgrades.Controller{Self: l.Node, Memory: &upgrades.Memory{}},
 		nodes.Reboots{Self: l.Node, Memory: &nodes.RebootMemory{}},
-		alerts.Controller{Sender: l.Webhooks, Logs: l.FailureLines, Memory: &alerts.Memory{}},
 	}
 }
 
@@ -139,7 +110,6 @@ type Agent struct {
 	ChangedFiles tasks.ChangedFiles // may be nil
 	Fences       fence.Enforcer     // may be nil
 	Services     []host.Services
-	Ingress      *ingress.Controller // may be nil
 	Connections  host.Conntrack
 	Neighbours   host.Neighbours        // may be nil
 	Floating     host.FloatingAddresses // may be nil
@@ -155,8 +125,6 @@ type Agent struct {
 	Backups      host.BackupScheduler
 	Ledger       host.Ledger             // may be nil
 	Wake         func(controller string) // has a controller run; needed with a Ledger or Checkpoints
-	// LogShipping sends logs to LogTargets. It may be nil.
-	LogShipping logship.Host
 	// BackupSeries makes the backups to BackupTargets. It may be nil.
 	BackupSeries backupseries.Host
 	// Prefetcher downloads images ahead of their tasks. It may be nil.
@@ -169,17 +137,14 @@ type Agent struct {
 	Overlaps  func() ([]v1.Overlap, bool)
 	HeldPorts func() ([]v1.Blockage, bool)
 	Names     func() (v1.Blockage, bool)
+	// Addons are the controllers of add-ons.
+	Addons []control.Controller
 }
 
 // Controllers returns the controllers that run on every node.
 func (a Agent) Controllers() []control.Controller {
 	node := a.Node.Node
 	a.Node.MTU = func() int { return a.Mesh.Mesh().MTU }
-	proxy := cmp.Or(a.Ingress, &ingress.Controller{})
-	if a.Ingress != nil { // it gets the services as other hosts do, and holds their turn back until it has applied them
-		proxy.Node, proxy.Report = node, a.Applied
-		a.Services, a.Applied = append(slices.Clip(a.Services), proxy), proxy.Applied
-	}
 	if report := a.Applied; a.Admission != nil {
 		a.Applied = func(turn int64) {
 			report(turn)
@@ -198,14 +163,12 @@ func (a Agent) Controllers() []control.Controller {
 		network.Mesh{Node: node, Role: a.Node.Role, Mesh: a.Mesh},
 		network.ServiceProxy{State: &network.ProxyState{}, Node: node, Hosts: a.Services, Mesh: a.Mesh, Tasks: a.Tasks,
 			Applied: a.Applied, Connections: a.Connections, Neighbours: a.Neighbours},
-		proxy,
 		&network.Blockages{Node: node, Firewall: a.Firewall, Mesh: a.Mesh, Disconnected: a.Disconnected, Overlaps: a.Overlaps,
 			HeldPorts: a.HeldPorts, Names: a.Names},
 		agentimages.Controller{Host: a.Images, State: &agentimages.State{}},
 		agentimages.Standby{Node: node, Host: a.Node.Images},
 		&agentimages.Orders{Node: node, Host: a.Prefetcher, Wake: a.Wake},
 		agentvolumes.Controller{Node: node, Host: a.Volumes, Local: bound.Local().Tasks, DiskFault: a.VolumesFault},
-		logship.Shippers{Node: node, Host: a.LogShipping},
 		&agentvolumes.Snapshots{Node: node, Host: a.Snapshots},
 		saver,
 		checkpoints.Reports{Controller: saver},
@@ -217,6 +180,7 @@ func (a Agent) Controllers() []control.Controller {
 	if a.Node.Role != v1.RoleWorker {
 		all = append(all, agentimages.Copies{Node: node, Host: a.Copies}, cmp.Or(a.Collected, &images.Collected{}))
 	}
+	all = append(all, a.Addons...)
 	for i, c := range all {
 		all[i] = ofCluster{c, a.Cluster}
 	}
@@ -237,20 +201,12 @@ func (c ofCluster) Reconcile(ctx context.Context, tx *control.Tx, name string) (
 	return c.Controller.Reconcile(ctx, tx, name)
 }
 
-// Contracts returns the contracts of all controllers, and of the other writers in the background.
+// Contracts returns the contracts of these controllers, and of the other writers in the background.
 func Contracts() []control.Contract {
-	return slices.Concat(contracts(Leader{}.Controllers()), contracts(Agent{}.Controllers()), otherWriters)
+	return slices.Concat(control.ContractsOf(Leader{}.Controllers()...), control.ContractsOf(Agent{}.Controllers()...), otherWriters)
 }
 
 // AgentContracts returns the contracts of the controllers that run on every node: what a worker may write.
 func AgentContracts() []control.Contract {
-	return contracts(Agent{Node: agentnode.Controller{Role: v1.RoleWorker}}.Controllers())
-}
-
-func contracts(all []control.Controller) []control.Contract {
-	out := make([]control.Contract, len(all))
-	for i, c := range all {
-		out[i] = c.Contract()
-	}
-	return out
+	return control.ContractsOf(Agent{Node: agentnode.Controller{Role: v1.RoleWorker}}.Controllers()...)
 }

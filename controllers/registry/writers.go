@@ -2,42 +2,30 @@ package registry
 
 import "warren.io/warren/runtime/control"
 
-// onManagers is where writers run that each manager needs for itself.
-const onManagers = "every manager"
-
 // otherWriters are the contracts of what writes to the store in the background and cannot be a controller. No engine enforces them;
 // hack/arch lists their files.
 var otherWriters = []control.Contract{
 	// No engine runs before there is a Cluster, and the leader's needs the Authority to read secrets.
 	{
-		Name: "bootstrap", Runs: onManagers,
+		Name: "bootstrap", Runs: control.OnManagers,
 		Reads: []control.Input{{Kind: "Cluster"}, {Kind: "Authority"}}, Commits: []string{"Cluster", "Authority"},
 	},
 	// A manager registers its key once, at its start. The contract of an agent's controller would let workers write the field, too.
 	{
-		Name: "identity", Runs: onManagers,
+		Name: "identity", Runs: control.OnManagers,
 		Reads: []control.Input{{Kind: "Node"}}, Commits: []string{"Node.status.identity"},
-	},
-	// The directories of --manifests and --bundles lie on one manager, which need not lead.
-	{
-		Name: "kiosk", Runs: onManagers,
-		Reads: []control.Input{{Kind: "Set"}}, Commits: []string{"Set.spec", "SetRevision"},
-	},
-	{
-		Name: "bundle-files", Runs: onManagers,
-		Reads: []control.Input{{Kind: "Set"}, {Kind: "Bundle"}}, Commits: []string{"Set.spec", "SetRevision", "Bundle.status"},
 	},
 	// Each manager has its own link to the relay, also without a leader, and may have been started with a site token.
 	{
-		Name: "relay-link", Runs: onManagers,
+		Name: "relay-link", Runs: control.OnManagers,
 		Reads:   []control.Input{{Kind: "Relay"}, {Kind: "Node"}, {Kind: "Authority"}, {Kind: "Cluster"}},
 		Commits: []string{"Relay", "User", "Cluster.status.relayTokens"},
 	},
 	// The objects that a failed approval lacks can be of any kind, so this watches their kinds only while it lacks some.
-	{Name: "unapplied-files", Runs: onManagers, Reads: []control.Input{{Kind: "Cluster"}}, Commits: []string{"Cluster.metadata.annotations"}},
+	{Name: "unapplied-files", Runs: control.OnManagers, Reads: []control.Input{{Kind: "Cluster"}}, Commits: []string{"Cluster.metadata.annotations"}},
 	// Only the manager itself knows that its directory cannot be read, or that its backups fail.
 	{
-		Name: "manager-conditions", Runs: onManagers,
+		Name: "manager-conditions", Runs: control.OnManagers,
 		Reads: []control.Input{{Kind: "Node"}}, Commits: []string{"Node.status.conditions"},
 	},
 	// What the machine reports about itself follows from no resource: a killed process, a full disk, a failed backup of the cluster.

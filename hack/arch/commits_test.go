@@ -5,13 +5,14 @@ import (
 	"slices"
 	"testing"
 
-	"warren.io/warren/controllers/registry"
+	"warren.io/warren/runtime/addons"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/node"
 )
 
 // TestCommittersHaveContracts checks that the table names the same writers as warrenctl graph.
 func TestCommittersHaveContracts(t *testing.T) {
-	contracts := registry.Contracts()
+	contracts := node.New(t.Context(), node.Config{Addons: addons.All()}).Contracts()
 	for name := range committers.declared {
 		if !slices.ContainsFunc(contracts, func(c control.Contract) bool { return c.Name == name && len(c.Commits) > 0 }) {
 			t.Errorf("controllers/registry has no contract %s with Commits", name)

@@ -25,11 +25,12 @@ var layers = []struct {
 	{"programs", `cmd/... e2e/... hack/... manifests/...`},
 }
 
-// addons are the packages that the core does not import.
-const addons packages = "runtime/addons/... controllers/addons/..."
+// addonFolders are the packages that the core does not import.
+const addonFolders packages = "runtime/addons/... controllers/addons/..."
 
 // attachedAddons are the add-ons that the core still imports. The list may only shrink.
-const attachedAddons packages = `runtime/addons/... controllers/addons/...`
+const attachedAddons packages = `runtime/addons/backups/... controllers/addons/backups/... runtime/addons/upgrades/...
+	controllers/addons/upgrades runtime/addons/sites/... runtime/addons/signon runtime/addons/deltas`
 
 // policyForPeople works on the store and on answers of nodes, unlike the rest of runtime/policy.
 const policyForPeople packages = "runtime/policy/why runtime/policy/rollouts runtime/policy/usage"
@@ -42,8 +43,8 @@ var bans = []struct {
 }{
 	{
 		importers: "runtime/... controllers/...",
-		exempt:    addons + " runtime/sim/...",
-		banned:    addons,
+		exempt:    addonFolders + " runtime/sim/...",
+		banned:    addonFolders,
 		allowed:   attachedAddons,
 		reason:    "the core imports no add-on; let it declare what it needs",
 	},

@@ -21,7 +21,7 @@ func checkNodeSize(tree *Tree) []string {
 			}
 		})
 		for _, decl := range f.AST.Decls {
-			if fn, ok := decl.(*ast.FuncDecl); ok && fn.Recv != nil && receiver(fn) == "node" {
+			if fn, ok := decl.(*ast.FuncDecl); ok && fn.Recv != nil && receiver(fn) == "Node" {
 				methods++
 			}
 		}

@@ -65,6 +65,8 @@ const Manifests = "manifests"
 const (
 	OnLeader    = "leader"
 	OnEveryNode = "every node"
+	// OnManagers is for writers that are no controllers, and that each manager needs for itself.
+	OnManagers = "every manager"
 	// Outside is a program of its own, whose store is the API. It can write what users can. For custom kinds it
 	// also has status, finalizers and events, and their objects can own what it creates.
 	Outside = "outside"
@@ -290,6 +292,15 @@ func Graph(all []Contract) []string {
 		}
 		writes := cmp.Or(strings.Join(slices.Concat(c.Owns, c.Writes, c.Commits), " "), "-")
 		out = append(out, fmt.Sprintf("%s\t%s\t%s\t%s\t%s", c.Name, c.Runs, work, strings.Join(reads, " "), writes))
+	}
+	return out
+}
+
+// ContractsOf returns the contracts of some controllers.
+func ContractsOf(all ...Controller) []Contract {
+	out := make([]Contract, len(all))
+	for i, c := range all {
+		out[i] = c.Contract()
 	}
 	return out
 }

@@ -85,3 +85,9 @@ type IngressState struct {
 	// UI is as in v1.NodeIngress.
 	UI string
 }
+
+// IngressListen says where the ingress of a node listens.
+type IngressListen struct {
+	Address             netip.Addr // zero: all
+	HTTPPort, HTTPSPort int        // 0: none
+}

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"errors"
-	"net/http"
 	"testing"
 	"time"
 
@@ -28,21 +27,18 @@ func (p packer) ListRaw(context.Context, ...string) ([]store.RawObject, store.Re
 
 // No wrapper around the store keeps lists from being passed on as they lie there: with 10,000 tasks that is half of the time.
 func TestListsArePassedOn(t *testing.T) {
-	n := newNode(t.Context(), Config{})
+	n := New(t.Context(), Config{})
 	several := &store.Fallback{Store: packer{t: t}, Patience: time.Minute}
-	n.apiStore.Open(n.controlPlane.Admit(store.Encrypt(several, &n.secrets.Keyring)))
-	if all, _, err := store.ListRaw(t.Context(), n.apiStore, "Task"); err != nil || len(all) != 1 {
+	n.Store.Open(n.ControlPlane.Admit(store.Encrypt(several, &n.Secrets.Keyring)))
+	if all, _, err := store.ListRaw(t.Context(), n.Store, "Task"); err != nil || len(all) != 1 {
 		t.Errorf("%v %v", all, err)
 	}
 }
 
 // The API answers while the node starts, before it has a store or a link to its managers.
 func TestCallsBeforeTheStart(t *testing.T) {
-	n := newNode(t.Context(), Config{})
-	if err := n.controlPlane.GitHook(t.Context(), "shop", nil, http.NoBody); !errors.Is(err, store.ErrUnavailable) {
-		t.Errorf("a webhook: %v", err)
-	}
-	if err := n.link.AskManager(); !errors.Is(err, store.ErrForbidden) {
+	n := New(t.Context(), Config{})
+	if err := n.Link.AskManager(); !errors.Is(err, store.ErrForbidden) {
 		t.Errorf("a call that is for managers: %v", err)
 	}
 }

@@ -71,6 +71,9 @@ type Config struct {
 	// EvictionOff keeps the node from stopping tasks when memory or disk runs out.
 	EvictionOff bool
 
+	// Addons are the features beyond the core. Package addons has the list.
+	Addons []NewAddon
+
 	// Operations is nil for a node that serves none.
 	Operations *Operations
 

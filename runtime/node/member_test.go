@@ -18,8 +18,8 @@ func TestOvertakenWhileStarting(t *testing.T) {
 	if err := (membership.Identity{Name: "m5", Cluster: "C"}).Save(dir); err != nil {
 		t.Fatal(err)
 	}
-	n := newNode(t.Context(), Config{DataDir: dir, Log: testr.New(t)})
-	if err := n.id.Load(""); err != nil {
+	n := New(t.Context(), Config{DataDir: dir, Log: testr.New(t)})
+	if err := n.Self.Load(""); err != nil {
 		t.Fatal(err)
 	}
 	q, err := etcd.Start(t.Context(), etcd.Config{DataDir: dir + "/etcd", Name: "m5", Kinds: v1.Kinds, Log: n.Log})
@@ -27,10 +27,10 @@ func TestOvertakenWhileStarting(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer q.Close()
-	n.member.Etcd.Store(q)
-	n.link.Store = q.Store()
+	n.Member.Etcd.Store(q)
+	n.Link.Store = q.Store()
 	q.StopWith(etcd.ErrRecovered)
-	if err := n.controlPlane.Open(t.Context()); !errors.Is(err, membership.ErrRestart) {
+	if err := n.ControlPlane.Open(t.Context()); !errors.Is(err, membership.ErrRestart) {
 		t.Errorf("the start ends with %v", err)
 	}
 	if kept, _ := filepath.Glob(dir + "/etcd.before-*"); len(kept) != 1 {

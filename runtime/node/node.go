@@ -13,7 +13,6 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/addons/backups"
 	"warren.io/warren/runtime/addons/backups/sitebackups"
 	"warren.io/warren/runtime/addons/sites/enrollment"
@@ -43,45 +42,50 @@ import (
 	"warren.io/warren/runtime/store/etcd"
 )
 
-// node lists the parts of this process, and hands each what it needs.
-type node struct {
+// Node lists the parts of this process, and hands each what it needs. Add-ons use its exported fields.
+type Node struct {
 	Config
-	parts   part.Supervisor
+	Parts   part.Supervisor
 	ctx     context.Context
 	restart context.CancelCauseFunc // ends ctx, and has another process take the place of this one
 
-	id       membership.Self
-	env      membership.Env
-	member   *membership.Member
-	secrets  *membership.Secrets
-	service  *membership.Service // for other nodes
-	apiStore *store.Deferred     // the cluster as people see it
+	Self    membership.Self
+	env     membership.Env
+	Member  *membership.Member
+	Secrets *membership.Secrets
+	Service *membership.Service // for other nodes
+	Store   *store.Deferred     // the cluster as people see it
 
-	link      *cluster.Link
-	events    *cluster.Events
+	Link      *cluster.Link
+	Events    *cluster.Events
 	heartbeat *cluster.Heartbeat
-	metrics   *metrics.Metrics
-	hosts     hosts.Hosts
-	disk      *reserve.Monitor
-	settings  *settings.Keeper
+	Metrics   *metrics.Metrics
+	Hosts     hosts.Hosts
+	Disk      *reserve.Monitor
+	Settings  *settings.Keeper
 
-	api          *api.API
+	API          *api.API
 	address      network.Address
 	machine      machine.Health
 	pool         *volumes.Pool
 	leases       volumes.Leases
 	upgrades     *upgrades.Runner
-	volumes      volumes.Data
-	images       *images.Exchange
-	logs         logs.Finder
+	Volumes      volumes.Data
+	Images       *images.Exchange
+	Logs         logs.Finder
 	leftTasks    machine.LeftTasks
 	restores     backups.Restores
-	controlPlane *controlplane.ControlPlane
-	leader       *leader.Leader
+	ControlPlane *controlplane.ControlPlane
+	Leader       *leader.Leader
 	worker       *cluster.Worker
 	siteBackups  *sitebackups.Node
 	enrollment   *enrollment.Box
 	retiree      *enrollment.Retiree
+
+	// AccessLog, if an add-on sets it, reads the requests of an Ingress.
+	AccessLog machine.LogReader
+
+	addons []Addon
 }
 
 // Run runs this machine as a node until ctx ends or somebody stops it.
@@ -99,15 +103,15 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	if upgrader == nil {
 		return err
 	}
-	if err := control.CheckContracts(v1.Kinds, registry.Contracts()); err != nil {
-		return err
-	}
 	stopped, shutdown := context.WithCancel(ctx) // for good: no other process takes the place of this one
 	defer shutdown()
-	n := newNode(stopped, cfg)
-	n.upgrades.Upgrader, n.api.Exit = upgrader, shutdown
-	n.secrets.Start(n.ctx)
-	if err := n.api.Socket.TakeUnlockKey(cfg.UnlockKeyFile); err != nil {
+	n := New(stopped, cfg)
+	if err := control.CheckContracts(v1.Kinds, n.Contracts()); err != nil {
+		return err
+	}
+	n.upgrades.Upgrader, n.API.Exit = upgrader, shutdown
+	n.Secrets.Start(n.ctx)
+	if err := n.API.Socket.TakeUnlockKey(cfg.UnlockKeyFile); err != nil {
 		return err
 	}
 	lock, err := membership.LockDir(cfg.RunDir, 0o755)
@@ -115,23 +119,23 @@ func Run(ctx context.Context, cfg Config) (err error) {
 		return fmt.Errorf("run: %w", err)
 	}
 	defer lock.Close() // last of all: warren stop waits for it
-	tellGuard := upgrader.Watch(stopped, guard.Vitals{Probe: n.upgrades.Probe, Key: n.api.Socket.UnlockKey})
+	tellGuard := upgrader.Watch(stopped, guard.Vitals{Probe: n.upgrades.Probe, Key: n.API.Socket.UnlockKey})
 	defer func() { tellGuard(err) }()
 	ownLog := logs.Keep(cfg.RunDir, cfg.Log, cfg.LogBuffer)
-	n.api.Server = n.newServer(ownLog)
+	n.API.Server = n.newServer(ownLog)
 	defer func() {
 		if err != nil { // which is printed, and not logged
 			_, _ = fmt.Fprintf(logs.Writer(ownLog), "warren: %v\n", err)
 		}
 	}()
-	if err := n.parts.Start(n.ctx, n.api.Part()); err != nil {
+	if err := n.Parts.Start(n.ctx, n.API.Part()); err != nil {
 		return err
 	}
 	return n.superviseDisk(stopped, func() error { return n.runToEnd(n.ctx, stopped) })
 }
 
 // runToEnd runs the parts until ctx ends, and stops them. Unless stopped has ended, another process may take over.
-func (n *node) runToEnd(ctx, stopped context.Context) error {
+func (n *Node) runToEnd(ctx, stopped context.Context) error {
 	err := n.runParts(ctx)
 	n.Log.Info("stopping; tasks keep running")
 	timeout := 10 * time.Second
@@ -141,14 +145,14 @@ func (n *node) runToEnd(ctx, stopped context.Context) error {
 	}
 	again := errors.Is(err, etcd.ErrBroken) || errors.Is(err, membership.ErrRestart)
 	if again {
-		n.api.Socket.KeepSocket()
+		n.API.Socket.KeepSocket()
 	}
 	if errors.Is(err, etcd.ErrBroken) {
 		defer n.replaceIfStuck(stopped, err).Stop()
 	}
 	within, done := context.WithTimeout(context.Background(), timeout)
 	defer done()
-	n.parts.Stop(within, func() { n.restart(nil) })
+	n.Parts.Stop(within, func() { n.restart(nil) })
 	switch {
 	case again && stopped.Err() != nil:
 		return os.Remove(filepath.Join(n.RunDir, server.SocketName)) // kept for a process that does not come
@@ -164,43 +168,43 @@ func (n *node) runToEnd(ctx, stopped context.Context) error {
 const brokenStopTimeout = 5 * time.Second
 
 // replaceIfStuck replaces the process unless the timer is stopped. A broken etcd may hold locks for which parts wait.
-func (n *node) replaceIfStuck(stopped context.Context, why error) *time.Timer {
+func (n *Node) replaceIfStuck(stopped context.Context, why error) *time.Timer {
 	return time.AfterFunc(brokenStopTimeout, func() {
 		if stopped.Err() == nil {
-			n.parts.LogFailure("node", n.reexec(why))
+			n.Parts.LogFailure("node", n.reexec(why))
 		}
 	})
 }
 
 // runParts starts the parts behind the API, and returns when the node ends.
-func (n *node) runParts(ctx context.Context) error {
-	if err := n.parts.Start(ctx, n.storePart(), n.pool.Part(), n.machine.HostPart()); err != nil {
+func (n *Node) runParts(ctx context.Context) error {
+	if err := n.Parts.Start(ctx, n.storePart(), n.pool.Part(), n.machine.HostPart()); err != nil {
 		return err
 	}
-	n.metrics.Registry.MustRegister(&metrics.Machine{Version: Version, Meter: &n.hosts, Leading: n.leader.IsLeader, Node: n.id.Name, Dir: n.DataDir})
+	n.Metrics.Registry.MustRegister(&metrics.Machine{Version: Version, Meter: &n.Hosts, Leading: n.Leader.IsLeader, Node: n.Self.Name, Dir: n.DataDir})
 	parts, ended := n.managerParts, (<-chan struct{})(nil)
-	if n.id.IsWorker() {
+	if n.Self.IsWorker() {
 		parts = n.workerParts
 	} else {
-		ended = n.member.Etcd.Load().Done()
+		ended = n.Member.Etcd.Load().Done()
 	}
-	n.settings.Load() // before the first connection and the first task
-	if err := n.parts.Start(ctx, parts()...); err != nil {
+	n.Settings.Load() // before the first connection and the first task
+	if err := n.Parts.Start(ctx, append(parts(), n.addonParts()...)...); err != nil {
 		return err
 	}
-	n.Log.Info("node is up", "node", n.id.Name, "cluster", n.id.Cluster, "role", n.id.Role(), "version", Version, "data", n.DataDir, "socket", filepath.Join(n.RunDir, server.SocketName))
-	n.parts.Go(debug.FreeOSMemory) // unpacking programs and replaying logs took some that a node may not need for days
-	n.parts.Go(func() { idle.TrimAfterWork(ctx) })
+	n.Log.Info("node is up", "node", n.Self.Name, "cluster", n.Self.Cluster, "role", n.Self.Role(), "version", Version, "data", n.DataDir, "socket", filepath.Join(n.RunDir, server.SocketName))
+	n.Parts.Go(debug.FreeOSMemory) // unpacking programs and replaying logs took some that a node may not need for days
+	n.Parts.Go(func() { idle.TrimAfterWork(ctx) })
 	if !chans.Wait(ctx, ended) {
 		return context.Cause(ctx)
 	}
-	return n.member.Ended(ctx, n.member.Etcd.Load().Err())
+	return n.Member.Ended(ctx, n.Member.Etcd.Load().Err())
 }
 
 // reexec replaces this process: a broken etcd can be opened only by another one.
-func (n *node) reexec(why error) error {
+func (n *Node) reexec(why error) error {
 	n.Log.Info("restarting this process; tasks keep running", "cause", why.Error())
-	err := process().Replace(n.api.Socket.UnlockKey(), n.api.Socket.Environment())
+	err := process().Replace(n.API.Socket.UnlockKey(), n.API.Socket.Environment())
 	return fmt.Errorf("restart this process: %w", err)
 }
 
@@ -209,12 +213,12 @@ const stalledStopTimeout = 5 * time.Second
 
 // superviseDisk watches the disk while run starts, runs and stops the parts. Once the node is stopped, it does not wait
 // for parts that hang with the disk: leaving them behind is no worse than kill -9.
-func (n *node) superviseDisk(stopped context.Context, run func() error) error {
+func (n *Node) superviseDisk(stopped context.Context, run func() error) error {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(stopped)) // the disk may stall during the stop, too
 	defer cancel()
-	go n.disk.WatchFaults(ctx)
-	n.metrics.Registry.MustRegister(metrics.DiskFault(n.machine.DiskFault))
-	if err := n.parts.Start(stopped, n.machine.DiskPart()); err != nil {
+	go n.Disk.WatchFaults(ctx)
+	n.Metrics.Registry.MustRegister(metrics.DiskFault(n.machine.DiskFault))
+	if err := n.Parts.Start(stopped, n.machine.DiskPart()); err != nil {
 		return err
 	}
 
@@ -239,7 +243,7 @@ func (n *node) superviseDisk(stopped context.Context, run func() error) error {
 	ctx, done := context.WithTimeout(ctx, stalledStopTimeout)
 	defer done()
 	// The kernel keeps the sockets of this process until the disk responds, and clients would wait at them.
-	n.parts.LogFailure("api", new(stall.Guard).Within(time.Second, func() error { return n.api.Shutdown(ctx) }))
-	n.parts.LogFailure("daemons", n.api.StopDaemons(ctx))
+	n.Parts.LogFailure("api", new(stall.Guard).Within(time.Second, func() error { return n.API.Shutdown(ctx) }))
+	n.Parts.LogFailure("daemons", n.API.StopDaemons(ctx))
 	return nil
 }

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"warren.io/warren/runtime/addons/gitops"
 	"warren.io/warren/runtime/addons/sites"
 	"warren.io/warren/runtime/addons/sites/enrollment"
 	"warren.io/warren/runtime/addons/upgrades"
@@ -22,111 +21,97 @@ import (
 )
 
 // managerParts returns the parts of a manager, which runs tasks, too.
-func (n *node) managerParts() []part.Part {
-	m := n.controlPlane
-	site := sites.Site{Node: n.id.Name, Log: n.Log, Token: n.RelayToken, Etcd: n.member.Etcd.Load(), Store: n.apiStore,
-		Secrets: n.secrets, Server: n.api.Server, Health: &n.parts.Health}
+func (n *Node) managerParts() []part.Part {
+	m := n.ControlPlane
+	site := sites.Site{Node: n.Self.Name, Log: n.Log, Token: n.RelayToken, Etcd: n.Member.Etcd.Load(), Store: n.Store,
+		Secrets: n.Secrets, Server: n.API.Server, Health: &n.Parts.Health}
 	relayLink := []part.Part{part.Loop("relay link", site.FollowRelay), {Name: "relay token", Run: site.ApplyToken}}
 	backups := []part.Part{m.BackupPart()}
-	if n.id.IsRehearsal() {
+	if n.Self.IsRehearsal() {
 		relayLink, backups = nil, nil
 	}
-	parts := slices.Concat([]part.Part{
-		{Name: "original", Start: n.service.LookForOriginal, Run: part.Infallible(n.service.WatchOriginal), Checks: m.CheckOrigin},
-		{Name: "listen", Start: n.api.Listen},
+	return slices.Concat([]part.Part{
+		{Name: "original", Start: n.Service.LookForOriginal, Run: part.Infallible(n.Service.WatchOriginal), Checks: m.CheckOrigin},
+		{Name: "listen", Start: n.API.Listen},
 		m.AuditPart(),
-		part.Loop("manager modes", n.member.FollowModes),
-		part.Loop("primary volumes", n.member.FollowVolumes),
-		part.Loop("member address", n.member.AnnounceAddress),
-		part.Loop("missing managers", n.service.SearchManagers),
+		part.Loop("manager modes", n.Member.FollowModes),
+		part.Loop("primary volumes", n.Member.FollowVolumes),
+		part.Loop("member address", n.Member.AnnounceAddress),
+		part.Loop("missing managers", n.Service.SearchManagers),
 		part.Loop("moved managers", m.LocateMembers),
 		{Name: "store disk", Checks: m.CheckStalled},
 		part.Loop("address", n.address.Follow),
 		part.Loop("carrier", n.address.FollowCarrier),
 		{Name: "cluster", Start: m.Open},
 		n.leases.Part(),
-		part.Loop("nodes", func(ctx context.Context) { n.service.FollowNodes(ctx, n.api.Server) }),
-		part.Loop("authority", n.secrets.Run),
-		part.Loop("unapplied files", func(ctx context.Context) { enrollment.FollowUnapplied(ctx, n.apiStore) }),
+		part.Loop("nodes", func(ctx context.Context) { n.Service.FollowNodes(ctx, n.API.Server) }),
+		part.Loop("authority", n.Secrets.Run),
+		part.Loop("unapplied files", func(ctx context.Context) { enrollment.FollowUnapplied(ctx, n.Store) }),
 	}, relayLink, n.agentParts(m.UnknownTasks()), []part.Part{
-		{Name: "leader", Run: n.leader.Run},
+		{Name: "leader", Run: n.Leader.Run},
 		part.Loop("heartbeat", func(ctx context.Context) { n.heartbeat.Run(ctx, m.Beat) }),
-		part.Loop("image copies", n.images.Copies.Run),
-		part.Loop("relay", n.service.Heartbeats.Relay),
-		part.Loop("certificate", n.member.RenewCertificate),
-		part.Loop("identity", func(ctx context.Context) { n.member.RegisterKey(ctx, n.link.Store) }),
+		part.Loop("image copies", n.Images.Copies.Run),
+		part.Loop("relay", n.Service.Heartbeats.Relay),
+		part.Loop("certificate", n.Member.RenewCertificate),
+		part.Loop("identity", func(ctx context.Context) { n.Member.RegisterKey(ctx, n.Link.Store) }),
 		part.Loop("conditions", m.WriteConditions),
 		part.Loop("store space", m.WatchStoreSpace),
 	}, backups)
-	if n.BundlesDir != "" {
-		parts = append(parts, m.BundlesPart(n.BundlesDir))
-	}
-	manifests := gitops.Kiosk{Path: n.ManifestsDir, OnFailure: n.ManifestsOnFailure, HealthTimeout: n.ManifestsHealthTimeout,
-		Decryption: n.ManifestsDecryption, FollowsImages: n.ImagesDir != ""}
-	return append(parts, m.ManifestsParts(manifests, n.images.Dir)...)
 }
 
 // workerParts returns the parts of a worker: the agent, over the store of the managers.
-func (n *node) workerParts() []part.Part {
-	for flag, dir := range map[string]string{"--manifests": n.ManifestsDir, "--bundles": n.BundlesDir} {
-		if dir != "" {
-			n.Log.Info(flag+" is for managers; this node is a worker and ignores it", "dir", dir)
-		}
-	}
-	if n.ManifestsDir != "" {
-		n.parts.Health.Set("manifests", nil)
-	}
+func (n *Node) workerParts() []part.Part {
 	return slices.Concat(n.worker.Parts(), []part.Part{
 		n.leases.Part(),
 		part.Loop("address", n.address.Follow),
 		part.Loop("heartbeat", n.worker.SendHeartbeats),
-		part.Loop("reverse connections", func(ctx context.Context) { n.link.Uplink.ServeTunnels(ctx, n.api.Serve) }),
-		part.Loop("certificate", func(ctx context.Context) { n.link.Uplink.KeepCertificate(ctx) }),
+		part.Loop("reverse connections", func(ctx context.Context) { n.Link.Uplink.ServeTunnels(ctx, n.API.Serve) }),
+		part.Loop("certificate", func(ctx context.Context) { n.Link.Uplink.KeepCertificate(ctx) }),
 	}, n.agentParts(nil))
 }
 
 // agentParts run the tasks of this machine.
-func (n *node) agentParts(unknown *agent.UnknownTasks) []part.Part {
+func (n *Node) agentParts(unknown *agent.UnknownTasks) []part.Part {
 	a := &agent.Agent{}
-	n.hosts.Recorder = a
+	n.Hosts.Recorder = a
 	return []part.Part{
-		{Name: "daemons", Stop: n.api.StopDaemons},
+		{Name: "daemons", Stop: n.API.StopDaemons},
 		{Name: "agent", Run: a.Run, Checks: a.Checks, Start: func(ctx context.Context) error {
 			a.Config, n.siteBackups.Decrypt = n.agentConfig(unknown), a.Decrypt
 			if err := a.Start(ctx); err != nil {
 				return err
 			}
-			n.secrets.Trust.OnChange(a.Enqueue)
-			n.api.Floating.Store(a.Floating)
+			n.Secrets.Trust.OnChange(a.Enqueue)
+			n.API.Floating.Store(a.Floating)
 			return nil
 		}, Stop: func(ctx context.Context) error {
-			n.hosts.ImagePeers.Close()
+			n.Hosts.ImagePeers.Close()
 			return a.Stop(ctx)
 		}},
 		n.upgrades.Part(a),
 		{Name: "planned stop", Drain: part.Infallible(func(ctx context.Context) {
-			if planned := errors.Is(context.Cause(n.ctx), context.Canceled); planned && !n.api.TasksStopped() {
-				n.link.AnnounceStop(ctx)
+			if planned := errors.Is(context.Cause(n.ctx), context.Canceled); planned && !n.API.TasksStopped() {
+				n.Link.AnnounceStop(ctx)
 			}
 		})},
 		part.Loop("recovery", n.restores.FinishRecovery),
-		part.Loop("keys", n.secrets.Trust.Follow),
-		part.Loop("events", n.events.Run),
-		{Name: "enrollment", Run: func(ctx context.Context) error { return n.enrollment.Finish(ctx, n.id.Name, n.apiStore) }},
-		{Name: "images-dir", Run: n.images.Dir.Run},
+		part.Loop("keys", n.Secrets.Trust.Follow),
+		part.Loop("events", n.Events.Run),
+		{Name: "enrollment", Run: func(ctx context.Context) error { return n.enrollment.Finish(ctx, n.Self.Name, n.Store) }},
+		{Name: "images-dir", Run: n.Images.Dir.Run},
 	}
 }
 
 // storePart is the data directory with the identity of the node, and the store of a manager.
-func (n *node) storePart() part.Part {
+func (n *Node) storePart() part.Part {
 	var lock *os.File
-	return part.Part{Name: "store", Checks: n.link.CheckStore,
+	return part.Part{Name: "store", Checks: n.Link.CheckStore,
 		Start: func(ctx context.Context) (err error) {
 			lock, err = n.openData(ctx)
 			return err
 		},
 		Drain: func(context.Context) error {
-			if s := n.member.Etcd.Load(); s == nil {
+			if s := n.Member.Etcd.Load(); s == nil {
 			} else if errors.Is(context.Cause(n.ctx), network.ErrMoved) {
 				s.Leadership.SkipHandover()
 			} else {
@@ -135,7 +120,7 @@ func (n *node) storePart() part.Part {
 			return nil
 		},
 		Stop: func(context.Context) (err error) {
-			if s := n.member.Etcd.Load(); s != nil {
+			if s := n.Member.Etcd.Load(); s != nil {
 				err = s.Close()
 			}
 			if lock != nil {
@@ -147,7 +132,7 @@ func (n *node) storePart() part.Part {
 
 // openData opens the data directory and the store in it. A problem that somebody can solve, such as a full or read-only disk, is reported
 // and waited for: nobody has to restart this node then.
-func (n *node) openData(ctx context.Context) (lock *os.File, err error) {
+func (n *Node) openData(ctx context.Context) (lock *os.File, err error) {
 	for failures := 1; ; failures++ {
 		if lock, err = n.tryOpenData(ctx); err == nil || errors.Is(err, membership.ErrLocked) || errors.Is(err, membership.ErrRestart) || ctx.Err() != nil {
 			return lock, err
@@ -159,8 +144,8 @@ func (n *node) openData(ctx context.Context) (lock *os.File, err error) {
 		}
 		wait := delay.Backoff(failures, time.Second, 30*time.Second)
 		n.Log.Error(err, "store cannot start, trying again; tasks keep running", "dir", n.DataDir, "wait", wait.String())
-		n.parts.Health.Set("store", err)
-		n.apiStore.SetReason(err.Error())
+		n.Parts.Health.Set("store", err)
+		n.Store.SetReason(err.Error())
 		if !delay.Sleep(ctx, wait) {
 			return nil, ctx.Err()
 		}
@@ -170,7 +155,7 @@ func (n *node) openData(ctx context.Context) (lock *os.File, err error) {
 	}
 }
 
-func (n *node) tryOpenData(ctx context.Context) (*os.File, error) {
+func (n *Node) tryOpenData(ctx context.Context) (*os.File, error) {
 	if err := n.findData(ctx); err != nil {
 		return nil, err
 	}
@@ -179,20 +164,20 @@ func (n *node) tryOpenData(ctx context.Context) (*os.File, error) {
 		return nil, err
 	}
 	machine.MarkDisks(n.DataDir, n.Log)
-	if err = n.id.Load(n.NodeName); err == nil {
+	if err = n.Self.Load(n.NodeName); err == nil {
 		err = n.pool.Open(ctx)
 	}
 	if err == nil {
 		n.address.Find()
-		n.controlPlane.CheckHardware()
+		n.ControlPlane.CheckHardware()
 	}
 	switch {
 	case err != nil:
-	case n.id.IsWorker():
-		err = errors.Join(n.id.Demote(), n.worker.AddManagers(n.Managers))
+	case n.Self.IsWorker():
+		err = errors.Join(n.Self.Demote(), n.worker.AddManagers(n.Managers))
 	default:
 		if err = os.RemoveAll(n.worker.CacheDir()); err == nil { // outdated when this node is a worker again
-			n.link.Store, err = n.member.Open(ctx)
+			n.Link.Store, err = n.Member.Open(ctx)
 		}
 	}
 	if err != nil {
@@ -203,7 +188,7 @@ func (n *node) tryOpenData(ctx context.Context) (*os.File, error) {
 
 // findData fails while opening the data directory would found a cluster by mistake, or is left to another program.
 // It waits while managers run that are too old.
-func (n *node) findData(ctx context.Context) error {
+func (n *Node) findData(ctx context.Context) error {
 	if err := membership.CheckDisks(n.DataDir); err != nil {
 		return err
 	}
@@ -216,7 +201,7 @@ func (n *node) findData(ctx context.Context) error {
 	if err := n.retiree.Resume(ctx); err != nil {
 		return err
 	}
-	if err := n.member.AwaitOldManagers(ctx); err != nil {
+	if err := n.Member.AwaitOldManagers(ctx); err != nil {
 		return err
 	}
 	if n.Join != nil && membership.CheckNode(n.DataDir) != nil {

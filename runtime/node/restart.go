@@ -30,11 +30,11 @@ type requestedRestart struct{}
 func (requestedRestart) Error() string   { return "an administrator has asked for it" }
 func (requestedRestart) Unwrap() []error { return []error{membership.ErrRestart, context.Canceled} }
 
-func (n *node) restartOnRequest(context.Context) error {
+func (n *Node) restartOnRequest(context.Context) error {
 	time.AfterFunc(answerDelay, func() { n.restart(requestedRestart{}) })
 	time.AfterFunc(stuckTimeout, func() {
 		if errors.Is(context.Cause(n.ctx), membership.ErrRestart) {
-			n.parts.LogFailure("node", n.reexec(errors.New("its parts have not stopped in time")))
+			n.Parts.LogFailure("node", n.reexec(errors.New("its parts have not stopped in time")))
 		}
 	})
 	return nil
@@ -44,13 +44,13 @@ func (n *node) restartOnRequest(context.Context) error {
 const configTimeout = 20 * time.Second
 
 // checkNext returns the --unlock-key-file of the next process, and why that would not start as this node.
-func (n *node) checkNext(ctx context.Context) (unlockKeyFile string, _ error) {
+func (n *Node) checkNext(ctx context.Context) (unlockKeyFile string, _ error) {
 	next, err := nodeops.Within(ctx, configTimeout, func(ctx context.Context) (Config, error) {
 		next, err := n.Operations.ReadConfig()
 		if err != nil {
 			return next, err
 		}
-		id := n.id.Identity()
+		id := n.Self.Identity()
 		current := n.Config
 		current.NodeName = id.Name
 		current.ListenFlag = id.Listen

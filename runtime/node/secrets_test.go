@@ -21,12 +21,12 @@ import (
 )
 
 // lonely is a manager that nobody can reach, as it starts over what lies in dir. people is its store as they see it.
-func lonely(t *testing.T, dir string, q *etcd.Server) (n *node, people store.Store) {
+func lonely(t *testing.T, dir string, q *etcd.Server) (n *Node, people store.Store) {
 	t.Helper()
-	n = newNode(t.Context(), Config{DataDir: dir, Log: logr.Discard()})
-	n.member.Etcd.Store(q)
-	n.secrets.Start(t.Context())
-	return n, n.controlPlane.Admit(store.Encrypt(q.Store(), &n.secrets.Keyring))
+	n = New(t.Context(), Config{DataDir: dir, Log: logr.Discard()})
+	n.Member.Etcd.Store(q)
+	n.Secrets.Start(t.Context())
+	return n, n.ControlPlane.Admit(store.Encrypt(q.Store(), &n.Secrets.Keyring))
 }
 
 // setPassword says what becomes of a Secret with a password.
@@ -85,13 +85,13 @@ func testSealedAnew(t *testing.T, lost bool) {
 	for died, steps := true, 0; died; steps++ {
 		number++
 		n, people := lonely(t, dir, q)
-		keys := &membership.DataKeys{Secrets: n.secrets, Store: &dying{q.Store(), steps, lost}, Kinds: v1.Kinds}
+		keys := &membership.DataKeys{Secrets: n.Secrets, Store: &dying{q.Store(), steps, lost}, Kinds: v1.Kinds}
 		died = keys.Reencrypt(t.Context(), number) != nil
 		if got := setPassword(t, people, "s3cr3t"); got != manifest.Unchanged {
 			t.Errorf("cut off after %d steps: %s", steps, got)
 		}
 		n, people = lonely(t, dir, q)
-		keys = &membership.DataKeys{Secrets: n.secrets, Store: q.Store(), Kinds: v1.Kinds}
+		keys = &membership.DataKeys{Secrets: n.Secrets, Store: q.Store(), Kinds: v1.Kinds}
 		if err := keys.Reencrypt(t.Context(), number); err != nil {
 			t.Error(err)
 		}
@@ -99,8 +99,8 @@ func testSealedAnew(t *testing.T, lost bool) {
 			t.Errorf("sealed anew after %d steps: %s", steps, got)
 		}
 		raw, err := q.Store().Get(t.Context(), meta.Key{Kind: "Secret", Name: "db"})
-		if err != nil || !n.secrets.IsCurrent(raw) || raw.Meta().Generation != 3 {
-			t.Errorf("after %d steps: generation %d, outdated %v, %v", steps, raw.Meta().Generation, !n.secrets.IsCurrent(raw), err)
+		if err != nil || !n.Secrets.IsCurrent(raw) || raw.Meta().Generation != 3 {
+			t.Errorf("after %d steps: generation %d, outdated %v, %v", steps, raw.Meta().Generation, !n.Secrets.IsCurrent(raw), err)
 		}
 		if steps == 0 && !died || steps > 9 {
 			t.Fatalf("%d steps", steps)
@@ -122,8 +122,8 @@ func aQuorum(t *testing.T, dir string) *etcd.Server {
 }
 
 // said is what /readyz says of the authority.
-func said(n *node) string {
-	for _, c := range n.parts.Health.Checks() {
+func said(n *Node) string {
+	for _, c := range n.Parts.Health.Checks() {
 		if c.Name == "authority" {
 			return c.Message
 		}
@@ -132,12 +132,12 @@ func said(n *node) string {
 }
 
 // settling has a node do what is left to do until the test ends.
-func settling(t *testing.T, n *node) {
+func settling(t *testing.T, n *Node) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
-	n.secrets.Start(ctx)
-	n.parts.Go(func() { n.secrets.Run(ctx) })
-	t.Cleanup(func() { n.parts.Stop(ctx, cancel) })
+	n.Secrets.Start(ctx)
+	n.Parts.Go(func() { n.Secrets.Run(ctx) })
+	t.Cleanup(func() { n.Parts.Stop(ctx, cancel) })
 }
 
 // On a machine that needs longer to make what secrets are sealed with than anybody waits, it is made all the same.
@@ -153,7 +153,7 @@ func TestNobodyWaitsLongEnough(t *testing.T) {
 	if got := said(n); got != "is being sealed" {
 		t.Errorf("/readyz says %q", got)
 	}
-	eventually(t, "the secrets are open, though nobody has asked again", func() bool { return !n.secrets.Keyring.Locked() && said(n) == "" })
+	eventually(t, "the secrets are open, though nobody has asked again", func() bool { return !n.Secrets.Keyring.Locked() && said(n) == "" })
 	if got := setPassword(t, people, "s3cr3t"); got != manifest.Created {
 		t.Error(got)
 	}
@@ -163,19 +163,19 @@ func TestNobodyWaitsLongEnough(t *testing.T) {
 func TestSealingIsTriedAgain(t *testing.T) {
 	dir := t.TempDir()
 	n, people := lonely(t, dir, aQuorum(t, dir))
-	if err := os.WriteFile(n.id.KeysDir(), nil, 0o600); err != nil { // where a directory has to be
+	if err := os.WriteFile(n.Self.KeysDir(), nil, 0o600); err != nil { // where a directory has to be
 		t.Fatal(err)
 	}
 	settling(t, n)
-	if err := n.secrets.Prepare(t.Context(), meta.New[v1.Secret]("db")); err == nil {
+	if err := n.Secrets.Prepare(t.Context(), meta.New[v1.Secret]("db")); err == nil {
 		t.Fatal("the keys were written into a file")
 	}
 	eventually(t, "/readyz says it", func() bool { return strings.HasPrefix(said(n), "is not sealed yet, trying again: ") })
-	if err := os.Remove(n.id.KeysDir()); err != nil {
+	if err := os.Remove(n.Self.KeysDir()); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "it is sealed", func() bool {
-		return !n.secrets.Keyring.Locked() && said(n) == "" && pki.AuthoritySealed(n.id.KeysDir())
+		return !n.Secrets.Keyring.Locked() && said(n) == "" && pki.AuthoritySealed(n.Self.KeysDir())
 	})
 	if got := setPassword(t, people, "s3cr3t"); got != manifest.Created {
 		t.Error(got)
@@ -186,18 +186,18 @@ func TestSealingIsTriedAgain(t *testing.T) {
 func TestHalfSealedStart(t *testing.T) {
 	dir := t.TempDir()
 	n, _ := lonely(t, dir, aQuorum(t, dir))
-	if err := pki.CheckAuthority(n.id.KeysDir()); err != nil { // which makes the authority, and does not seal it
+	if err := pki.CheckAuthority(n.Self.KeysDir()); err != nil { // which makes the authority, and does not seal it
 		t.Fatal(err)
 	}
 	settling(t, n)
-	eventually(t, "it is sealed", func() bool { return !n.secrets.Keyring.Locked() && pki.AuthoritySealed(n.id.KeysDir()) })
+	eventually(t, "it is sealed", func() bool { return !n.Secrets.Keyring.Locked() && pki.AuthoritySealed(n.Self.KeysDir()) })
 }
 
 // readPassword starts a manager again, and reads the Secret of setPassword before and while it opens its keys.
 func readPassword(t *testing.T, dir string, q *etcd.Server) (v1.Values, error) {
 	t.Helper()
 	n, _ := lonely(t, dir, q)
-	secrets, key := n.secrets.Encrypt(q.Store()), meta.Key{Kind: "Secret", Name: "db"}
+	secrets, key := n.Secrets.Encrypt(q.Store()), meta.Key{Kind: "Secret", Name: "db"}
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	if _, err := secrets.Get(ctx, key); err == nil {

@@ -11,7 +11,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/addons/backups/backupseries"
-	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/store"
 )
 
@@ -37,7 +36,7 @@ func newBackedUpSite(seed uint64) *backedUpSite {
 	w := New(Config{Seed: seed, Nodes: 3, Lag: 100 * time.Millisecond, StepTime: time.Second, Managers: 3})
 	s := &backedUpSite{Cluster: w, db: watchKept(w), stored: map[string][]storedBackup{}}
 	for i, n := range w.nodes {
-		n.equip = func(a *registry.Agent) {
+		n.equip = func(a *equipment) {
 			a.BackupSeries = backupHost{s, n}
 			if i == 0 {
 				a.Node.Role, a.Copies = v1.RoleManager, noCopies{}

@@ -9,7 +9,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/fake"
 	"warren.io/warren/runtime/manifest"
@@ -330,7 +329,7 @@ func TestRollbackWithoutACopyHasToBeAskedFor(t *testing.T) {
 func TestCutOffNodeRestoresItsData(t *testing.T) {
 	s := newSchemaSite(t, byApply, nil)
 	n := s.home()
-	n.equip = func(a *registry.Agent) { a.Disconnected = func() bool { return n.cut } }
+	n.equip = func(a *equipment) { a.Disconnected = func() bool { return n.cut } }
 	s.RestartAgent(slices.Index(s.nodes, n), time.Second)
 	must(t, s.Run(10*time.Second))
 	changeOnTrial(t, s.Cluster, "till", 30*time.Second, func(svc *v1.Service) { svc.Spec.Image = "till:2-broken" })

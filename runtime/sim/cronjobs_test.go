@@ -11,7 +11,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/fake"
 	"warren.io/warren/runtime/store"
@@ -54,7 +53,7 @@ func newCronSite(t *testing.T, c Config) *cronSite {
 		l := &memLedger{records: map[string][]byte{}}
 		s.ledgers = append(s.ledgers, l)
 		equip := n.equip
-		n.equip = func(a *registry.Agent) {
+		n.equip = func(a *equipment) {
 			if equip != nil {
 				equip(a)
 			}

@@ -10,7 +10,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/store"
 )
@@ -22,7 +21,7 @@ func departingSite(t *testing.T, window string) (*backedUpSite, rebootSite, int)
 	r := withRebootWindow(t, s.Cluster, window)
 	for i, n := range s.nodes {
 		takeSettings := n.equip
-		n.equip = func(a *registry.Agent) {
+		n.equip = func(a *equipment) {
 			takeSettings(a)
 			a.BackupSeries = backupHost{s, n}
 			if i == 0 {
@@ -147,7 +146,7 @@ func TestLateRebootWaitsForNoBackupForEver(t *testing.T) {
 	neverEnds := func(s *backedUpSite, node int) {
 		n := s.nodes[node]
 		equip := n.equip
-		n.equip = func(a *registry.Agent) {
+		n.equip = func(a *equipment) {
 			equip(a)
 			a.BackupSeries = nil
 		}

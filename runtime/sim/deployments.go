@@ -8,9 +8,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/addons/gitops"
-	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/addons/gitops/sets"
-	"warren.io/warren/runtime/addons/trials"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/store"
 )
@@ -20,17 +18,6 @@ type Commit struct {
 	Hash    string
 	Objects []meta.Object
 	Err     error // why its manifests cannot be read
-}
-
-// addDeployments gives a leader's controllers their slow work. It is the real one, but for the git server.
-func (l *leader) addDeployments(to *registry.Leader) {
-	s := l.w.sets(workStore{l.w.store, &l.process})
-	to.Sets, to.Repositories = s, repositories{l.w, s}
-	to.FindImage = l.w.findImage
-	to.UnlockBackups = unlockBackups
-	to.RollBackTrial = func(ctx context.Context, t *v1.Trial) (string, error) {
-		return trials.RollBack(ctx, s.Admit(s.Store), t)
-	}
 }
 
 // findImage is the registry, which has the images that the first machine can pull.

@@ -8,7 +8,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/store"
 )
@@ -17,7 +16,7 @@ import (
 // fails if anything is stored that the last release cannot read.
 func newUnconfirmedSite(t *testing.T, way string) *site {
 	s := newSite(1, way)
-	s.nodes[0].equip = func(a *registry.Agent) { a.Node.Role, a.Copies = v1.RoleManager, ignoredCopies{} }
+	s.nodes[0].equip = func(a *equipment) { a.Node.Role, a.Copies = v1.RoleManager, ignoredCopies{} }
 	s.setFallback(meta.LastRelease)
 	if err := s.Run(10 * time.Second); err != nil {
 		t.Fatal(err)

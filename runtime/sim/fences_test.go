@@ -11,7 +11,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/manifest"
@@ -255,7 +254,7 @@ func TestExpiredTrialKeepsTheFenceUntilTheLeaderLiftsIt(t *testing.T) {
 	must(t, w.Run(time.Minute))
 	var earlier bool
 	for i, n := range w.nodes {
-		n.equip = func(a *registry.Agent) { a.Disconnected = func() bool { return n.cut } }
+		n.equip = func(a *equipment) { a.Disconnected = func() bool { return n.cut } }
 		n.machine.OnStart = func(task host.Task) { earlier = earlier || task.Earlier }
 		w.RestartAgent(i, time.Second)
 	}

@@ -5,12 +5,11 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/policy/health"
 )
 
 func allowHostPaths(t *testing.T, w *Cluster, node int, paths ...string) {
-	w.nodes[node].equip = func(a *registry.Agent) { a.Node.HostPaths = paths }
+	w.nodes[node].equip = func(a *equipment) { a.Node.HostPaths = paths }
 	w.RestartAgent(node, time.Second)
 	run(t, w, 5*time.Second)
 }

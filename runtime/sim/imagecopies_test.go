@@ -18,7 +18,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	agentnode "warren.io/warren/controllers/agent/node"
-	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/node/images/imagecopies"
 	"warren.io/warren/runtime/store"
@@ -59,7 +58,7 @@ func newImageCluster(c Config) *imageCluster {
 }
 
 // equip starts to fetch copies, like a new process. What the last one was fetching is lost.
-func (d *imageDisk) equip(a *registry.Agent) {
+func (d *imageDisk) equip(a *equipment) {
 	d.stop()
 	a.Node.Images = d
 	if !d.manager {

@@ -7,7 +7,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	imagerecords "warren.io/warren/controllers/images"
-	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/store"
 )
@@ -95,7 +94,7 @@ func TestCollectedImages(t *testing.T) {
 	for seed := range uint64(5) {
 		w, collected := tagCluster(seed), &imagerecords.Collected{}
 		n := w.nodes[0]
-		n.equip = func(a *registry.Agent) { a.Node.Role, a.Copies, a.Collected = v1.RoleManager, noCopies{}, collected }
+		n.equip = func(a *equipment) { a.Node.Role, a.Copies, a.Collected = v1.RoleManager, noCopies{}, collected }
 		n.boot()
 		putRecord(t, w, v1.ImageCopySpec{Name: fullHello, Digest: "sha256:a", Imported: true})
 		putRecord(t, w, v1.ImageCopySpec{Name: "pinned", Digest: "sha256:b", Pinned: true})

@@ -9,7 +9,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/store"
 )
 
@@ -46,7 +45,7 @@ func TestLogShipping(t *testing.T) {
 	w := New(Config{Seed: 1, Nodes: 3, Lag: 100 * time.Millisecond, StepTime: time.Second})
 	hosts := make([]logHost, len(w.nodes))
 	for i, n := range w.nodes {
-		n.equip = func(a *registry.Agent) { a.LogShipping = &hosts[i] }
+		n.equip = func(a *equipment) { a.LogShipping = &hosts[i] }
 		n.boot()
 	}
 	target := meta.New[v1.LogTarget]("central")

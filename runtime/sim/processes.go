@@ -53,10 +53,8 @@ func (ms *managers) newLeader(m *member) {
 		all := registry.Leader{Liveness: l.heartbeats, Applied: l.applied, Members: noMembers{}, Secrets: secrets.Controller{Seal: sealed}}
 		l.balancer = &scheduler.BalancerMemory{}
 		all.Balancer = l.balancer
-		l.addDeployments(&all)
-		all.Webhooks = sender{&l.process}
-		all.IssuerKeys, all.ACME = issuers{&l.process}, issuers{&l.process}
-		return all.Controllers()
+		all.FindImage, all.UnlockBackups = l.w.findImage, unlockBackups
+		return append(all.Controllers(), l.addons()...)
 	}
 	l.boot()
 	if old := ms.leader; old != nil {
@@ -170,14 +168,14 @@ type node struct {
 	sealKey   string
 	disk      sickDisk
 	off       bool
-	severed   int                   // number of faults that disconnect it
-	unmeshed  int                   // number of faults that keep it from other nodes
-	via       *member               // the manager that it is connected to
-	moving    bool                  // is changing its manager
-	linked    time.Time             // since when it has been connected, with its machine ready
-	heartbeat time.Duration         // interval
-	applied   int64                 // the turn of VIPs that it has applied
-	equip     func(*registry.Agent) // changes what the controllers work with, or is nil
+	severed   int              // number of faults that disconnect it
+	unmeshed  int              // number of faults that keep it from other nodes
+	via       *member          // the manager that it is connected to
+	moving    bool             // is changing its manager
+	linked    time.Time        // since when it has been connected, with its machine ready
+	heartbeat time.Duration    // interval
+	applied   int64            // the turn of VIPs that it has applied
+	equip     func(*equipment) // changes what the controllers work with, or is nil
 	// onRollBack, if set, is called when a rollback has given a volume the data from before an update.
 	onRollBack func(volume string, data int64)
 }
@@ -216,13 +214,13 @@ func (w *Cluster) newNode(name string) {
 		n.machine.Info.Capacity = w.Capacity
 	}
 	n.make = func() []control.Controller {
-		a := registry.Agent{
+		a := equipment{Agent: registry.Agent{
 			Cluster: clusterID,
 			Node: agentnode.Controller{Node: name, Machine: n.machine, Network: n.machine, SetHeartbeat: n.setHeartbeat, Role: v1.RoleWorker,
 				SetRole: func(v1.Role) {}, SealKey: n.sealKey, DiskFault: n.diskFault, Shortages: n.machine.Shortages,
 				HostPaths: []string{"/"}},
 			Mesh: n.machine, Tasks: &notifyingMachine{n.machine, n}, Services: []host.Services{n.machine}, Applied: n.setApplied, Images: n.machine, Volumes: disks{n},
-		}
+		}}
 		a.Memory, a.ChangedFiles = n.machine, n.machine.HasChangedFiles
 		a.Prefetcher, a.Fences = n.machine, n.machine
 		a.Floating, a.Upgrader, a.Rebooter = n.port, &n.program, &n.system
@@ -232,7 +230,7 @@ func (w *Cluster) newNode(name string) {
 		if n.equip != nil {
 			n.equip(&a)
 		}
-		return a.Controllers()
+		return a.controllers()
 	}
 	n.boot()
 	w.check.heard[name] = w.now

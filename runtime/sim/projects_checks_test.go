@@ -10,7 +10,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/store"
 )
@@ -71,7 +70,7 @@ func newLimitsJudge(s *teamSite) *limitsJudge {
 		admitted: map[string]string{}, readers: map[teamNode]time.Time{}, violations: map[limitRule]limitViolation{}}
 	s.afterEvent = func() { j.catchUp("") }
 	for _, n := range s.nodes {
-		n.equip = func(a *registry.Agent) { a.Tasks = judgedMachine{&notifyingMachine{n.machine, n}, j} }
+		n.equip = func(a *equipment) { a.Tasks = judgedMachine{&notifyingMachine{n.machine, n}, j} }
 		n.boot()
 	}
 	return j

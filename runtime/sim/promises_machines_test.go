@@ -11,7 +11,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	agentnode "warren.io/warren/controllers/agent/node"
-	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/fake"
 	"warren.io/warren/runtime/policy/nodesettings"
@@ -149,7 +148,7 @@ func (s *story) equipMachine(n *node) {
 		changed()
 	}
 	ledger := &memLedger{records: map[string][]byte{}}
-	n.equip = func(a *registry.Agent) {
+	n.equip = func(a *equipment) {
 		a.Listens = func(task host.State) bool {
 			p := s.instanceOf(n, task.Name)
 			return p == nil || !p.features.has("compose poller")

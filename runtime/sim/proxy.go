@@ -19,7 +19,7 @@ type fakeIngress = fake.Ingress // names the field, since Ingress is a method
 func (p *proxy) controller(n *node) *ingress.Controller {
 	p.n = n
 	p.Restart()
-	return &ingress.Controller{Host: p, Listen: ingress.Listen{HTTPPort: 80, HTTPSPort: 443}, Wake: p.wake}
+	return &ingress.Controller{Host: p, Listen: host.IngressListen{HTTPPort: 80, HTTPSPort: 443}, Wake: p.wake}
 }
 
 // SetIngress implements host.Ingress.

@@ -11,7 +11,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	agentnode "warren.io/warren/controllers/agent/node"
-	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/policy/health"
@@ -67,7 +66,7 @@ type rebootSite struct {
 func withRebootWindow(t *testing.T, w *Cluster, window string) rebootSite {
 	t.Helper()
 	for _, n := range w.nodes {
-		n.equip = func(a *registry.Agent) {
+		n.equip = func(a *equipment) {
 			a.Node.ApplySettings = func(declared []v1.NodeSetting, _ host.Source) (v1.NodeSettingsStatus, []string) {
 				return v1.NodeSettingsStatus{Values: declared}, []string{"/"}
 			}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/host"
 )
 
@@ -28,7 +27,7 @@ func TestStreamHoldsBackOnlyItsTask(t *testing.T) {
 			return nil
 		}
 		for i, n := range f.nodes {
-			n.equip = func(a *registry.Agent) { a.Clients = clients }
+			n.equip = func(a *equipment) { a.Clients = clients }
 			n.machine.OnStop = func(task string) { waited[task] = f.now.Sub(asked[task]) }
 			f.RestartAgent(i, time.Second)
 		}

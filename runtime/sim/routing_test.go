@@ -12,7 +12,6 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	agentnetwork "warren.io/warren/controllers/agent/network"
-	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/network"
 	"warren.io/warren/runtime/host/network/neighbours"
@@ -68,7 +67,7 @@ func (s *routingSite) addRouter(n *node) {
 		n.changed()
 		reroute()
 	}
-	n.equip = func(a *registry.Agent) {
+	n.equip = func(a *equipment) {
 		r.pool = network.OpenAddressPool(&r.disk, logr.Discard())
 		r.exchange = &neighbours.Exchange{OnChange: reroute, Send: func(to netip.Addr, m []byte) { s.send(r, to, m) }}
 		n.machine.ChooseAddress = r.pool.Choose

@@ -8,7 +8,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/store"
 )
@@ -27,7 +26,7 @@ func newScheduledSite(t *testing.T) *scheduledSite {
 	w := New(Config{Seed: 1, Nodes: 2, Lag: 100 * time.Millisecond, StepTime: time.Second, Managers: 1})
 	s := &scheduledSite{Cluster: w, t: t, db: watchKept(w)}
 	for _, n := range w.nodes {
-		n.equip = func(a *registry.Agent) { a.Snapshots, a.Backups = scheduledHost{s, n}, scheduledHost{s, n} }
+		n.equip = func(a *equipment) { a.Snapshots, a.Backups = scheduledHost{s, n}, scheduledHost{s, n} }
 		n.boot()
 	}
 	scenario{w}.keepSecret("passphrase")

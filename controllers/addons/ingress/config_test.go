@@ -15,16 +15,16 @@ func TestClosedPort(t *testing.T) {
 	plain.Spec.Rules = []v1.IngressRule{{Host: "a.test"}}
 	secure.Spec = v1.IngressSpec{Rules: []v1.IngressRule{{Host: "b.test"}}, TLS: []v1.IngressTLS{{Secret: "b"}}}
 	for _, c := range []struct {
-		listen Listen
+		listen host.IngressListen
 		all    []*v1.Ingress
 		want   string
 	}{
-		{Listen{HTTPPort: 80}, []*v1.Ingress{plain}, ""},
-		{Listen{HTTPSPort: 443}, []*v1.Ingress{secure}, ""},
-		{Listen{HTTPPort: 80}, []*v1.Ingress{plain, secure}, "ingress secure has TLS"},
-		{Listen{HTTPSPort: 443}, []*v1.Ingress{secure, plain}, "ingress plain has a rule without TLS"},
+		{host.IngressListen{HTTPPort: 80}, []*v1.Ingress{plain}, ""},
+		{host.IngressListen{HTTPSPort: 443}, []*v1.Ingress{secure}, ""},
+		{host.IngressListen{HTTPPort: 80}, []*v1.Ingress{plain, secure}, "ingress secure has TLS"},
+		{host.IngressListen{HTTPSPort: 443}, []*v1.Ingress{secure, plain}, "ingress plain has a rule without TLS"},
 	} {
-		if got, _, _ := strings.Cut(c.listen.closedPort(c.all), ","); got != c.want {
+		if got, _, _ := strings.Cut(closedPort(c.listen, c.all), ","); got != c.want {
 			t.Errorf("%+v: got %q, want %q", c.listen, got, c.want)
 		}
 	}

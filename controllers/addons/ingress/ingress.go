@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"net/netip"
 	"reflect"
 	"slices"
 	"time"
@@ -24,18 +23,12 @@ import (
 // Name of the controller. The host enqueues it when the state of the ingress has changed.
 const Name = "agent/ingress"
 
-// Listen says where the ingress of a node listens.
-type Listen struct {
-	Address             netip.Addr // zero: all
-	HTTPPort, HTTPSPort int        // 0: none
-}
-
 // Controller works on all Ingresses at once. It is also one of the hosts of the service proxy, so that it has the same backends as the
 // virtual IPs, corrected by what the node knows without the leader.
 type Controller struct {
 	Node   string
 	Host   host.Ingress // nil: the node has none
-	Listen Listen
+	Listen host.IngressListen
 	// Wake enqueues the controller.
 	Wake func()
 	// Report is called with the turn of VIPs that the ingress has applied, too.
@@ -58,6 +51,12 @@ type step struct {
 	revision      int64
 	vipTurn, turn int64
 	since         time.Time
+}
+
+// Follow adds c to the hosts of the service proxy. It holds the report of their turn back until it has applied that, too.
+func (c *Controller) Follow(hosts []host.Services, report func(turn int64)) ([]host.Services, func(turn int64)) {
+	c.Report = report
+	return append(slices.Clip(hosts), c), c.Applied
 }
 
 // Contract implements control.Controller.
@@ -141,7 +140,7 @@ func (c *Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (con
 		return tx.Result(), nil
 	}
 	report.Turn, report.Error, report.BadCertificates = max(report.Turn, c.turn), c.problem(taken, state), firstFew(state.BadCertificates)
-	report.Error = cmp.Or(report.Error, c.Listen.closedPort(selected))
+	report.Error = cmp.Or(report.Error, closedPort(c.Listen, selected))
 	report.UI = state.UI
 	report.WrongProtocols, report.ClosedPorts = firstFew(state.WrongProtocols), firstFew(state.ClosedPorts)
 	control.Modify(tx, n, func(n *v1.Node) { n.Status.Ingress = &report })

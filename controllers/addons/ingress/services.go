@@ -68,7 +68,7 @@ func (c *Controller) ports(config host.IngressConfig) (all []int) {
 }
 
 // closedPort says which port some Ingresses need although the node has turned it off, or returns "".
-func (l Listen) closedPort(all []*v1.Ingress) string {
+func closedPort(l host.IngressListen, all []*v1.Ingress) string {
 	if l.HTTPPort != 0 && l.HTTPSPort != 0 {
 		return ""
 	}

@@ -15,7 +15,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/addons/sites/relay/relaytest"
-	"warren.io/warren/runtime/internal/delay"
 )
 
 const managers = 3
@@ -45,8 +44,10 @@ func run(ctx context.Context) error {
 			}
 		}
 		for !allConnected(ctx, client) {
-			if !delay.Sleep(ctx, time.Second) {
+			select {
+			case <-ctx.Done():
 				return ctx.Err()
+			case <-time.After(time.Second):
 			}
 		}
 		fmt.Println("connected")

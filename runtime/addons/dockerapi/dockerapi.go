@@ -18,29 +18,13 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
-	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/store"
 )
 
-// Cluster is what the API reads. The functions get the context of a request, which has its caller.
-type Cluster struct {
-	// Store has all objects. It only serves to find the names of those that are then read through View, and the end of a log.
-	Store store.Store
-	// Authorize denies a caller the whole API. The error is also store.ErrUnavailable for a task that is being stopped.
-	Authorize func(context.Context) error
-	View      func(ctx context.Context, kinds ...string) (store.Store, error)
-	Info      func(context.Context) (rpc.Info, error)
-	// MaySeeVariables reports whether the caller gets the values of variables that its view has.
-	MaySeeVariables func(context.Context) bool
-	// ReadLogs denies a log that the caller may not read.
-	ReadLogs func(ctx context.Context, task string, o host.LogOptions, emit func(host.LogLine) error) error
-	// Usage returns the counters of all tasks on a node, whoever asks.
-	Usage func(ctx context.Context, node string) (host.Usage, error)
-}
-
 // API is the handler for all connections of a server. Create one with New.
 type API struct {
-	cluster Cluster
+	cluster server.DockerCluster
 	routes  *http.ServeMux
 	index   index
 	sampler sampler
@@ -50,7 +34,7 @@ type API struct {
 type handler func(*response, *http.Request) error
 
 // New returns the API of a cluster. It costs nothing until it is used.
-func New(c Cluster) *API {
+func New(c server.DockerCluster) *API {
 	a := &API{cluster: c, routes: http.NewServeMux(), index: index{store: c.Store}, sampler: sampler{read: c.Usage}, limits: newLimits()}
 	inTurn := a.limits.inTurn
 	for pattern, serve := range map[string]handler{

@@ -24,6 +24,7 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/policy/composename"
 	"warren.io/warren/runtime/store"
@@ -78,7 +79,7 @@ func serve(t *testing.T, objects ...meta.Object) *fixture {
 	for _, o := range objects {
 		f.put(o)
 	}
-	server := httptest.NewServer(New(Cluster{
+	server := httptest.NewServer(New(server.DockerCluster{
 		Store: f, Usage: f.usage, ReadLogs: readLogs, Authorize: func(context.Context) error { return nil },
 		View:            func(context.Context, ...string) (store.Store, error) { return f, nil },
 		MaySeeVariables: func(context.Context) bool { return f.maySeeVariables.Load() },

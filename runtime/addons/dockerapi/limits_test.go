@@ -39,7 +39,7 @@ func ask(t *testing.T, api *API, path string) io.Reader {
 }
 
 func apiOf(s store.Store) *API {
-	return New(Cluster{Store: s, Authorize: func(context.Context) error { return nil },
+	return New(server.DockerCluster{Store: s, Authorize: func(context.Context) error { return nil },
 		View:            func(context.Context, ...string) (store.Store, error) { return s, nil },
 		MaySeeVariables: func(context.Context) bool { return false },
 		Info:            func(context.Context) (rpc.Info, error) { return rpc.Info{}, nil }})

@@ -9,9 +9,12 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/addons/ingress"
+	"warren.io/warren/controllers/addons/logship"
 	"warren.io/warren/controllers/agent/tasks"
 	agentvolumes "warren.io/warren/controllers/agent/volumes"
 	"warren.io/warren/controllers/registry"
+	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
 )
@@ -52,7 +55,8 @@ func anEvent(node, kind, name string) *v1.Event {
 
 // testNodes checks workers against the contracts of the controllers on every node.
 func testNodes(s store.Store) *Nodes {
-	return &Nodes{Store: s, IsManager: func(string) bool { return false }, Contracts: registry.AgentContracts()}
+	return &Nodes{Store: s, IsManager: func(string) bool { return false },
+		Contracts: append(registry.AgentContracts(), control.ContractsOf(&ingress.Controller{}, logship.Shippers{})...)}
 }
 
 func asWorker() (*memstore.Store, store.Store) {

@@ -9,9 +9,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"warren.io/warren/apis/rpc"
-	"warren.io/warren/runtime/addons/dockerapi"
 	"warren.io/warren/runtime/api/access"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/store"
 )
 
 // dockerServer implements the Docker service.
@@ -46,6 +46,9 @@ func (s dockerServer) Connect(stream grpc.BidiStreamingServer[rpc.ReachPiece, rp
 // serveDocker serves Docker's API on a connection, with the rights of the caller of ctx. It returns when the connection,
 // ctx or the server ends. The caller closes the connection.
 func (s *Server) serveDocker(ctx context.Context, conn net.Conn) {
+	if s.docker == nil {
+		return
+	}
 	ctx, done := s.life.with(ctx)
 	defer done()
 	c, api := access.CallerOf(ctx), s.docker.ForConnection()
@@ -55,8 +58,30 @@ func (s *Server) serveDocker(ctx context.Context, conn net.Conn) {
 	}), conn)
 }
 
-func newDockerAPI(s *Server) *dockerapi.API {
-	return dockerapi.New(dockerapi.Cluster{
+// DockerAPI serves Docker's Engine API.
+type DockerAPI interface {
+	// ForConnection returns the handler for one connection of one caller.
+	ForConnection() http.Handler
+}
+
+// DockerCluster is what the API reads. The functions get the context of a request, which has its caller.
+type DockerCluster struct {
+	// Store has all objects. It only serves to find the names of those that are then read through View, and the end of a log.
+	Store store.Store
+	// Authorize denies a caller the whole API. The error is also store.ErrUnavailable for a task that is being stopped.
+	Authorize func(context.Context) error
+	View      func(ctx context.Context, kinds ...string) (store.Store, error)
+	Info      func(context.Context) (rpc.Info, error)
+	// MaySeeVariables reports whether the caller gets the values of variables that its view has.
+	MaySeeVariables func(context.Context) bool
+	// ReadLogs denies a log that the caller may not read.
+	ReadLogs func(ctx context.Context, task string, o host.LogOptions, emit func(host.LogLine) error) error
+	// Usage returns the counters of all tasks on a node, whoever asks.
+	Usage func(ctx context.Context, node string) (host.Usage, error)
+}
+
+func (s *Server) dockerCluster() DockerCluster {
+	return DockerCluster{
 		Store: s.config.Store, View: s.access.View, ReadLogs: s.readPermittedLogs,
 		Authorize: func(ctx context.Context) error {
 			return s.access.Authorize(ctx, access.CallerOf(ctx), rpc.Docker_Connect_FullMethodName)
@@ -78,7 +103,7 @@ func newDockerAPI(s *Server) *dockerapi.API {
 			}
 			return h.Usage(ctx)
 		},
-	})
+	}
 }
 
 // readPermittedLogs reads a log with the checks of the call Logs.

@@ -24,7 +24,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
-	"warren.io/warren/runtime/addons/dockerapi"
 	"warren.io/warren/runtime/api/access"
 	"warren.io/warren/runtime/api/server/auditing"
 	"warren.io/warren/runtime/pki/succession"
@@ -81,6 +80,8 @@ type Config struct {
 	BackupObjects rpc.BackupObjectsServer
 	// Bundles applies signed files with manifests and images.
 	Bundles Bundles
+	// Docker makes the Engine API of Docker.
+	Docker func(DockerCluster) DockerAPI
 	// GitHook takes a notification of a git server for the GitSource of a name.
 	GitHook func(ctx context.Context, name string, header http.Header, body io.Reader) error
 	// Audit emits the changes that people made, oldest first.
@@ -133,7 +134,7 @@ type Server struct {
 	moves    *movesServer
 	metrics  *metricsServer
 	bodies   bodyReader
-	docker   *dockerapi.API
+	docker   DockerAPI
 
 	grpc      *grpc.Server
 	anonymous *grpc.Server // for callers without a certificate
@@ -194,7 +195,10 @@ func New(c Config) *Server {
 	s.bodies = newBodyReader()
 	s.health = readiness{checks: c.Health, metrics: c.Metrics, life: s.life}
 	s.moves = &movesServer{data: c.Volumes, callers: s.calls.callers, life: s.life, refusals: refusals, expected: map[string]expectedConn{}}
-	s.metrics, s.docker = &metricsServer{Server: s}, newDockerAPI(s)
+	s.metrics = &metricsServer{Server: s}
+	if c.Docker != nil {
+		s.docker = c.Docker(s.dockerCluster())
+	}
 	peers := peerRoute{Peers: c.Peers, nodes: c.Nodes, refusals: refusals}
 	s.grpc, s.anonymous, s.web = newGRPC(s), newAnonymousGRPC(s), newGRPC(s)
 	s.http = &http.Server{

@@ -5,8 +5,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -22,18 +20,12 @@ import (
 	"warren.io/warren/controllers/secrets"
 	"warren.io/warren/controllers/vip"
 	"warren.io/warren/runtime/addons/backups/sitebackups"
-	"warren.io/warren/runtime/addons/gitops"
-	"warren.io/warren/runtime/addons/gitops/sets"
-	"warren.io/warren/runtime/addons/ingress/issuers"
-	"warren.io/warren/runtime/addons/trials"
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/encryption"
-	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/node/metrics"
 	"warren.io/warren/runtime/pki"
-	"warren.io/warren/runtime/policy/nodesettings"
 	"warren.io/warren/runtime/store"
 )
 
@@ -45,16 +37,8 @@ type Leader struct {
 	Membership *membership.Service
 	Log        logr.Logger
 	Metrics    *metrics.Metrics
-	GitDir     string   // for clones of git repositories
-	HostPaths  []string // where git repositories on this machine may lie
-	// AllowedPaths, if set, takes the place of HostPaths.
-	AllowedPaths *host.AllowedPaths
-	// Admit returns a store that checks what people write before it reaches the inner one.
-	Admit func(store.Store) store.Store
 	// FindImage returns nil if the registry has an image. login are the values of a Secret with credentials, or nil.
 	FindImage func(ctx context.Context, image string, login v1.Values) error
-	// FailureLines returns the end of the log that explains a failure.
-	FailureLines func(ctx context.Context, of meta.Key, revision string, n int) []string
 	// Offline reports whether this machine has no network at all.
 	Offline func() bool
 	// LinkLost reports whether the link of this node's address has no carrier.
@@ -63,6 +47,8 @@ type Leader struct {
 	WritersFrom time.Time
 	// Booted is set before Run if this is the first start of warren since the machine has booted.
 	Booted bool
+	// Addons return more controllers for a term.
+	Addons []func(Term) []control.Controller
 	// Trace has the decisions of controllers and people.
 	Trace control.Trace
 
@@ -74,11 +60,23 @@ type Leader struct {
 	applied    *vip.AppliedRevisions
 }
 
+// Term is what the controllers of add-ons work with while this manager leads.
+type Term struct {
+	// Store refuses commits once the term has ended.
+	Store store.Store
+	// FindImage returns nil if the registry of an image has it. credentials names a Secret, or is empty.
+	FindImage func(ctx context.Context, image, credentials string) error
+}
+
 // IsLeader reports whether this manager leads.
 func (l *Leader) IsLeader() bool {
 	term := l.term.Load()
 	return term != nil && (*term).Err() == nil
 }
+
+// HasQuorum reports whether the view of the controllers is current. A term ends only when another manager is elected,
+// so without a majority they keep running on the last state.
+func (l *Leader) HasQuorum() bool { return l.Membership.Etcd.Load().Leadership.LeaderlessFor() == 0 }
 
 // Balancer returns the balancer with what it remembers in this term, for control.Explain.
 func (l *Leader) Balancer() control.Controller {
@@ -141,18 +139,19 @@ func (l *Leader) control(ctx context.Context, s store.Store, lockChange <-chan s
 	all := registry.Leader{Node: m.Name, Liveness: heartbeats, Applied: applied, Members: &membership.Remover{Member: m.Member, Context: ctx},
 		DataKeys: &membership.DataKeys{Secrets: m.Secrets, Store: s, Kinds: v1.Kinds}, Keys: pki.Rotation{Ring: keyring},
 		Secrets: secrets.Controller{Seal: encryption.SealForNode, Intact: encryption.Intact}, WritersFrom: l.WritersFrom,
-		Webhooks: sender{l.hasQuorum}, FailureLines: l.FailureLines, Balancer: &scheduler.BalancerMemory{}}
-	all.IssuerKeys, all.ACME = issuers.Keys{Open: m.Secrets.PrepareKeyring, Now: pki.Now}, &issuers.ACME{}
-	if m.IsRehearsal() {
-		all.Webhooks, all.ACME = offline{}, offline{}
-	}
+		Balancer: &scheduler.BalancerMemory{}}
 	all.UnlockBackups = sitebackups.Unlock
 	all.Epoch = m.Identity().BackupEpoch()
 	l.balancer.Store(all.Balancer)
 	defer l.balancer.Store(nil)
-	l.addDeployments(&all, engine.Store)
+	all.FindImage = func(ctx context.Context, image, credentials string) error {
+		return l.FindImage(ctx, image, loginIn(ctx, engine.Store, credentials))
+	}
 	engine.Controllers = all.Controllers()
-	defer l.Metrics.Engines.AddLeader(engine, l.hasQuorum)()
+	for _, controllers := range l.Addons {
+		engine.Controllers = append(engine.Controllers, controllers(Term{Store: engine.Store, FindImage: all.FindImage})...)
+	}
+	defer l.Metrics.Engines.AddLeader(engine, l.HasQuorum)()
 
 	ctx, stop := context.WithCancel(ctx)
 	var work sync.WaitGroup
@@ -166,23 +165,6 @@ func (l *Leader) control(ctx context.Context, s store.Store, lockChange <-chan s
 	return engine.Run(ctx)
 }
 
-// addDeployments gives the controllers of sets, repositories and trials their slow work, on the store of this term.
-func (l *Leader) addDeployments(to *registry.Leader, s store.Store) {
-	count := func(result string) { l.Metrics.GitSyncs.WithLabelValues(result).Inc() }
-	all := sets.Store{Store: s, Admit: l.Admit, OpenSecrets: l.Membership.Secrets.Prepare, Node: l.Membership.Name, Now: time.Now,
-		OnResult: func(set *v1.Set, reason string) {
-			l.Log.Info("revision of a set", "set", set.Metadata.Name, "revision", set.Spec.Wanted.Name, "result", reason)
-			if set.Metadata.Owner.Kind == v1.GitSourceKind.Name {
-				count(reason)
-			}
-		}}
-	to.Sets, to.Repositories = all, &gitops.Repositories{Dir: l.GitDir, Sets: all, Allowed: l.mayRead, OnSync: count}
-	to.FindImage = func(ctx context.Context, image, credentials string) error {
-		return l.FindImage(ctx, image, loginIn(ctx, s, credentials))
-	}
-	to.RollBackTrial = func(ctx context.Context, t *v1.Trial) (string, error) { return trials.RollBack(ctx, l.Admit(s), t) }
-}
-
 // loginIn returns the values of a Secret, or nil if there is none to read. The node's own logins may do then.
 func loginIn(ctx context.Context, s store.Store, secret string) v1.Values {
 	o, err := s.Get(ctx, meta.Key{Kind: v1.SecretKind.Name, Name: secret})
@@ -191,15 +173,4 @@ func loginIn(ctx context.Context, s store.Store, secret string) v1.Values {
 	}
 	values, _ := v1.ValuesOf(o)
 	return values
-}
-
-// mayRead allows repositories on this machine where tasks may mount files, too.
-func (l *Leader) mayRead(dir string) error {
-	for _, allowed := range l.AllowedPaths.Or(l.HostPaths) {
-		if strings.HasPrefix(dir+"/", strings.TrimSuffix(allowed, "/")+"/") {
-			return nil
-		}
-	}
-	return fmt.Errorf("manager %s does not allow %s to be read; all managers have to: %s", l.Membership.Name, dir,
-		nodesettings.HostPathHint(l.Membership.Name, dir))
 }

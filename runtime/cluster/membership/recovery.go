@@ -18,13 +18,13 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/addons/backups/restore"
-	"warren.io/warren/runtime/addons/gitops/sets"
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/cluster/removal"
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/host/volumes/pool"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/pki/succession"
+	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/durable"
 	"warren.io/warren/runtime/store/etcd"
@@ -340,7 +340,7 @@ func (r Recovery) install(ctx context.Context, b *backup.Backup, all []meta.Obje
 			return err
 		}
 	}
-	all = sets.Recovered(removal.WithRecoveredNode(all, id.Name, b.Created, time.Now()), b.Created, time.Now())
+	all = policy.MarkRecoveredSets(removal.WithRecoveredNode(all, id.Name, b.Created, time.Now()), b.Created, time.Now())
 	if err := r.restore(ctx, id, withoutBrowsers(withoutUpgradeTurns(all))); err != nil {
 		return err
 	}

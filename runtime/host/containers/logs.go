@@ -3,10 +3,9 @@ package containers
 import (
 	"context"
 	"os"
-	"path/filepath"
 
-	"warren.io/warren/runtime/addons/logship"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/containers/logstore"
 )
 
 // ReadLogs implements host.Logs.
@@ -64,13 +63,5 @@ func (e *env) retireLog(name string, failed bool) error {
 	return os.RemoveAll(e.paths.TaskLogs(name))
 }
 
-// LogShipping sends the logs of a node to receivers outside the cluster.
-type LogShipping = logship.Node
-
-// OpenLogShipping returns the host's LogShipping, which the caller closes. onChange is called when a report changes.
-func (h *Host) OpenLogShipping(onChange func()) *LogShipping {
-	return logship.New(logship.Config{
-		Logs: h.logs, Dir: filepath.Join(h.cfg.DataDir, "log-shipping"), AuditDir: filepath.Join(h.cfg.DataDir, "audit"),
-		Decrypt: h.cfg.Decrypt, OnChange: onChange, Log: h.log.WithName("log-shipping"),
-	})
-}
+// LogStore returns the logs of the containers, also those of removed tasks.
+func (h *Host) LogStore() *logstore.Store { return h.logs }

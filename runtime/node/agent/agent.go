@@ -16,7 +16,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/addons/ingress"
 	"warren.io/warren/controllers/addons/upgrades"
 	agentnetwork "warren.io/warren/controllers/agent/network"
 	agentnode "warren.io/warren/controllers/agent/node"
@@ -24,7 +23,6 @@ import (
 	imagerecords "warren.io/warren/controllers/images"
 	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/addons/backups/volumefiles"
-	"warren.io/warren/runtime/addons/ingress/ui"
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/encryption"
@@ -55,7 +53,7 @@ type Options struct {
 	HostPaths  []string      // that tasks may mount
 	Devices    *devices.Pool // that tasks may have
 	Mesh       MeshOptions
-	Ingress    ingress.Listen
+	Ingress    host.IngressListen
 	// Examine returns what is wrong with the machine. It may be nil.
 	Examine func() host.Fitness
 	// WatchConfig reports whether the configuration would allow another start, until ctx ends. It may be nil.
@@ -92,6 +90,7 @@ type Config struct {
 
 	// Controllers has what the controllers need from the rest of the node. The agent adds the machine.
 	Controllers registry.Agent
+	Addons      []Addon
 	// StartRebooter prepares Controllers.Rebooter, if there is one.
 	StartRebooter func(ctx context.Context, onChange func())
 	Store         store.Store // the cluster, as far as this node may read and write it
@@ -123,8 +122,6 @@ type Config struct {
 	RollbackImages func(context.Context) ([]string, error)
 	// ServeAPI and ServeDocker are those of containers.Config.
 	ServeAPI, ServeDocker func(ctx context.Context, task string, conn net.Conn)
-	// ServeUsers serves the API to users with certificates, until the listener is closed.
-	ServeUsers func(context.Context, net.Listener) error
 	// Unknown is set after a recovery.
 	Unknown *UnknownTasks
 	// FallbackVersion is that of host.LocalMachine.
@@ -147,14 +144,14 @@ type Agent struct {
 	secretKey *encryption.NodeKey
 	logins    atomic.Pointer[[]host.Source] // the delivered Secrets of the setting registry-login
 	fitness   *fitness
-	ui        *ui.Supervisor
+	onWayOut  []func()
 	work      sync.WaitGroup // in the background
 
 	meshClosed sync.Once
 }
 
-// enqueue returns a function that has controllers look at everything again.
-func (a *Agent) enqueue(controllers ...string) func() {
+// Waker returns a function that has controllers look at everything again.
+func (a *Agent) Waker(controllers ...string) func() {
 	return func() {
 		for _, name := range controllers {
 			a.engine.Enqueue(name, "")
@@ -176,7 +173,7 @@ func (a *Agent) Start(ctx context.Context) (err error) {
 	c := &a.Controllers
 	a.engine = &control.Engine{Name: "agent", Kinds: v1.Kinds, Store: store.View(a.Store, tasks.Visible(c.Node.Node)), Log: a.Log.WithName("agent"),
 		Record: a.NewEvent, OnReconcile: a.Metrics.Reconciled}
-	node := a.enqueue(agentnode.Name)
+	node := a.Waker(agentnode.Name)
 	a.fitness = &fitness{onChange: node, failures: map[string]string{}}
 	c.Node.Fitness, c.Node.SetExcused = a.fitness.get, a.fitness.excused.Store
 	if a.Examine != nil { // first, so that the log has the cause if the start fails
@@ -199,7 +196,7 @@ func (a *Agent) Start(ctx context.Context) (err error) {
 	now.Registry.Link = a.Registry.Link
 	tunnels, err := wireguard.Open(wireguard.Config{
 		DataDir: a.DataDir, RunDir: a.RunDir, Instance: containers.InstanceOf(a.DataDir), Port: a.Mesh.Port, Endpoints: a.Mesh.Endpoints, KeyAge: a.Mesh.KeyAge,
-		OnChange: a.enqueue(agentnetwork.MeshName, agentnetwork.ServiceProxyName, agentnetwork.BlockagesName), OnEvent: a.OnEvent, Log: a.Log.WithName("mesh"),
+		OnChange: a.Waker(agentnetwork.MeshName, agentnetwork.ServiceProxyName, agentnetwork.BlockagesName), OnEvent: a.OnEvent, Log: a.Log.WithName("mesh"),
 		Disconnected: c.Disconnected, Preferred: a.Mesh.Preferred, Successor: a.Successor, OnStranger: a.OnStranger,
 	})
 	if err != nil {
@@ -208,9 +205,9 @@ func (a *Agent) Start(ctx context.Context) (err error) {
 	a.mesh.Store(tunnels)
 	a.host, err = containers.Open(ctx, containers.Config{
 		DataDir: a.DataDir, RunDir: a.RunDir, Socket: a.Containerd, NodeName: c.Node.Node, Cluster: c.Cluster, Network: a.network,
-		OnChange: a.enqueue(agentnetwork.FloatingName, tasks.Name, agentnetwork.ServiceProxyName), // services must not lead to what has ended
+		OnChange: a.Waker(agentnetwork.FloatingName, tasks.Name, agentnetwork.ServiceProxyName), // services must not lead to what has ended
 		Log:      a.Log.WithName("containerd"), Registry: now.Registry, OnMeasurement: a.Metrics.Measured, ImageGC: a.ImageGC, OnEvent: a.hostEvent,
-		Decrypt: a.decrypt, HostPaths: a.HostPaths, FreeReserve: a.Disk.MakeRoom, Reserve: a.Disk.Reserve, Devices: a.Devices,
+		Decrypt: a.Decrypt, HostPaths: a.HostPaths, FreeReserve: a.Disk.MakeRoom, Reserve: a.Disk.Reserve, Devices: a.Devices,
 		AllowedPaths: a.AllowedPaths, ServeAPI: a.ServeAPI, ServeDocker: a.ServeDocker,
 		KeptLogs: now.KeptLogs, OnShortage: node, PoolOff: a.PoolOff, EvictionOff: a.isEvictionOff(), RollbackImages: a.RollbackImages,
 	})
@@ -220,12 +217,11 @@ func (a *Agent) Start(ctx context.Context) (err error) {
 	a.fitness.setFailure("runc", "its runc is on XFS, within reach of CVE-2026-64600", a.host.RuncCopyError())
 	a.network.OnResolvConf(func(path string) {
 		a.host.UpdateResolvConf(path)
-		a.ui.Refresh()
+		a.wayOutChanged()
 	})
 	a.OnOpen(a.host, tunnels)
 	a.openServices(ctx)
 	a.openVolumes(ctx)
-	a.openLogShipping(ctx)
 	a.Floating = a.openFloating(ctx)
 	c.Floating = a.Floating
 	c.Node.Network = &renumberingNetwork{Network: a.network, agent: a}
@@ -245,11 +241,12 @@ func (a *Agent) Start(ctx context.Context) (err error) {
 	a.guardDisk(ctx)
 	a.watchConnections(ctx)
 	a.followSettings(ctx)
+	a.openAddons(ctx)
 	if a.engine.Controllers = c.Controllers(); a.Rehearsal {
 		a.rehearse()
 	}
 	if a.StartRebooter != nil {
-		a.StartRebooter(ctx, a.enqueue(agentnode.RebootName))
+		a.StartRebooter(ctx, a.Waker(agentnode.RebootName))
 	}
 	a.work.Go(func() { a.host.WatchImages(ctx, node) })
 	a.work.Go(func() { a.watchDevices(ctx, node) })

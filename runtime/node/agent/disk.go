@@ -28,14 +28,14 @@ func (a *Agent) guardDisk(ctx context.Context) {
 	volumesGuard := a.Disk.NewVolumesGuard()
 	c.VolumesFault, c.Node.VolumesFault = a.Disk.VolumesFault, a.newVolumesFault
 	c.Node.PoolObstacle = func() string { return a.host.VolumePool().Obstacle }
-	reportNode := a.enqueue(agentnode.Name)
+	reportNode := a.Waker(agentnode.Name)
 	a.host.KeepVolumePool(func() {
 		a.reportUnreservedPool()
 		reportNode()
 	})
 	c.Volumes = guardedVolumes{c.Volumes, volumesGuard}
 
-	wake := a.enqueue(agentnode.Name, tasks.Name, volumes.Name, agentimages.Name)
+	wake := a.Waker(agentnode.Name, tasks.Name, volumes.Name, agentimages.Name)
 	a.work.Go(func() {
 		for {
 			select {

@@ -14,7 +14,7 @@ import (
 // must not renew them.
 func (a *Agent) openFloating(ctx context.Context) *floating.Addresses {
 	addresses := floating.Open(floating.Config{Instance: containers.InstanceOf(a.DataDir), Log: a.Log.WithName("floating"),
-		OnChange: a.enqueue(agentnetwork.FloatingName)})
+		OnChange: a.Waker(agentnetwork.FloatingName)})
 	a.Metrics.Registry.MustRegister(metrics.Floating(addresses.Held))
 	unit := systemd.TasksUnit(containers.InstanceOf(a.DataDir), a.Log.WithName("systemd"))
 	a.work.Go(func() { addresses.SuperviseKeeper(ctx, a.RunDir, a.Version, unit.Adopt) })

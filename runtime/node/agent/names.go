@@ -21,7 +21,7 @@ type namesHealth struct {
 
 // watchNames has the node report it when its tasks cannot resolve services.
 func (a *Agent) watchNames(ctx context.Context, zone *dns.ZoneFile) {
-	h := &namesHealth{changed: a.enqueue(agentnetwork.BlockagesName), zone: &v1.Blockage{}}
+	h := &namesHealth{changed: a.Waker(agentnetwork.BlockagesName), zone: &v1.Blockage{}}
 	a.Controllers.Names = h.blockage
 	zone.OnWrite = func(err error) {
 		var b v1.Blockage

@@ -51,7 +51,7 @@ func (a *Agent) openNetwork(ctx context.Context) (err error) {
 	}
 	a.Metrics.Registry.MustRegister(&metrics.DNS{Supervisor: names})
 	a.work.Go(func() { names.Run(ctx) })
-	a.openIngress(ctx, unit.Adopt)
+	a.openDaemons(ctx, unit.Adopt)
 	a.work.Go(func() { a.network.WatchResolvConf(ctx) })
 	return nil
 }
@@ -79,9 +79,9 @@ func (m joinedMesh) SetMesh(ctx context.Context, want host.MeshConfig) error {
 
 // openServices prepares what leads connections and names to tasks, and has it repaired when others change the rules of this machine.
 func (a *Agent) openServices(ctx context.Context) {
-	services := a.enqueue(agentnetwork.ServiceProxyName)
+	services := a.Waker(agentnetwork.ServiceProxyName)
 	balancer := &loadbalancer.Balancer{Node: a.Controllers.Node.Node, Bridge: network.Bridge, Network: a.network.Current, Log: a.Log.WithName("services"),
-		Resync: services, OnEvent: a.OnEvent, OnApply: a.Metrics.VIPsUpdated, OnHeldPorts: a.enqueue(agentnetwork.BlockagesName)}
+		Resync: services, OnEvent: a.OnEvent, OnApply: a.Metrics.VIPsUpdated, OnHeldPorts: a.Waker(agentnetwork.BlockagesName)}
 	balancer.DirectAccess, balancer.Bypass, balancer.HasFirewall = a.DirectAccess, a.BypassFirewall, firewall.Exists
 	balancer.OnIPv6 = func(err error) { a.fitness.setFailure("ipv6 ports", "ipv6-publish is not in force", err) }
 	a.balancer = balancer
@@ -90,7 +90,7 @@ func (a *Agent) openServices(ctx context.Context) {
 	guard := &isolation.Guard{
 		Bridge: network.Bridge, Network: a.network.Current, Links: a.network.Links, SubnetOf: a.network.SubnetOf,
 	}
-	a.Controllers.Admission = &tasks.Admission{Isolation: guard, Wake: a.enqueue(tasks.Name)}
+	a.Controllers.Admission = &tasks.Admission{Isolation: guard, Wake: a.Waker(tasks.Name)}
 	a.Controllers.Admission.Addresses = a.openAddresses(ctx)
 	a.Controllers.Clients, a.Controllers.Listens = taskClients, taskListens
 	a.Controllers.Neighbours = a.openNeighbours(ctx)
@@ -100,7 +100,7 @@ func (a *Agent) openServices(ctx context.Context) {
 		return []netip.Prefix{c.Tasks, c.Services}
 	}}
 	a.Controllers.Services, a.Controllers.Connections = []host.Services{guard, balancer, a.network, names}, balancer // first who may connect, then where
-	links := a.enqueue(agentnode.Name, agentnetwork.MeshName)                                                        // with their routes and rules
+	links := a.Waker(agentnode.Name, agentnetwork.MeshName)                                                          // with their routes and rules
 	repair := func() {
 		a.Metrics.VIPRepairs.Inc()
 		if err := a.network.RepairFences(ctx); err != nil {
@@ -112,7 +112,7 @@ func (a *Agent) openServices(ctx context.Context) {
 		services()
 	}
 	filters := firewall.NewMonitor(firewall.Node{Bridge: network.Bridge, Instance: containers.InstanceOf(a.DataDir), MeshPort: a.Mesh.Port, APIPort: a.APIPort},
-		a.Log.WithName("firewall"), a.enqueue(agentnetwork.BlockagesName))
+		a.Log.WithName("firewall"), a.Waker(agentnetwork.BlockagesName))
 	a.Controllers.Firewall, a.Controllers.Overlaps = filters, a.network.Overlaps
 	a.Controllers.HeldPorts, filters.Bypassing, filters.CannotAsk = balancer.HeldPorts, a.BypassFirewall, balancer.CannotAsk
 	a.watchNames(ctx, names)
@@ -125,7 +125,7 @@ func (a *Agent) openServices(ctx context.Context) {
 			return nftables.WatchLegacy(ctx, func() { links(); balancer.RecheckFirewall(); filters.Changed() })
 		},
 		"addresses":     func() error { return netif.WatchAddresses(ctx, false, filters.Changed) },
-		"routes":        func() error { return a.network.WatchMachine(ctx, a.enqueue(agentnetwork.BlockagesName)) },
+		"routes":        func() error { return a.network.WatchMachine(ctx, a.Waker(agentnetwork.BlockagesName)) },
 		"IPv6 settings": func() error { return a.network.WatchIPv6(ctx) },
 		"links":         func() error { return netif.WatchRemovals(ctx, links) },
 	} {

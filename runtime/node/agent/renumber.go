@@ -45,7 +45,7 @@ func (n *renumberingNetwork) Configure(ctx context.Context, c host.NetworkConfig
 			a.Log.Info("the networks have changed; restarting all tasks", "subnet", c.Subnet, "services", c.Services)
 		}
 		if !a.host.LeaveNetwork(time.Since(n.since) > leaveTimeout) {
-			time.AfterFunc(leavePoll, a.enqueue(agentnode.Name))
+			time.AfterFunc(leavePoll, a.Waker(agentnode.Name))
 			return nil
 		}
 		if err := n.Unplug(ctx); err != nil {
@@ -60,7 +60,7 @@ func (n *renumberingNetwork) Configure(ctx context.Context, c host.NetworkConfig
 func (n *renumberingNetwork) rejoin() {
 	if !n.since.IsZero() {
 		n.since = time.Time{}
-		n.agent.enqueue(agentnetwork.ServiceProxyName)()
+		n.agent.Waker(agentnetwork.ServiceProxyName)()
 		n.agent.host.RejoinNetwork()
 	}
 }

@@ -28,7 +28,7 @@ func (a *Agent) openNeighbours(ctx context.Context) host.Neighbours {
 		Instance:     containers.InstanceOf(a.DataDir),
 		Mesh:         a.mesh.Load(),
 		Disconnected: a.Controllers.Disconnected,
-		OnChange:     a.enqueue(agentnetwork.ServiceProxyName),
+		OnChange:     a.Waker(agentnetwork.ServiceProxyName),
 		Log:          a.Log.WithName("neighbours"),
 	})
 	a.work.Go(func() { transport.Run(ctx) })

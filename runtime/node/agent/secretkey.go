@@ -36,11 +36,8 @@ func (a *Agent) openSecretKey(ctx context.Context) {
 	}
 }
 
-// Decrypt opens what was sealed for this node, once Start has succeeded.
-func (a *Agent) Decrypt(s host.Source) (map[string][]byte, error) { return a.decrypt(s) }
-
-// decrypt opens what was delivered to this node.
-func (a *Agent) decrypt(s host.Source) (map[string][]byte, error) {
+// Decrypt opens what was delivered to this node.
+func (a *Agent) Decrypt(s host.Source) (map[string][]byte, error) {
 	plain, err := a.secretKey.Open(s.Sealed, s.AssociatedData(a.Controllers.Node.Node))
 	if err != nil {
 		return nil, fmt.Errorf("%w; the managers will deliver it again", err)

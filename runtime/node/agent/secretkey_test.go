@@ -28,11 +28,11 @@ func TestDecrypt(t *testing.T) {
 	if s.Sealed, err = encryption.SealForNode(n.secretKey.Public(), v1.Values{"a": []byte("x")}.Encode(), s.AssociatedData("n1")); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := n.decrypt(s); err != nil || string(got["a"]) != "x" {
+	if got, err := n.Decrypt(s); err != nil || string(got["a"]) != "x" {
 		t.Errorf("%q %v", got, err)
 	}
 	s.Version++
-	if got, err := n.decrypt(s); err == nil || !strings.Contains(err.Error(), "is damaged: its content has changed since it was written; the managers will deliver it again") {
+	if got, err := n.Decrypt(s); err == nil || !strings.Contains(err.Error(), "is damaged: its content has changed since it was written; the managers will deliver it again") {
 		t.Errorf("as another version: %q %v", got, err)
 	}
 }

@@ -88,7 +88,7 @@ func (a *Agent) registryLogins(values []string) (all []imageregistry.Login) {
 		var login imageregistry.Login
 		login.Registry, login.Secret, _ = strings.Cut(text, "=")
 		if i := slices.IndexFunc(delivered, func(s host.Source) bool { return s.Name == login.Secret }); i >= 0 {
-			login.Open = func() (map[string][]byte, error) { return a.decrypt(delivered[i]) }
+			login.Open = func() (map[string][]byte, error) { return a.Decrypt(delivered[i]) }
 		}
 		all = append(all, login)
 	}
@@ -106,7 +106,7 @@ func (a *Agent) followSettings(ctx context.Context) {
 	a.work.Go(func() {
 		a.Settings.Run(ctx, func() {
 			a.Enqueue()
-			a.ui.Refresh()
+			a.wayOutChanged()
 		})
 	})
 	a.Controllers.Node.SetRegistryLogins = func(delivered []host.Source) {

@@ -14,7 +14,7 @@ import (
 
 // openVolumes connects the volumes of this machine with their controllers and metrics, and schedules their backups.
 func (a *Agent) openVolumes(ctx context.Context) {
-	report, reportRestores := a.enqueue(volumes.Name), a.enqueue(checkpoints.ReportsName)
+	report, reportRestores := a.Waker(volumes.Name), a.Waker(checkpoints.ReportsName)
 	a.host.WatchVolumes(func() {
 		report()
 		reportRestores()
@@ -24,7 +24,7 @@ func (a *Agent) openVolumes(ctx context.Context) {
 	a.Metrics.Registry.MustRegister(metrics.Volumes{Sizes: a.host.VolumeSizes}, metrics.SnapshotFailures{Failures: a.host.SnapshotFailures, Sizes: a.host.VolumeSizes})
 	own := a.VolumeBackups(a.host)
 	scheduler := &volumefiles.Scheduler{
-		Store: *own, Log: a.Log.WithName("backups"), OpenSecret: a.decrypt, OnChange: a.enqueue(backups.FilesName),
+		Store: *own, Log: a.Log.WithName("backups"), OpenSecret: a.Decrypt, OnChange: a.Waker(backups.FilesName),
 		Background: func(do func(context.Context)) { a.work.Go(func() { do(ctx) }) },
 	}
 	a.Controllers.Backups = scheduler

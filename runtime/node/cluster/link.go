@@ -14,6 +14,7 @@ import (
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/cluster/uplink"
+	"warren.io/warren/runtime/node/machine/settings"
 	"warren.io/warren/runtime/node/part"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/cachestore"
@@ -27,6 +28,9 @@ type Link struct {
 	*membership.Self
 	Member *membership.Member
 	Conns  *membership.Connections // of a manager
+
+	// Upstreams return the servers that a manager has to reach through a new proxy.
+	Upstreams []func(context.Context, store.Store) ([]settings.Upstream, error)
 
 	// Store is the cluster as this node may read and write it, and Uplink a worker's connection to its managers.
 	// They are set while the node starts, before the agent.

@@ -3,22 +3,20 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 
-	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/addons/gitops/git"
 	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/dial"
-	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/node/machine/settings"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 )
 
 // ConnectSettings gives a Keeper what it needs to know about the cluster.
-func (l *Link) ConnectSettings(k *settings.Keeper, keyring store.Sealer) {
+func (l *Link) ConnectSettings(k *settings.Keeper) {
 	env := dial.ProxyEnvironment()
 	k.Local.HTTPProxy, k.Local.HTTPSProxy, k.Local.NoProxy = env.HTTPProxy, env.HTTPSProxy, env.NoProxy
 	k.Decrypt = l.decrypt
@@ -26,7 +24,13 @@ func (l *Link) ConnectSettings(k *settings.Keeper, keyring store.Sealer) {
 		if l.IsWorker() {
 			return []settings.Upstream{{Name: "its managers", Probe: l.Uplink.Probe}}, nil
 		}
-		return siteUpstreams(ctx, l.Member.Etcd.Load().Local(), keyring) // which needs no quorum
+		local := l.Member.Etcd.Load().Local() // which needs no quorum
+		all, err := relayUpstreams(ctx, local)
+		for _, upstreams := range l.Upstreams {
+			more, failed := upstreams(ctx, local)
+			all, err = append(all, more...), errors.Join(err, failed)
+		}
+		return all, err
 	}
 }
 
@@ -43,30 +47,14 @@ func (l *Link) decrypt(s host.Source) (map[string][]byte, error) {
 	return v1.DecodeValues(plain)
 }
 
-// siteUpstreams returns the relay, and the repositories for which a proxy matters.
-func siteUpstreams(ctx context.Context, s store.Store, keyring store.Sealer) (all []settings.Upstream, _ error) {
-	objects, err := manifest.ListKinds(ctx, s, v1.RelayKind.Name, v1.GitSourceKind.Name)
-	for _, o := range objects {
-		switch o := o.(type) {
-		case *v1.Relay:
-			addresses := slices.Compact([]string{o.Spec.Address, cmp.Or(o.Status.Address, o.Spec.Address)})
-			all = append(all, settings.Upstream{Name: "its relay", Probe: func(ctx context.Context, c dial.ProxyConfig) error {
-				return dial.FromConfig(c).Probe(ctx, relay.ClientTLS(o.Spec.Fingerprint), addresses...)
-			}})
-		case *v1.GitSource:
-			at, _ := v1.ParseGitURL(o.Spec.URL)
-			if isHTTP := at.Scheme == "http" || at.Scheme == "https"; !isHTTP || v1.IsSuspended(o) {
-				continue
-			}
-			source := git.Source{URL: o.Spec.URL}
-			if secret, err := s.Get(ctx, meta.Key{Kind: v1.SecretKind.Name, Name: o.Spec.Credentials}); err == nil {
-				values, _ := v1.ValuesOf(store.Decrypt(secret, keyring))
-				source.SetLogin(values)
-			}
-			all = append(all, settings.Upstream{Name: "gitsource/" + o.Metadata.Name, Probe: func(ctx context.Context, c dial.ProxyConfig) error {
-				return git.Probe(ctx, source, c)
-			}})
-		}
+// relayUpstreams returns the relay, if there is one.
+func relayUpstreams(ctx context.Context, s store.Store) (all []settings.Upstream, _ error) {
+	relays, _, err := store.ListOf[*v1.Relay](ctx, s, v1.RelayKind.Name)
+	for _, r := range relays {
+		addresses := slices.Compact([]string{r.Spec.Address, cmp.Or(r.Status.Address, r.Spec.Address)})
+		all = append(all, settings.Upstream{Name: "its relay", Probe: func(ctx context.Context, c dial.ProxyConfig) error {
+			return dial.FromConfig(c).Probe(ctx, relay.ClientTLS(r.Spec.Fingerprint), addresses...)
+		}})
 	}
 	return all, err
 }

@@ -43,8 +43,9 @@ func (c *conditions) set(condition, reason string, err error) {
 
 func (c *conditions) setBackedUp(err error) { c.set(v1.ConditionBackedUp, "BackupFailed", err) }
 
-func (c *conditions) setManifestsApplied(err error) {
-	c.set(v1.ConditionManifestsApplied, v1.SourceRefused, err)
+// SetCondition makes a condition of this manager's Node False for a reason if there is an error, and True otherwise.
+func (m *ControlPlane) SetCondition(condition, reason string, err error) {
+	m.conditions.set(condition, reason, err)
 }
 
 // WriteConditions keeps the conditions of this manager's Node current until ctx ends.

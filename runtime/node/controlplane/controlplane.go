@@ -5,32 +5,25 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net/http"
 	"net/netip"
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/addons/backups"
-	"warren.io/warren/runtime/addons/gitops"
-	"warren.io/warren/runtime/addons/gitops/bundles"
-	"warren.io/warren/runtime/addons/gitops/sets"
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/cluster/leader"
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/control"
-	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/machine/reserve"
 	"warren.io/warren/runtime/internal/idle"
 	"warren.io/warren/runtime/node/agent"
 	"warren.io/warren/runtime/node/cluster"
 	"warren.io/warren/runtime/node/hosts"
-	"warren.io/warren/runtime/node/images"
 	"warren.io/warren/runtime/node/machine/nodeops"
 	"warren.io/warren/runtime/node/metrics"
 	"warren.io/warren/runtime/node/part"
@@ -78,32 +71,6 @@ func (m *ControlPlane) BackupPart() part.Part {
 	return part.Part{Name: "backup", Run: m.Backups.Run, Checks: m.Backups.Checks, Start: part.Infallible(func(context.Context) {
 		m.Backups.Cluster, m.Backups.Revision = m.Cluster, func() store.Revision { return m.etcd().Health().Revision }
 	})}
-}
-
-// BundlesPart applies the bundles that appear in a directory.
-func (m *ControlPlane) BundlesPart(dir string) part.Part {
-	return part.Part{Name: "bundles", Run: func(ctx context.Context) error {
-		d := bundles.Dir{Applier: m.bundleApplier(), Path: dir}
-		return d.Run(ctx)
-	}}
-}
-
-// ManifestsParts submit the manifests in a directory, if there is one, after the first look at the images.
-func (m *ControlPlane) ManifestsParts(dir gitops.Kiosk, images *images.DirImporter) []part.Part {
-	if dir.Path == "" {
-		m.conditions.setManifestsApplied(nil) // it may have had a directory before
-		return nil
-	}
-	return []part.Part{{Name: "manifests", Run: func(ctx context.Context) error {
-		images.Wait(ctx)
-		d := dir // each attempt starts afresh
-		d.Sets, d.Log, d.Record = m.Sets(), m.Log, m.Events.As("manifests")
-		d.SetHealth = func(err error) {
-			m.SetHealth("manifests", err)
-			m.conditions.setManifestsApplied(err)
-		}
-		return d.Run(ctx)
-	}}}
 }
 
 // Beat records the heartbeat of this node, which stays in memory.
@@ -179,50 +146,6 @@ func (m *ControlPlane) ReadAudit(ctx context.Context, q server.AuditQuery, emit 
 		return m.Audit.ReadOwn(ctx, q, emit)
 	}
 	return m.Audit.Read(ctx, q, emit)
-}
-
-func (m *ControlPlane) bundleApplier() bundles.Applier {
-	return bundles.Applier{
-		Node: m.Name, Cluster: m.Cluster, KeysDir: m.KeysDir(), Log: m.Log, Store: m.Service.Store, Sets: m.Sets(),
-		Images: func() (host.ContentStore, error) {
-			h, err := m.Hosts.Local()
-			return images.RecordingHost{Host: h, Records: m.Hosts.ImageRecords}, err
-		}, Dial: m.Service.Conns.DialNode, Record: m.Events.As("bundles"),
-	}
-}
-
-// Sets returns where the sources of this manager submit their revisions.
-func (m *ControlPlane) Sets() sets.Store {
-	return sets.Store{Store: m.Service.Store, Admit: m.Admit, OpenSecrets: m.Service.Secrets.Prepare, Node: m.Name, Now: time.Now}
-}
-
-// GitHook takes the webhook of a git server for a GitSource.
-func (m *ControlPlane) GitHook(ctx context.Context, name string, header http.Header, body io.Reader) error {
-	if err := m.Link.CheckManager(); err != nil {
-		return err
-	}
-	if _, err := m.API.Get(ctx, cluster.Key); err != nil { // the API answers before there is a store
-		return err
-	}
-	return gitops.HandleWebhook(ctx, m.Service.Store, m.API, name, header, body)
-}
-
-// ApplyBundle implements server.Bundles.
-func (m *ControlPlane) ApplyBundle(ctx context.Context, from io.Reader) (server.AppliedBundle, error) {
-	if err := m.Link.CheckManager(); err != nil {
-		return server.AppliedBundle{}, err
-	}
-	a := m.bundleApplier()
-	return a.Apply(ctx, from)
-}
-
-// ExportImages implements server.Bundles.
-func (m *ControlPlane) ExportImages(ctx context.Context, w io.Writer, images, without []string) error {
-	h, err := m.Hosts.Local()
-	if err != nil {
-		return err
-	}
-	return h.ExportImages(ctx, w, images, without)
 }
 
 // LocateMembers finds managers that have moved, with the addresses from which the mesh hears them.

@@ -10,10 +10,7 @@ import (
 
 	"github.com/go-logr/logr"
 
-	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
-	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/addons/gitops/sets"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containers"
 	"warren.io/warren/runtime/host/machine/reserve"
@@ -36,7 +33,7 @@ type Exchange struct {
 }
 
 // Connect completes Dir, Copies and the image services of Hosts. A worker records nothing in the store.
-func (x *Exchange) Connect(disk *reserve.Monitor, sets func() sets.Store) {
+func (x *Exchange) Connect(disk *reserve.Monitor) {
 	log := x.Log.WithName("images")
 	x.Dir.Log, x.Dir.Record = x.Log, x.Events.RecordHost
 	x.Dir.SetHealth = func(err error) { x.Link.Member.SetHealth("images-dir", err) }
@@ -55,7 +52,7 @@ func (x *Exchange) Connect(disk *reserve.Monitor, sets func() sets.Store) {
 				h.ImageRegistry().ReleaseImage(ctx, digest)
 			}
 		},
-		SetObjects: func(ctx context.Context, set *v1.Set) ([]meta.Object, error) { return sets().KeptObjects(ctx, set) }}
+	}
 	x.Hosts.ImagePeers = &imagepeers.Peers{KeysDir: x.Link.KeysDir(), Log: log, OnEvent: x.HostEvent, Relay: x.relay,
 		CheckNode: x.Link.CheckPeer,
 		IssueKeys: func() error {

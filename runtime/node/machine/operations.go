@@ -14,7 +14,6 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/addons/ingress/proxy"
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/host"
@@ -53,7 +52,11 @@ type Operations struct {
 	// CheckNext returns the --unlock-key-file of the next process, and why that would not start as this node.
 	CheckNext func(context.Context) (unlockKeyFile string, err error)
 	Restart   func(context.Context) error
+	AccessLog LogReader // may be nil
 }
+
+// LogReader answers a request for a log of this node.
+type LogReader func(context.Context, *rpc.NodeLogRequest, func(*rpc.NodeLogResponse) error) error
 
 // Router returns the operations of all nodes. runCheck runs warren check.
 func (o *Operations) Router(runCheck func(context.Context) (*rpc.NodeCheckResponse, error)) *nodeops.Router {
@@ -70,8 +73,8 @@ func (o *Operations) Router(runCheck func(context.Context) (*rpc.NodeCheckRespon
 }
 
 func (o *Operations) readLog(ctx context.Context, r *rpc.NodeLogRequest, send func(*rpc.NodeLogResponse) error) error {
-	if r.GetIngress() != "" {
-		return proxy.ReadAccessLog(ctx, o.RunDir, r, send)
+	if r.GetIngress() != "" && o.AccessLog != nil {
+		return o.AccessLog(ctx, r, send)
 	}
 	return o.OwnLog.Read(ctx, r, send)
 }

@@ -4,15 +4,16 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/metric"
 	"warren.io/warren/runtime/policy/health"
 )
 
 var (
-	backupRestorable = desc("warren_backup_restorable",
+	backupRestorable = metric.Desc("warren_backup_restorable",
 		"1 if a target has a backup that could be restored now, even if the data's disk were lost.", "target", "of")
-	backupNewest = desc("warren_backup_newest_timestamp_seconds",
+	backupNewest = metric.Desc("warren_backup_newest_timestamp_seconds",
 		"Time of the newest such backup. It stays while the data does not change.", "target", "of")
-	backupStored = desc("warren_backup_stored_bytes", "Space that the backups take on their target.", "target", "of")
+	backupStored = metric.Desc("warren_backup_stored_bytes", "Space that the backups take on their target.", "target", "of")
 )
 
 func collectBackups(in health.Input, out chan<- prometheus.Metric) {
@@ -26,10 +27,10 @@ func collectBackups(in health.Input, out chan<- prometheus.Metric) {
 	}
 	for labels, s := range latest {
 		protects := health.Protects(in, s)
-		out <- gauge(backupRestorable, oneIf(protects), labels[:]...)
-		out <- gauge(backupStored, float64(s.Status.Found.Stored), labels[:]...)
+		out <- metric.Gauge(backupRestorable, oneIf(protects), labels[:]...)
+		out <- metric.Gauge(backupStored, float64(s.Status.Found.Stored), labels[:]...)
 		if protects {
-			out <- gauge(backupNewest, float64(s.Status.Found.Time.Unix()), labels[:]...)
+			out <- metric.Gauge(backupNewest, float64(s.Status.Found.Time.Unix()), labels[:]...)
 		}
 	}
 }

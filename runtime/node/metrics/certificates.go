@@ -5,12 +5,13 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/internal/metric"
 )
 
 var (
-	certificateExpiry = desc("warren_ingress_certificate_expiry_timestamp_seconds", "When the certificate that is served for a host expires.",
+	certificateExpiry = metric.Desc("warren_ingress_certificate_expiry_timestamp_seconds", "When the certificate that is served for a host expires.",
 		"ingress", "host")
-	certificateFailing = desc("warren_ingress_certificate_failing", "1 if the last attempt to get a certificate has failed.",
+	certificateFailing = metric.Desc("warren_ingress_certificate_failing", "1 if the last attempt to get a certificate has failed.",
 		"certificate", "host")
 )
 
@@ -22,14 +23,14 @@ func collectCertificates(s *control.Snapshot, out chan<- prometheus.Metric) {
 			for _, host := range c.Hosts {
 				if !seen[host] {
 					seen[host] = true
-					out <- gauge(certificateExpiry, float64(c.NotAfter.Unix()), o.Key().Name, host)
+					out <- metric.Gauge(certificateExpiry, float64(c.NotAfter.Unix()), o.Key().Name, host)
 				}
 			}
 		}
 	}
 	for c := range each[v1.Certificate](s) {
 		if len(c.Status.Ingresses) > 0 {
-			out <- gauge(certificateFailing, oneIf(c.Status.Failure.Reason != ""), c.Metadata.Name, c.Spec.Host)
+			out <- metric.Gauge(certificateFailing, oneIf(c.Status.Failure.Reason != ""), c.Metadata.Name, c.Spec.Host)
 		}
 	}
 }

@@ -12,20 +12,9 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/internal/metric"
 	"warren.io/warren/runtime/policy/health"
 )
-
-func desc(name, about string, labels ...string) *prometheus.Desc {
-	return prometheus.NewDesc(name, about, labels, nil)
-}
-
-func gauge(d *prometheus.Desc, v float64, labels ...string) prometheus.Metric {
-	return prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
-}
-
-func total(d *prometheus.Desc, v float64, labels ...string) prometheus.Metric {
-	return prometheus.MustNewConstMetric(d, prometheus.CounterValue, v, labels...)
-}
 
 // each returns the objects of a kind.
 func each[R any, P meta.Ptr[R]](s *control.Snapshot) iter.Seq[P] {
@@ -35,14 +24,14 @@ func each[R any, P meta.Ptr[R]](s *control.Snapshot) iter.Seq[P] {
 }
 
 var (
-	queueItems  = desc("warren_queue_items", "Work items of an engine that are due, and that wait for their time (later).", "engine", "state")
-	queueOldest = desc("warren_queue_oldest_seconds", "How long the oldest due item has waited.", "engine")
-	nodesDesc   = desc("warren_nodes", "Nodes of the cluster; counted by the leader.", "ready")
-	tasksDesc   = desc("warren_tasks", "Tasks of the cluster; counted by the leader.", "phase", "ready")
-	servedDesc  = desc("warren_services", "Services of the cluster; counted by the leader.", "available")
-	movingDesc  = desc("warren_rebalance_moving_tasks", "Tasks that are moving to a node with fewer tasks; counted by the leader.")
-	unmovedDesc = desc("warren_rebalance_failed_moves", "Moves of the current templates that have failed, unless a later one to that node has not.")
-	sourcesDesc = desc("warren_gitsources", "Git repositories that the cluster follows; counted by the leader.", "applied")
+	queueItems  = metric.Desc("warren_queue_items", "Work items of an engine that are due, and that wait for their time (later).", "engine", "state")
+	queueOldest = metric.Desc("warren_queue_oldest_seconds", "How long the oldest due item has waited.", "engine")
+	nodesDesc   = metric.Desc("warren_nodes", "Nodes of the cluster; counted by the leader.", "ready")
+	tasksDesc   = metric.Desc("warren_tasks", "Tasks of the cluster; counted by the leader.", "phase", "ready")
+	servedDesc  = metric.Desc("warren_services", "Services of the cluster; counted by the leader.", "available")
+	movingDesc  = metric.Desc("warren_rebalance_moving_tasks", "Tasks that are moving to a node with fewer tasks; counted by the leader.")
+	unmovedDesc = metric.Desc("warren_rebalance_failed_moves", "Moves of the current templates that have failed, unless a later one to that node has not.")
+	sourcesDesc = metric.Desc("warren_gitsources", "Git repositories that the cluster follows; counted by the leader.", "applied")
 )
 
 // engines collects the queues of the running engines and, from what the leader's engine sees, the state of the cluster. A scrape reads memory only.
@@ -91,9 +80,9 @@ func (e *engines) Collect(out chan<- prometheus.Metric) {
 	defer e.mu.Unlock()
 	for _, name := range meta.SortedKeys(e.running) {
 		b := e.running[name].Backlog(time.Now())
-		out <- gauge(queueItems, float64(b.Due), name, "due")
-		out <- gauge(queueItems, float64(b.Later), name, "later")
-		out <- gauge(queueOldest, b.Oldest.Seconds(), name)
+		out <- metric.Gauge(queueItems, float64(b.Due), name, "due")
+		out <- metric.Gauge(queueItems, float64(b.Later), name, "later")
+		out <- metric.Gauge(queueOldest, b.Oldest.Seconds(), name)
 	}
 	if e.hasQuorum == nil || !e.hasQuorum() {
 		return
@@ -146,13 +135,13 @@ func collectCluster(s *control.Snapshot, out chan<- prometheus.Metric) {
 		}
 	})
 	for _, yes := range []bool{true, false} {
-		out <- gauge(nodesDesc, float64(nodes[yes]), strconv.FormatBool(yes))
-		out <- gauge(servedDesc, float64(services[yes]), strconv.FormatBool(yes))
-		out <- gauge(sourcesDesc, float64(sources[yes]), strconv.FormatBool(yes))
+		out <- metric.Gauge(nodesDesc, float64(nodes[yes]), strconv.FormatBool(yes))
+		out <- metric.Gauge(servedDesc, float64(services[yes]), strconv.FormatBool(yes))
+		out <- metric.Gauge(sourcesDesc, float64(sources[yes]), strconv.FormatBool(yes))
 	}
-	out <- gauge(movingDesc, float64(moving))
-	out <- gauge(unmovedDesc, float64(failed))
+	out <- metric.Gauge(movingDesc, float64(moving))
+	out <- metric.Gauge(unmovedDesc, float64(failed))
 	for t, n := range tasks {
-		out <- gauge(tasksDesc, float64(n), string(t.phase), strconv.FormatBool(t.ready))
+		out <- metric.Gauge(tasksDesc, float64(n), string(t.phase), strconv.FormatBool(t.ready))
 	}
 }

@@ -8,11 +8,12 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/network/dns"
+	"warren.io/warren/runtime/internal/metric"
 )
 
 var (
-	dnsQueries = desc("warren_dns_queries_total", "DNS queries of tasks by outcome: services, cached, forwarded, failed.", "outcome")
-	dnsCached  = desc("warren_dns_cached_answers", "Cached answers of other DNS servers.")
+	dnsQueries = metric.Desc("warren_dns_queries_total", "DNS queries of tasks by outcome: services, cached, forwarded, failed.", "outcome")
+	dnsCached  = metric.Desc("warren_dns_cached_answers", "Cached answers of other DNS servers.")
 )
 
 // DNS collects what the DNS server of tasks has counted.
@@ -23,22 +24,22 @@ func (*DNS) Describe(out chan<- *prometheus.Desc) { out <- dnsQueries; out <- dn
 
 // Collect implements prometheus.Collector.
 func (m *DNS) Collect(out chan<- prometheus.Metric) {
-	ctx, cancel := context.WithTimeout(context.Background(), scrapeTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), metric.Timeout)
 	defer cancel()
 	c, err := m.Supervisor.Stats(ctx)
 	if err != nil {
 		return // the log says why
 	}
-	out <- total(dnsQueries, float64(c.Services), "services")
-	out <- total(dnsQueries, float64(c.Cached), "cached")
-	out <- total(dnsQueries, float64(c.Forwarded), "forwarded")
-	out <- total(dnsQueries, float64(c.Failed), "failed")
-	out <- gauge(dnsCached, float64(c.CacheEntries))
+	out <- metric.Total(dnsQueries, float64(c.Services), "services")
+	out <- metric.Total(dnsQueries, float64(c.Cached), "cached")
+	out <- metric.Total(dnsQueries, float64(c.Forwarded), "forwarded")
+	out <- metric.Total(dnsQueries, float64(c.Failed), "failed")
+	out <- metric.Gauge(dnsCached, float64(c.CacheEntries))
 }
 
 var (
-	volumeUsed = desc("warren_volume_used_bytes", "Size of the data of a volume, when last measured.", "volume")
-	volumeFree = desc("warren_volume_free_bytes", "Free space in its file system.", "volume")
+	volumeUsed = metric.Desc("warren_volume_used_bytes", "Size of the data of a volume, when last measured.", "volume")
+	volumeFree = metric.Desc("warren_volume_free_bytes", "Free space in its file system.", "volume")
 )
 
 // Volumes collects the sizes of the volumes of this node.
@@ -52,12 +53,12 @@ func (Volumes) Describe(out chan<- *prometheus.Desc) { out <- volumeUsed; out <-
 // Collect implements prometheus.Collector.
 func (v Volumes) Collect(out chan<- prometheus.Metric) {
 	for name, s := range v.Sizes() {
-		out <- gauge(volumeUsed, float64(s.Used), name)
-		out <- gauge(volumeFree, float64(s.Free), name)
+		out <- metric.Gauge(volumeUsed, float64(s.Used), name)
+		out <- metric.Gauge(volumeFree, float64(s.Free), name)
 	}
 }
 
-var snapshotsFailed = desc("warren_volume_snapshot_failures_total", "Scheduled snapshots of a volume that have failed since warren started.", "volume")
+var snapshotsFailed = metric.Desc("warren_volume_snapshot_failures_total", "Scheduled snapshots of a volume that have failed since warren started.", "volume")
 
 // SnapshotFailures collects the failed snapshots of each volume, even if there are none.
 type SnapshotFailures struct {
@@ -72,7 +73,7 @@ func (SnapshotFailures) Describe(out chan<- *prometheus.Desc) { out <- snapshots
 func (s SnapshotFailures) Collect(out chan<- prometheus.Metric) {
 	failed := s.Failures()
 	for name := range s.Sizes() {
-		out <- total(snapshotsFailed, float64(failed[name]), name)
+		out <- metric.Total(snapshotsFailed, float64(failed[name]), name)
 	}
 }
 
@@ -83,7 +84,7 @@ func VolumeBackupFailures(count func() int) prometheus.Collector {
 	}, func() float64 { return float64(count()) })
 }
 
-var backupAge = desc("warren_backup_age_seconds", "Time since the newest scheduled backup was last seen to hold everything.")
+var backupAge = metric.Desc("warren_backup_age_seconds", "Time since the newest scheduled backup was last seen to hold everything.")
 
 // BackupAge collects the time since the newest scheduled backup was last seen to hold everything.
 type BackupAge func() time.Time
@@ -94,6 +95,6 @@ func (BackupAge) Describe(out chan<- *prometheus.Desc) { out <- backupAge }
 // Collect implements prometheus.Collector. Without a backup there is no age.
 func (b BackupAge) Collect(out chan<- prometheus.Metric) {
 	if at := b(); !at.IsZero() {
-		out <- gauge(backupAge, time.Since(at).Seconds())
+		out <- metric.Gauge(backupAge, time.Since(at).Seconds())
 	}
 }

@@ -8,9 +8,10 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/internal/metric"
 )
 
-var ingressesDesc = desc("warren_ingresses", "Ingresses of the cluster; counted by the leader.", "ready")
+var ingressesDesc = metric.Desc("warren_ingresses", "Ingresses of the cluster; counted by the leader.", "ready")
 
 func collectIngresses(s *control.Snapshot, out chan<- prometheus.Metric) {
 	count := map[bool]int{}
@@ -18,6 +19,6 @@ func collectIngresses(s *control.Snapshot, out chan<- prometheus.Metric) {
 		count[v1.IngressReady(o).Status == meta.True]++
 	}
 	for _, ready := range []bool{true, false} {
-		out <- gauge(ingressesDesc, float64(count[ready]), strconv.FormatBool(ready))
+		out <- metric.Gauge(ingressesDesc, float64(count[ready]), strconv.FormatBool(ready))
 	}
 }

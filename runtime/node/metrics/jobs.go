@@ -7,12 +7,13 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/internal/metric"
 )
 
 var (
-	jobsDesc = desc("warren_jobs", "Jobs of the cluster; counted by the leader.", "state")
+	jobsDesc = metric.Desc("warren_jobs", "Jobs of the cluster; counted by the leader.", "state")
 	// Prometheus has a label job of its own.
-	jobFailed = desc("warren_job_failed", "1 for each job that has failed.", "job_name", "reason")
+	jobFailed = metric.Desc("warren_job_failed", "1 for each job that has failed.", "job_name", "reason")
 )
 
 // collectJobs counts the jobs, and names those that have failed.
@@ -23,10 +24,10 @@ func collectJobs(s *control.Snapshot, out chan<- prometheus.Metric) {
 		result := v1.JobResult(j)
 		states[cmp.Or(result.Type, j.Status.Conditions.Find(v1.ConditionJobSuspended).Type, active)]++
 		if result.Type == v1.ConditionFailed {
-			out <- gauge(jobFailed, 1, j.Metadata.Name, result.Reason)
+			out <- metric.Gauge(jobFailed, 1, j.Metadata.Name, result.Reason)
 		}
 	}
 	for state, n := range states {
-		out <- gauge(jobsDesc, float64(n), state)
+		out <- metric.Gauge(jobsDesc, float64(n), state)
 	}
 }

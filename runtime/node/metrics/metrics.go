@@ -4,7 +4,6 @@ package metrics
 import (
 	"errors"
 	"net/http"
-	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
@@ -21,7 +20,6 @@ type Metrics struct {
 	Registry   *prometheus.Registry
 	Engines    *engines
 	AuditLost  prometheus.Counter
-	GitSyncs   *prometheus.CounterVec
 	VIPRepairs prometheus.Counter
 
 	reconciles struct {
@@ -48,9 +46,6 @@ type Metrics struct {
 		seconds         prometheus.Histogram
 	}
 }
-
-// syncResults are the outcomes of a look at a git repository.
-var syncResults = []string{"Applied", "Refused", "Unreachable", "Pending", "Unhealthy", "Unconfirmed"}
 
 // New returns metrics with nothing counted yet.
 func New() *Metrics {
@@ -86,11 +81,6 @@ func New() *Metrics {
 	m.pulls.outcomes = counters("warren_image_pulls_total", "Pulls from registries: pulled, failed, given_up.", "outcome")
 	m.pulls.seconds = auto.NewHistogram(times("warren_image_pull_duration_seconds", "Duration of a successful pull.", 0.25, 2, 13))
 	m.pulls.bytes = counter("warren_image_pull_bytes_total", "Bytes received from registries.")
-
-	m.GitSyncs = counters("warren_gitsource_syncs_total", "Looks at git repositories, counted by the leader: "+strings.Join(syncResults, ", ")+".", "result")
-	for _, r := range syncResults {
-		m.GitSyncs.WithLabelValues(r)
-	}
 
 	m.vips.ports = gauge("warren_vip_ports", "Ports of services that this node forwards to tasks.")
 	m.vips.backends = gauge("warren_vip_backends", "Tasks that it forwards to, counted for each port.")

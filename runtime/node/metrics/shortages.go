@@ -5,9 +5,10 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/internal/metric"
 )
 
-var shortageDesc = desc("warren_shortage",
+var shortageDesc = metric.Desc("warren_shortage",
 	"Something that the tasks of a node share is running out: 1 for a warning, 2 while it is acute.",
 	"node", "resource", "path", "offender")
 
@@ -18,7 +19,7 @@ func collectShortages(s *control.Snapshot, out chan<- prometheus.Metric) {
 			if x.Acute {
 				level = 2
 			}
-			out <- gauge(shortageDesc, level, n.Metadata.Name, string(x.Resource), x.Path, x.Offender)
+			out <- metric.Gauge(shortageDesc, level, n.Metadata.Name, string(x.Resource), x.Path, x.Offender)
 		}
 	}
 }

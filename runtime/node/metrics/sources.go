@@ -9,21 +9,22 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/internal/metric"
 	"warren.io/warren/runtime/policy/health"
 )
 
 var (
-	sourceInfo = desc("warren_source_info", "1; the commit or bundle that the cluster has of a source, and the newest one.",
+	sourceInfo = metric.Desc("warren_source_info", "1; the commit or bundle that the cluster has of a source, and the newest one.",
 		"kind", "source", "applied", "wanted", "reason")
-	sourceHealthy = desc("warren_source_healthy", "1 if the newest commit or bundle is applied and its services serve.",
+	sourceHealthy = metric.Desc("warren_source_healthy", "1 if the newest commit or bundle is applied and its services serve.",
 		"kind", "source")
-	sourceFailed = desc("warren_source_failed", "1 if the newest commit or bundle cannot be fetched, was refused or has failed.",
+	sourceFailed = metric.Desc("warren_source_failed", "1 if the newest commit or bundle cannot be fetched, was refused or has failed.",
 		"kind", "source")
 
-	notificationReady   = desc("warren_notification_ready", "0 if a webhook has not accepted the last message.", "notification")
-	notificationQueued  = desc("warren_notification_queued_alerts", "Alerts that wait for a webhook.", "notification")
-	notificationSent    = desc("warren_notification_sent_total", "Messages that a webhook has accepted.", "notification")
-	notificationDropped = desc("warren_notification_dropped_total", "Alerts lost to a full queue or rejected.", "notification")
+	notificationReady   = metric.Desc("warren_notification_ready", "0 if a webhook has not accepted the last message.", "notification")
+	notificationQueued  = metric.Desc("warren_notification_queued_alerts", "Alerts that wait for a webhook.", "notification")
+	notificationSent    = metric.Desc("warren_notification_sent_total", "Messages that a webhook has accepted.", "notification")
+	notificationDropped = metric.Desc("warren_notification_dropped_total", "Alerts lost to a full queue or rejected.", "notification")
 
 	sourceDescs = []*prometheus.Desc{
 		sourceInfo, sourceHealthy, sourceFailed, notificationReady, notificationQueued, notificationSent, notificationDropped,
@@ -45,9 +46,9 @@ func collectSources(s *control.Snapshot, out chan<- prometheus.Metric) {
 		return state
 	}
 	source := func(key meta.Key, applied string, state v1.SourceState) {
-		out <- gauge(sourceInfo, 1, key.Kind, key.Name, applied, state.Revision, state.Applied.Reason)
-		out <- gauge(sourceHealthy, oneIf(state.Healthy.Status == meta.True), key.Kind, key.Name)
-		out <- gauge(sourceFailed, oneIf(state.Failed), key.Kind, key.Name)
+		out <- metric.Gauge(sourceInfo, 1, key.Kind, key.Name, applied, state.Revision, state.Applied.Reason)
+		out <- metric.Gauge(sourceHealthy, oneIf(state.Healthy.Status == meta.True), key.Kind, key.Name)
+		out <- metric.Gauge(sourceFailed, oneIf(state.Failed), key.Kind, key.Name)
 	}
 	for g := range each[v1.GitSource](s) {
 		source(g.Key(), g.Status.Applied, stateOf(g))
@@ -62,10 +63,10 @@ func collectSources(s *control.Snapshot, out chan<- prometheus.Metric) {
 	}
 	for o := range each[v1.Notification](s) {
 		name, st := o.Key().Name, &o.Status
-		out <- gauge(notificationReady, oneIf(st.Conditions.Find(v1.ConditionReady).Status != meta.False), name)
-		out <- gauge(notificationQueued, float64(st.Queued()), name)
-		out <- total(notificationSent, float64(st.Sent), name)
-		out <- total(notificationDropped, float64(st.Dropped), name)
+		out <- metric.Gauge(notificationReady, oneIf(st.Conditions.Find(v1.ConditionReady).Status != meta.False), name)
+		out <- metric.Gauge(notificationQueued, float64(st.Queued()), name)
+		out <- metric.Total(notificationSent, float64(st.Sent), name)
+		out <- metric.Total(notificationDropped, float64(st.Dropped), name)
 	}
 }
 

@@ -6,13 +6,14 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/metric"
 	"warren.io/warren/runtime/policy/health"
 )
 
 var (
-	standbyAge = desc("warren_volume_standby_age_seconds",
+	standbyAge = metric.Desc("warren_volume_standby_age_seconds",
 		"Upper bound of the age of the copy on the standby of a volume; +Inf without a copy.", "volume")
-	failoverReady = desc("warren_volume_failover_ready",
+	failoverReady = metric.Desc("warren_volume_failover_ready",
 		"Whether the standby of a volume with automatic failover would take over now.", "volume")
 )
 
@@ -25,9 +26,9 @@ func collectStandbys(in health.Input, out chan<- prometheus.Metric) {
 		if at, ok := v.Status.Standby.CopyTime(in.Now); ok {
 			age = in.Now.Sub(at).Abs().Seconds() // a wrong clock must not silence an alert
 		}
-		out <- gauge(standbyAge, age, v.Metadata.Name)
+		out <- metric.Gauge(standbyAge, age, v.Metadata.Name)
 		if v.Spec.Standby.Failover == v1.FailoverAutomatic {
-			out <- gauge(failoverReady, oneIf(health.CanFailOver(v)), v.Metadata.Name)
+			out <- metric.Gauge(failoverReady, oneIf(health.CanFailOver(v)), v.Metadata.Name)
 		}
 	}
 }

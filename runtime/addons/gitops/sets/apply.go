@@ -13,6 +13,7 @@ import (
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/manifest/undo"
+	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/policy/provenance"
 	"warren.io/warren/runtime/store"
 )
@@ -139,7 +140,7 @@ func (s Store) commit(ctx context.Context, j sets.Job, to revision) error {
 		j.Record(&set.Status, c)
 		set.Status.Commits++
 		if catchesUp && !c.More {
-			set.Metadata.Annotate(annotationRecovered, "")
+			set.Metadata.Annotate(policy.AnnotationRecoveredSet, "")
 		}
 		sets.RecordMembers(set, resultsOf(whole))
 		sets.ForgetReleases(set, c, to.objects)

@@ -7,34 +7,14 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/addons/gitops/sets"
+	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/store"
 )
-
-// annotationRecovered marks a Set from a backup until it has caught up with its source. The lost cluster may have
-// applied later revisions, and run their jobs. The value is the time of the recovery, or "unknown".
-const annotationRecovered = "warren.io/recovered"
-
-// Recovered returns the objects of a backup with their sets marked.
-func Recovered(all []meta.Object, backup, now time.Time) []meta.Object {
-	at := now.UTC().Format(time.RFC3339)
-	if now.Before(backup) { // the clock of a spare machine
-		at = "unknown"
-	}
-	all = slices.Clone(all)
-	for i, o := range all {
-		if set, ok := o.(*v1.Set); ok {
-			set = meta.CloneOf(set)
-			set.Metadata.Annotate(annotationRecovered, at)
-			all[i] = set
-		}
-	}
-	return all
-}
 
 // CatchesUp reports whether the newest revision of a source shows that a recovered set has missed nothing. A bundle,
 // which alone has a date, need not be the newest.
 func CatchesUp(set *v1.Set, v v1.SetVersion) bool {
-	return set.Metadata.Annotations[annotationRecovered] != "" && v.Made.IsZero() && hasApplied(set, v)
+	return set.Metadata.Annotations[policy.AnnotationRecoveredSet] != "" && v.Made.IsZero() && hasApplied(set, v)
 }
 
 func hasApplied(set *v1.Set, v v1.SetVersion) bool {
@@ -44,12 +24,12 @@ func hasApplied(set *v1.Set, v v1.SetVersion) bool {
 // isFirstAfterRecovery reports whether a job applies the first revision that the backup of a set lacks.
 func isFirstAfterRecovery(j sets.Job, set *v1.Set) bool {
 	isNew := j.Record != nil && !j.Back
-	return isNew && set.Metadata.Annotations[annotationRecovered] != "" && !hasApplied(set, j.Version)
+	return isNew && set.Metadata.Annotations[policy.AnnotationRecoveredSet] != "" && !hasApplied(set, j.Version)
 }
 
 // mayPredateRecovery reports whether the lost cluster could have had a revision.
 func mayPredateRecovery(set *v1.Set, v v1.SetVersion) bool {
-	at, err := time.Parse(time.RFC3339, set.Metadata.Annotations[annotationRecovered])
+	at, err := time.Parse(time.RFC3339, set.Metadata.Annotations[policy.AnnotationRecoveredSet])
 	return err != nil || !v.Made.After(at)
 }
 

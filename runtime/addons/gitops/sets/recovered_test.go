@@ -7,6 +7,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/addons/gitops/sets"
+	"warren.io/warren/runtime/policy"
 )
 
 func TestJobsThatABackupLacksAreHeld(t *testing.T) {
@@ -49,7 +50,7 @@ func TestJobsThatABackupLacksAreHeld(t *testing.T) {
 			}
 		}
 		deploy(job("old"))
-		put(t, s, Recovered([]meta.Object{get()}, c.backup, now)[0])
+		put(t, s, policy.MarkRecoveredSets([]meta.Object{get()}, c.backup, now)[0])
 		if c.wasCurrent {
 			submit(job("old"))
 		}

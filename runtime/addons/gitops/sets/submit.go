@@ -12,6 +12,7 @@ import (
 	"warren.io/warren/runtime/api/admission"
 	"warren.io/warren/runtime/kubernetes"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/store"
 )
 
@@ -118,7 +119,7 @@ func (s Store) submit(ctx context.Context, set *v1.Set, r Request, c content, gu
 	next.Spec = v1.SetSpec{Wanted: v, OnFailure: r.OnFailure, HealthTimeout: r.HealthTimeout}
 	catchesUp := CatchesUp(set, v)
 	if catchesUp {
-		next.Metadata.Annotate(annotationRecovered, "")
+		next.Metadata.Annotate(policy.AnnotationRecoveredSet, "")
 	}
 	if meta.SpecChanged(set, next) {
 		next.Metadata.Generation++

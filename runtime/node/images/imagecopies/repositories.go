@@ -24,7 +24,7 @@ type Repositories struct {
 	Images func(ctx context.Context, node string) (host.Images, error)
 	// Release is host.ImageRegistry.ReleaseImage of this manager.
 	Release func(ctx context.Context, digest string)
-	// SetObjects returns the objects of all revisions that a set may apply or return to.
+	// SetObjects returns the objects of all revisions that a set may apply or return to. It may be nil.
 	SetObjects func(context.Context, *v1.Set) ([]meta.Object, error)
 	OnEvent    func(host.Event)
 

@@ -116,7 +116,9 @@ func (r *Repositories) Needed(ctx context.Context) ([]string, error) {
 func (r *Repositories) keptBy(ctx context.Context, o meta.Object) (kept []meta.Object, _ error) {
 	switch o := o.(type) {
 	case *v1.Set:
-		return r.SetObjects(ctx, o)
+		if r.SetObjects != nil {
+			return r.SetObjects(ctx, o)
+		}
 	case *v1.Trial:
 		if o.Status.Phase != "" {
 			return nil, nil

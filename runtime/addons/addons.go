@@ -1,0 +1,17 @@
+// Package addons has the list of the features beyond the core. Each has a file here that connects it to a node, and
+// a folder with its code. Its controllers are in controllers/addons.
+package addons
+
+import "warren.io/warren/runtime/node"
+
+// All returns the add-ons that Warren ships with.
+func All() []node.NewAddon {
+	return []node.NewAddon{
+		newAlerts,
+		newDockerAPI,
+		newGitOps,
+		newIngress,
+		newLogShip,
+		newTrials,
+	}
+}

@@ -1,0 +1,68 @@
+package node
+
+import (
+	"context"
+	"slices"
+
+	"warren.io/warren/controllers/registry"
+	"warren.io/warren/runtime/api/server"
+	"warren.io/warren/runtime/cluster/leader"
+	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/node/agent"
+	"warren.io/warren/runtime/node/machine/settings"
+	"warren.io/warren/runtime/node/part"
+	"warren.io/warren/runtime/store"
+)
+
+// Addon is what a feature brings to a node. It has those fields that it needs.
+type Addon struct {
+	// Contracts are those of its controllers, and of whatever else of it writes to the store in the background.
+	// A worker may write only what they declare.
+	Contracts []control.Contract
+	// Leader returns its controllers for one term of a leader.
+	Leader func(leader.Term) []control.Controller
+	// Agent is what it runs beside the tasks of each node.
+	Agent agent.Addon
+	// Parts start after those of the core, when the role of the node is known.
+	Parts func() []part.Part
+	// API adds its calls. Package access has their rules.
+	API func(*server.Config)
+	// Upstreams returns the servers that a manager has to reach through a new proxy.
+	Upstreams func(context.Context, store.Store) ([]settings.Upstream, error)
+}
+
+// NewAddon makes an add-on for a node of which nothing has started.
+type NewAddon func(*Node) Addon
+
+func (n *Node) attachAddons() {
+	for _, newAddon := range n.Addons {
+		a := newAddon(n)
+		n.addons = append(n.addons, a)
+		if a.Leader != nil {
+			n.Leader.Addons = append(n.Leader.Addons, a.Leader)
+		}
+		if a.Upstreams != nil {
+			n.Link.Upstreams = append(n.Link.Upstreams, a.Upstreams)
+		}
+		n.Service.Conns.Nodes.Contracts = append(n.Service.Conns.Nodes.Contracts,
+			slices.DeleteFunc(slices.Clone(a.Contracts), func(c control.Contract) bool { return c.Runs != control.OnEveryNode })...)
+	}
+}
+
+func (n *Node) addonParts() (all []part.Part) {
+	for _, a := range n.addons {
+		if a.Parts != nil {
+			all = append(all, a.Parts()...)
+		}
+	}
+	return all
+}
+
+// Contracts returns the contracts of all that writes to the store in the background.
+func (n *Node) Contracts() []control.Contract {
+	all := registry.Contracts()
+	for _, a := range n.addons {
+		all = append(all, a.Contracts...)
+	}
+	return all
+}
