@@ -55,3 +55,6 @@ func init() {
 		experimental.SetDefaultBufferPool(pool)
 	}
 }
+
+// LockOutHeader marks a call of a site's API whose user accepts losing the way in. The relay never sees it.
+const LockOutHeader = "warren-allow-lock-out"

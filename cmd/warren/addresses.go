@@ -8,6 +8,7 @@ import (
 
 	"warren.io/warren/runtime/host/network/netif"
 	"warren.io/warren/runtime/node"
+	"warren.io/warren/runtime/node/part"
 )
 
 // readAddresses reads where a node listens, where others reach it, and where it looks for managers.
@@ -29,7 +30,7 @@ func readAddresses(c *cli.Context, cfg *node.Config) error {
 		}
 	}
 	if cfg.Listen, cfg.Advertise, err = netif.ParseNodeAddress(listen, cfg.AdvertiseFlag); err != nil {
-		return node.UsageError{Err: err}
+		return part.UsageError{Err: err}
 	}
 	return nil
 }

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"warren.io/warren/cmd/warrenctl"
-	"warren.io/warren/runtime/node"
+	"warren.io/warren/runtime/node/part"
 )
 
 // isForClient reports whether a command line is one of warrenctl. Where both have a verb, it is that of the node.
@@ -31,7 +31,7 @@ var errNoArguments = errors.New("takes no arguments, only flags")
 
 // withClientHint points to warrenctl if a command has refused a word or a flag that it does not know.
 func withClientHint(args []string, err error) error {
-	var usage node.UsageError
+	var usage part.UsageError
 	_, c := commandIn(args)
 	if !errors.As(err, &usage) || c == nil || clientVerbs[c.Name] == "" {
 		return err

@@ -19,7 +19,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/manifest/textfile"
-	"warren.io/warren/runtime/node"
+	"warren.io/warren/runtime/node/part"
 )
 
 // The configuration file holds flags by their names, for a node that a service manager starts. The variable names another file,
@@ -61,7 +61,7 @@ func readConfigFile(c *cli.Context) error {
 	action := c.Command.Action
 	c.Command.Action = func(c *cli.Context) error {
 		err := action(c)
-		if usage := (node.UsageError{}); errors.As(err, &usage) {
+		if usage := (part.UsageError{}); errors.As(err, &usage) {
 			if m := leadingFlag.FindStringSubmatch(usage.Error()); m != nil && lines[m[1]] > 0 {
 				return fmt.Errorf("%s:%d: %w", path, lines[m[1]], err)
 			}

@@ -17,8 +17,8 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/addons"
-	"warren.io/warren/runtime/addons/backups"
-	"warren.io/warren/runtime/bundle"
+	"warren.io/warren/runtime/backup"
+	"warren.io/warren/runtime/bundle/release"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/images"
 	"warren.io/warren/runtime/host/images/registry"
@@ -27,6 +27,7 @@ import (
 	"warren.io/warren/runtime/node"
 	"warren.io/warren/runtime/node/agent"
 	"warren.io/warren/runtime/node/check"
+	"warren.io/warren/runtime/node/controlplane"
 	"warren.io/warren/runtime/node/logs"
 )
 
@@ -78,7 +79,7 @@ func runFlags() []cli.Flag {
 		&cli.StringSliceFlag{Name: "managers", Usage: "additional manager address `HOST:PORT` to try, for when all managers have moved"},
 		relayTokenFlag(),
 		&cli.StringFlag{Name: "unlock-key-file", EnvVars: []string{"WARREN_UNLOCK_KEY_FILE"}, Usage: "`FILE` with the unlock key of the cluster (default: DATA_DIR/keys/unlock.key, created at the first start)"},
-		&cli.StringFlag{Name: "release-keys", Value: bundle.DefaultReleaseKeys,
+		&cli.StringFlag{Name: "release-keys", Value: release.DefaultKeysFile,
 			Usage: "upgrade only to releases that are signed by a public SSH key in this `FILE`"},
 		&cli.StringFlag{Name: "metrics-listen", Usage: "also serve /healthz, /readyz and /metrics on this loopback `HOST:PORT`, or on a port of 127.0.0.1"},
 		&cli.BoolFlag{Name: "pprof", Usage: "serve profiles of this process at /debug/pprof/, on its own socket only"},
@@ -117,7 +118,7 @@ func readConfig(c *cli.Context) (node.Config, error) {
 	}
 	for _, read := range []func() error{
 		func() (err error) {
-			cfg.Log, err = newLog(c, io.MultiWriter(cfg.LogBuffer, node.LogWriter(logFile{os.Stderr})))
+			cfg.Log, err = newLog(c, io.MultiWriter(cfg.LogBuffer, logs.Writer(logFile{os.Stderr})))
 			return err
 		},
 		func() error { return readAddresses(c, &cfg) },
@@ -266,8 +267,8 @@ func backupFlags() []cli.Flag {
 	}
 }
 
-func readBackups(c *cli.Context) (backups.FileConfig, error) {
-	b := backups.FileConfig{Dir: c.String("backup-dir"), PassphraseFile: c.String("backup-passphrase-file"), Interval: c.Duration("backup-every"), Keep: c.Int("backup-keep")}
+func readBackups(c *cli.Context) (backup.Schedule, error) {
+	b := backup.Schedule{Dir: c.String("backup-dir"), PassphraseFile: c.String("backup-passphrase-file"), Interval: c.Duration("backup-every"), Keep: c.Int("backup-keep")}
 	switch {
 	case b.Dir == "" && b.PassphraseFile != "":
 		return b, usagef("--backup-passphrase-file: requires --backup-dir DIR")
@@ -339,8 +340,8 @@ func networkFlags() []cli.Flag {
 	}
 }
 
-func readNetworks(c *cli.Context) (node.Networks, error) {
-	n := node.Networks{Tasks: c.String("task-network"), Services: c.String("service-network")}
+func readNetworks(c *cli.Context) (controlplane.Networks, error) {
+	n := controlplane.Networks{Tasks: c.String("task-network"), Services: c.String("service-network")}
 	spec := v1.ClusterSpec{TaskNetwork: n.Tasks, ServiceNetwork: n.Services}
 	if n.Services == "" && n.Tasks != "" {
 		spec.ServiceNetwork = "192.0.2.0/24" // chosen later; no task network overlaps with this one

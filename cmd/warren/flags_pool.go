@@ -4,7 +4,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/node"
+	"warren.io/warren/runtime/host/volumes/pool"
 )
 
 func volumePoolFlag() cli.Flag {
@@ -14,7 +14,7 @@ func volumePoolFlag() cli.Flag {
 
 func readVolumePool(c *cli.Context) (meta.Bytes, error) {
 	text := c.String("volume-pool")
-	size, err := node.ParseVolumePool(text)
+	size, err := pool.ParseSize(text)
 	if err != nil {
 		return 0, usagef("--volume-pool %q: %w", text, err)
 	}

@@ -18,6 +18,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl"
 	"warren.io/warren/runtime/node"
+	"warren.io/warren/runtime/node/part"
 	keys "warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/etcd"
@@ -66,11 +67,11 @@ const (
 
 // usagef returns an error in how a command was written.
 func usagef(format string, args ...any) error {
-	return node.UsageError{Err: fmt.Errorf(format, args...)}
+	return part.UsageError{Err: fmt.Errorf(format, args...)}
 }
 
 func exitCode(err error) int {
-	var usage node.UsageError
+	var usage part.UsageError
 	switch {
 	case err == nil:
 		return 0
@@ -83,7 +84,7 @@ func exitCode(err error) int {
 }
 
 func app() *cli.App {
-	wrong := func(_ *cli.Context, err error, _ bool) error { return node.UsageError{Err: err} }
+	wrong := func(_ *cli.Context, err error, _ bool) error { return part.UsageError{Err: err} }
 	a := &cli.App{
 		Name: "warren", Usage: "run containers on a few machines at the edge", Version: version,
 		ExitErrHandler: func(*cli.Context, error) {}, OnUsageError: wrong, Suggest: true,

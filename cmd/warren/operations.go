@@ -16,6 +16,7 @@ import (
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/node"
 	"warren.io/warren/runtime/node/check"
+	"warren.io/warren/runtime/node/machine/nodeops"
 )
 
 func rebootFlag() cli.Flag {
@@ -26,7 +27,7 @@ func rebootFlag() cli.Flag {
 // readOperations needs the rest of the configuration.
 func readOperations(c *cli.Context, cfg node.Config) (*node.Operations, error) {
 	command := c.String("reboot-command")
-	if command != "" && command != node.NoReboot && !filepath.IsAbs(command) {
+	if command != "" && command != nodeops.NoReboot && !filepath.IsAbs(command) {
 		return nil, usagef("--reboot-command %q: write an absolute path, like /sbin/reboot, or none", command)
 	}
 	return &node.Operations{

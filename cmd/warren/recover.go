@@ -10,7 +10,8 @@ import (
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
 
-	"warren.io/warren/runtime/backup"
+	"warren.io/warren/runtime/addons/backups"
+	"warren.io/warren/runtime/addons/backups/restore"
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/encryption"
 )
@@ -64,7 +65,7 @@ func recoverCommand() *cli.Command {
 					return fmt.Errorf("recover: %w", err)
 				}
 			}
-			if backup.IsTarget(r.From) || site.DryRun {
+			if restore.IsURL(r.From) || site.DryRun {
 				site.Recovery = r
 				return site.Run(c.Context)
 			}
@@ -120,11 +121,11 @@ func siteFlags() []cli.Flag {
 	}
 }
 
-func readSiteFlags(c *cli.Context) (r membership.SiteRecovery, err error) {
+func readSiteFlags(c *cli.Context) (r backups.SiteRecovery, err error) {
 	for _, f := range siteFlags() {
 		name := f.Names()[0]
 		isForFile := name == "dry-run" && c.String("from") != ""
-		if c.IsSet(name) && !backup.IsTarget(c.String("from")) && !isForFile {
+		if c.IsSet(name) && !restore.IsURL(c.String("from")) && !isForFile {
 			return r, usagef("--%s: works only if --from is the URL or the existing directory of a backup target", name)
 		}
 	}

@@ -6,7 +6,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/addons/sites"
+	"warren.io/warren/runtime/addons/sites/fleet"
+	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/node"
 )
 
@@ -34,13 +36,13 @@ func relayCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
-			return node.RunRelay(c.Context, cfg)
+			return sites.RunRelay(c.Context, cfg, node.Version)
 		},
 	}
 }
 
-func readRelayConfig(c *cli.Context) (cfg node.RelayConfig, err error) {
-	cfg = node.RelayConfig{DataDir: c.String("data-dir"), Advertise: c.String("advertise")}
+func readRelayConfig(c *cli.Context) (cfg sites.RelayConfig, err error) {
+	cfg = sites.RelayConfig{DataDir: c.String("data-dir"), Advertise: c.String("advertise")}
 	if c.Args().Present() {
 		return cfg, usagef("relay %w; got %q", errNoArguments, c.Args().First())
 	}
@@ -73,14 +75,14 @@ func relayTokenFlag() cli.Flag {
 func readRelayToken(c *cli.Context, cfg *node.Config) (err error) {
 	switch text := c.String("relay-token"); {
 	case text == "":
-	case !client.IsEnrollmentToken(text):
+	case !relay.IsEnrollmentToken(text):
 		cfg.RelayToken = text
-		_, err = client.ParseSiteToken(text)
+		_, err = fleet.ParseSiteToken(text)
 	case cfg.NodeName != "" && c.Command.Name == "run":
 		return usagef("--node-name: a box with an enrollment token gets its name from warrenctl site approve")
 	default:
 		cfg.EnrollmentToken = text
-		_, err = client.ParseEnrollmentToken(text)
+		_, err = fleet.ParseEnrollmentToken(text)
 	}
 	if err != nil {
 		return usagef("--relay-token: %w", err)

@@ -7,7 +7,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/node"
+	"warren.io/warren/runtime/addons/sites"
 )
 
 func siteAlertFlags() []cli.Flag {
@@ -20,9 +20,9 @@ func siteAlertFlags() []cli.Flag {
 	}
 }
 
-func readSiteAlerts(c *cli.Context) (node.SiteAlerts, error) {
+func readSiteAlerts(c *cli.Context) (sites.SiteAlerts, error) {
 	formats := map[string]v1.NotificationFormat{"json": v1.FormatJSON, "slack": v1.FormatSlack}
-	alerts := node.SiteAlerts{
+	alerts := sites.SiteAlerts{
 		Dir: c.String("notify-dir"), Format: formats[strings.ToLower(c.String("notify-format"))],
 		Delay: c.Duration("notify-delay"),
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"warren.io/warren/runtime/host/machine/datadisk"
 	"warren.io/warren/runtime/node"
 )
 
@@ -42,7 +43,7 @@ func joinCommand() *cli.Command {
 			}
 			join := func(ctx context.Context) error { return node.Join(ctx, cfg, c.Args().First(), c.String("token")) }
 			err = join(c.Context)
-			if errors.Is(err, node.ErrDiskMissing) && !c.Bool("no-run") {
+			if errors.Is(err, datadisk.ErrMissing) && !c.Bool("no-run") {
 				cfg.Join = join // only the disk can tell whether this machine has joined before
 			} else if err != nil {
 				return fmt.Errorf("join: %w", err)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"context"
 	"fmt"
 	"os"
 	"slices"
@@ -9,8 +10,12 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"warren.io/warren/runtime/addons/sites/enrollment"
+	"warren.io/warren/runtime/cluster/membership"
+	"warren.io/warren/runtime/host/containers"
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/node"
+	"warren.io/warren/runtime/node/machine"
 )
 
 func stopCommand() *cli.Command {
@@ -24,9 +29,9 @@ func stopCommand() *cli.Command {
 				return err
 			}
 			if c.Bool("all") {
-				return node.StopAll(c.Context, data, run, c.String("containerd"))
+				return machine.StopAll(c.Context, data, run, c.String("containerd"))
 			}
-			return node.Stop(c.Context, data, run, c.String("containerd"), c.Bool("tasks"))
+			return machine.Stop(c.Context, data, run, c.String("containerd"), c.Bool("tasks"))
 		}}
 }
 
@@ -45,7 +50,7 @@ func resetCommand() *cli.Command {
 			if !c.Bool("yes") && !confirmed(data) {
 				return fmt.Errorf("reset: not confirmed, nothing was removed; --yes skips the prompt")
 			}
-			return node.Reset(c.Context, data, run, c.String("containerd"))
+			return reset(c.Context, data, run, c.String("containerd"))
 		}}
 }
 
@@ -66,11 +71,19 @@ func checkVolumes(data string, lose bool) error {
 	if image := node.UnmountedVolumePool(data); image != "" {
 		kept = append(kept, "all volumes in "+image)
 	}
-	for _, dir := range node.ChangedFileDirs(data) {
+	for _, dir := range containers.ChangedFileDirs(data) {
 		kept = append(kept, "uploaded files that tasks have changed, in "+dir)
 	}
 	if lose || len(kept) == 0 {
 		return nil
 	}
 	return fmt.Errorf("the data of these volumes would be lost:\n  %s\ncopy what you need; --yes-lose-volumes removes them as well", strings.Join(kept, "\n  "))
+}
+
+// reset removes a node, or a box that waits to become one. If it is interrupted, it can run again.
+func reset(ctx context.Context, data, run, socket string) error {
+	if membership.CheckNode(data) != nil && enrollment.Exists(data) {
+		return enrollment.Reset(data, run)
+	}
+	return machine.Reset(ctx, data, run, socket)
 }

@@ -8,6 +8,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy"
+	"warren.io/warren/runtime/policy/batches"
 	"warren.io/warren/runtime/policy/health"
 )
 
@@ -92,7 +93,7 @@ func (c Reboots) nextOrder(tx *control.Tx, nodes []*v1.Node) (*v1.Node, v1.Reboo
 // askRelay reports whether a node may have its order. The request for the relay changes in the same commit as the
 // order, so a turn is never returned as unused by a node that has just begun.
 func askRelay(tx *control.Tx, relay *v1.Relay, n *v1.Node, order v1.RebootOrder, nodes []*v1.Node) (allowed bool) {
-	turns := health.RebootTurnsOf(relay)
+	turns := batches.SiteOf(relay)
 	begun := n != nil && hasBegun(n)
 	if begun {
 		turns.Begin(n)

@@ -9,8 +9,6 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/addons/backups"
-	"warren.io/warren/controllers/addons/backups/backupseries"
 	"warren.io/warren/controllers/addons/upgrades"
 	"warren.io/warren/controllers/agent/checkpoints"
 	agentimages "warren.io/warren/controllers/agent/images"
@@ -54,10 +52,6 @@ type Leader struct {
 	Balancer *scheduler.BalancerMemory
 	// FindImage returns nil if the registry of an image has it. credentials names a Secret, or is empty.
 	FindImage func(ctx context.Context, image, credentials string) error
-	// UnlockBackups derives the keys of a BackupTarget.
-	UnlockBackups func(backups.Settings) (backups.Grants, error)
-	// Epoch is that of backups.Targets.
-	Epoch int64
 	// WritersFrom is when the first task may become the only writer of a remote volume: see volumes.Writers.
 	WritersFrom time.Time
 }
@@ -90,7 +84,6 @@ func (l Leader) Controllers() []control.Controller {
 		nodes.Managers{Members: l.Members},
 		authority.Controller{Keys: l.Keys, Self: l.Node},
 		secrets.DataKey{Keys: l.DataKeys, Kinds: v1.Kinds},
-		backups.Targets{Unlock: l.UnlockBackups, Epoch: l.Epoch, Seal: l.Secrets.Seal, Intact: l.Secrets.Intact},
 		upgrades.Controller{Self: l.Node, Memory: &upgrades.Memory{}},
 		nodes.Reboots{Self: l.Node, Memory: &nodes.RebootMemory{}},
 	}
@@ -121,12 +114,9 @@ type Agent struct {
 	Volumes      host.Volumes
 	VolumesFault func() (fault v1.DiskFault, known bool) // may be nil
 	Snapshots    host.SnapshotScheduler
-	Checkpoints  checkpoint.Disk // may be nil
-	Backups      host.BackupScheduler
+	Checkpoints  checkpoint.Disk         // may be nil
 	Ledger       host.Ledger             // may be nil
 	Wake         func(controller string) // has a controller run; needed with a Ledger or Checkpoints
-	// BackupSeries makes the backups to BackupTargets. It may be nil.
-	BackupSeries backupseries.Host
 	// Prefetcher downloads images ahead of their tasks. It may be nil.
 	Prefetcher host.Prefetcher
 	// Upgrader replaces the program of the node. It may be nil.
@@ -172,8 +162,6 @@ func (a Agent) Controllers() []control.Controller {
 		&agentvolumes.Snapshots{Node: node, Host: a.Snapshots},
 		saver,
 		checkpoints.Reports{Controller: saver},
-		&backups.Files{Node: node, Host: a.Backups},
-		&backupseries.Controller{Node: node, Host: a.BackupSeries},
 		upgrades.Orders{Node: node, Machine: a.Node.Machine, Host: a.Upgrader},
 		agentnode.Reboot{Node: node, Host: a.Rebooter, Disconnected: a.Disconnected, Local: bound.Local().Tasks},
 	}

@@ -15,14 +15,6 @@ var otherWriters = []control.Contract{
 		Name: "identity", Runs: control.OnManagers,
 		Reads: []control.Input{{Kind: "Node"}}, Commits: []string{"Node.status.identity"},
 	},
-	// Each manager has its own link to the relay, also without a leader, and may have been started with a site token.
-	{
-		Name: "relay-link", Runs: control.OnManagers,
-		Reads:   []control.Input{{Kind: "Relay"}, {Kind: "Node"}, {Kind: "Authority"}, {Kind: "Cluster"}},
-		Commits: []string{"Relay", "User", "Cluster.status.relayTokens"},
-	},
-	// The objects that a failed approval lacks can be of any kind, so this watches their kinds only while it lacks some.
-	{Name: "unapplied-files", Runs: control.OnManagers, Reads: []control.Input{{Kind: "Cluster"}}, Commits: []string{"Cluster.metadata.annotations"}},
 	// Only the manager itself knows that its directory cannot be read, or that its backups fail.
 	{
 		Name: "manager-conditions", Runs: control.OnManagers,

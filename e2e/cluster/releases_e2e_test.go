@@ -21,12 +21,12 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/testrelease"
-	"warren.io/warren/runtime/bundle"
+	"warren.io/warren/runtime/bundle/release"
 )
 
 // standIn is a release whose programs are noise. The tests here pause their upgrades, so nothing runs it.
 type standIn struct {
-	*bundle.Release
+	*release.Release
 	t *testing.T
 }
 

@@ -21,7 +21,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/bundle"
+	"warren.io/warren/runtime/bundle/release"
 )
 
 // Kind says what is special about a release.
@@ -109,9 +109,9 @@ func (k Kind) built(installed time.Time) time.Time {
 }
 
 // Pack returns an unsigned release of any programs, which are given by architecture.
-func Pack(t testing.TB, version string, built time.Time, programs map[string][]byte) *bundle.Release {
+func Pack(t testing.TB, version string, built time.Time, programs map[string][]byte) *release.Release {
 	t.Helper()
-	r, err := bundle.NewRelease(version, built)
+	r, err := release.New(version, built)
 	must(t, err)
 	for arch, program := range programs {
 		must(t, r.Add(arch, program, zstd.SpeedFastest))

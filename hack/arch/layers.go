@@ -29,8 +29,7 @@ var layers = []struct {
 const addonFolders packages = "runtime/addons/... controllers/addons/..."
 
 // attachedAddons are the add-ons that the core still imports. The list may only shrink.
-const attachedAddons packages = `runtime/addons/backups/... controllers/addons/backups/... runtime/addons/upgrades/...
-	controllers/addons/upgrades runtime/addons/sites/... runtime/addons/signon runtime/addons/deltas`
+const attachedAddons packages = `runtime/addons/upgrades/... controllers/addons/upgrades runtime/addons/signon runtime/addons/deltas`
 
 // policyForPeople works on the store and on answers of nodes, unlike the rest of runtime/policy.
 const policyForPeople packages = "runtime/policy/why runtime/policy/rollouts runtime/policy/usage"
@@ -97,9 +96,6 @@ var bans = []struct {
 	},
 }
 
-// sharedControllers are the controllers whose packages other controllers may use.
-const sharedControllers packages = "controllers/addons/backups/backupseries"
-
 func checkLayers(f *File) []string {
 	dir := f.Dir()
 	if layerOf(dir) < 0 {
@@ -142,7 +138,7 @@ func couplesControllers(dir, imported string) bool {
 		return false
 	}
 	// The compiler keeps a controller out of the internal packages of another.
-	if strings.Contains(imported, "/internal/") || sharedControllers.has(imported) {
+	if strings.Contains(imported, "/internal/") {
 		return false
 	}
 	return !below(imported, dir) && !below(dir, imported)

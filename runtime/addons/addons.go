@@ -8,10 +8,12 @@ import "warren.io/warren/runtime/node"
 func All() []node.NewAddon {
 	return []node.NewAddon{
 		newAlerts,
+		newBackups,
 		newDockerAPI,
 		newGitOps,
 		newIngress,
 		newLogShip,
+		newSites,
 		newTrials,
 	}
 }

@@ -67,3 +67,11 @@ func readKeys(dir string) (files []File, err error) {
 	}
 	return files, err
 }
+
+// Schedule says where scheduled backups go.
+type Schedule struct {
+	Dir            string // "" for no backups
+	PassphraseFile string
+	Interval       time.Duration
+	Keep           int
+}

@@ -3,6 +3,8 @@ package client
 import (
 	"errors"
 	"testing"
+
+	"warren.io/warren/runtime/addons/sites/relay"
 )
 
 // Errors of libraries are explained in plain words. The class of an error tells what may help.
@@ -42,12 +44,12 @@ func TestKilledAtItsSocket(t *testing.T) {
 }
 
 func TestOnlyPassingFailuresOfARelayAreUnavailable(t *testing.T) {
-	for cause, passes := range map[RelayError]bool{
-		{Reason: RelayUnreachable}: true, {Reason: RelaySilent}: true,
-		{Reason: RelayUnauthenticated}: false, {Reason: RelayNotFound}: false,
+	for cause, passes := range map[relay.Error]bool{
+		{Reason: relay.Unreachable}: true, {Reason: relay.Silent}: true,
+		{Reason: relay.Unauthenticated}: false, {Reason: relay.NotFound}: false,
 	} {
 		err := new(Conn).unreachable(&cause)
-		if errors.Is(err, ErrUnavailable) != passes || RelayReasonOf(err) != cause.Reason {
+		if errors.Is(err, ErrUnavailable) != passes || relay.ReasonOf(err) != cause.Reason {
 			t.Errorf("%s: got %#v", cause.Reason, err)
 		}
 	}

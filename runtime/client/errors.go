@@ -69,10 +69,10 @@ func (c *Conn) unreachable(err error) error {
 	if p := c.dialError.Load(); p != nil {
 		cause = *p
 	}
-	if IsRevoked(cause) {
-		return cause
-	}
-	if errors.As(cause, new(*RelayError)) {
+	if refusal, ok := errors.AsType[siteError](cause); ok {
+		if refusal.IsRevoked() {
+			return cause
+		}
 		return &unreachable{text: cause.Error(), cause: cause}
 	}
 	byProxy := ""

@@ -8,7 +8,11 @@ import (
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/cluster/leader"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/containers"
 	"warren.io/warren/runtime/node/agent"
+	"warren.io/warren/runtime/node/machine"
+	"warren.io/warren/runtime/node/machine/nodeops"
 	"warren.io/warren/runtime/node/machine/settings"
 	"warren.io/warren/runtime/node/part"
 	"warren.io/warren/runtime/store"
@@ -23,12 +27,34 @@ type Addon struct {
 	Leader func(leader.Term) []control.Controller
 	// Agent is what it runs beside the tasks of each node.
 	Agent agent.Addon
-	// Parts start after those of the core, when the role of the node is known.
-	Parts func() []part.Part
+	// EarlyParts start before the agent, which may wait for a disk, and Parts after all of the core. The role of the node
+	// is known by then.
+	EarlyParts, Parts func() []part.Part
 	// API adds its calls. Package access has their rules.
 	API func(*server.Config)
 	// Upstreams returns the servers that a manager has to reach through a new proxy.
 	Upstreams func(context.Context, store.Store) ([]settings.Upstream, error)
+}
+
+// Hooks are what the core asks of an add-on that sets them. Each may be nil.
+type Hooks struct {
+	// AccessLog reads the requests of an Ingress.
+	AccessLog machine.LogReader
+	// Box fills an empty data directory, and empties it again.
+	Box Box
+	// VolumeBackups returns the backup files of the volumes on this machine, once its containers are open.
+	VolumeBackups func(*containers.Host) host.VolumeBackups
+	// ImportsRecovered reports whether this node is importing the images of a backup.
+	ImportsRecovered func() bool
+}
+
+// Box is a machine that is told from afar what to become.
+type Box interface {
+	nodeops.BlankBox
+	// Resume finishes a wipe that was interrupted.
+	Resume(context.Context) error
+	// Install waits for that word in place of founding a cluster, if this machine is meant to.
+	Install(context.Context) error
 }
 
 // NewAddon makes an add-on for a node of which nothing has started.
@@ -49,10 +75,10 @@ func (n *Node) attachAddons() {
 	}
 }
 
-func (n *Node) addonParts() (all []part.Part) {
+func (n *Node) addonParts(of func(Addon) func() []part.Part) (all []part.Part) {
 	for _, a := range n.addons {
-		if a.Parts != nil {
-			all = append(all, a.Parts()...)
+		if parts := of(a); parts != nil {
+			all = append(all, parts()...)
 		}
 	}
 	return all

@@ -9,28 +9,14 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/addons/backups"
-	"warren.io/warren/runtime/addons/sites"
+	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/node/agent"
 	"warren.io/warren/runtime/node/controlplane"
 	"warren.io/warren/runtime/node/logs"
-	"warren.io/warren/runtime/node/machine/nodeops"
-	"warren.io/warren/runtime/node/part"
 )
 
 // Version is the version of this program.
 var Version = "unknown"
-
-type (
-	// UsageError is an error in how a command was written.
-	UsageError = part.UsageError
-	// Networks are those of a new cluster. An empty one is chosen.
-	Networks = controlplane.Networks
-	// RelayConfig holds what a relay is started with.
-	RelayConfig = sites.RelayConfig
-	// SiteAlerts says where a relay posts silent sites.
-	SiteAlerts = sites.SiteAlerts
-)
 
 // Config holds what a node is started with.
 type Config struct {
@@ -58,15 +44,15 @@ type Config struct {
 	RelayToken    string
 	// EnrollmentToken has a blank machine wait for its approval, in place of founding a cluster.
 	EnrollmentToken string
-	Backups         backups.FileConfig
-	Networks        Networks // of a new cluster
+	Backups         backup.Schedule
+	Networks        controlplane.Networks // of a new cluster
 
 	// OwnSettings are those of the Options that the machine has set, and that therefore win over the cluster's. Its proxies
 	// come from the environment. LockedSettings are never taken from the cluster.
 	OwnSettings    v1.NodeSettings
 	LockedSettings []v1.SettingName
 
-	// VolumePool is a result of ParseVolumePool. With 0, the volumes stay where they are.
+	// VolumePool is a result of pool.ParseSize. With 0, the volumes stay where they are.
 	VolumePool meta.Bytes
 	// EvictionOff keeps the node from stopping tasks when memory or disk runs out.
 	EvictionOff bool
@@ -83,9 +69,6 @@ type Config struct {
 	Log       logr.Logger
 	LogBuffer *logs.LogBuffer // of Log
 }
-
-// NoReboot is the RebootCommand that forbids reboots through the API.
-const NoReboot = nodeops.NoReboot
 
 // Operations is what a node needs to check, restart and reboot itself on request.
 type Operations struct {

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/addons/upgrades/guard"
-	"warren.io/warren/runtime/addons/upgrades/release"
 	"warren.io/warren/runtime/api/server"
+	"warren.io/warren/runtime/bundle/release"
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/host/machine/diskhealth"
 	"warren.io/warren/runtime/node/api"
@@ -91,3 +91,6 @@ func claimForGuard(cfg Config) (socket *os.File, _ io.Closer, err error) {
 	}
 	return socket, lock, nil
 }
+
+// Installed returns the path of the installed program, which outlasts those of upgrades.
+func Installed() string { return process().Installed }

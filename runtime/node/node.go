@@ -13,9 +13,6 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/addons/backups"
-	"warren.io/warren/runtime/addons/backups/sitebackups"
-	"warren.io/warren/runtime/addons/sites/enrollment"
 	"warren.io/warren/runtime/addons/upgrades"
 	"warren.io/warren/runtime/addons/upgrades/guard"
 	"warren.io/warren/runtime/api/server"
@@ -26,6 +23,7 @@ import (
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/idle"
 	"warren.io/warren/runtime/internal/stall"
+	"warren.io/warren/runtime/node/agent"
 	"warren.io/warren/runtime/node/api"
 	"warren.io/warren/runtime/node/cluster"
 	"warren.io/warren/runtime/node/controlplane"
@@ -45,6 +43,7 @@ import (
 // Node lists the parts of this process, and hands each what it needs. Add-ons use its exported fields.
 type Node struct {
 	Config
+	Hooks
 	Parts   part.Supervisor
 	ctx     context.Context
 	restart context.CancelCauseFunc // ends ctx, and has another process take the place of this one
@@ -73,17 +72,11 @@ type Node struct {
 	Volumes      volumes.Data
 	Images       *images.Exchange
 	Logs         logs.Finder
-	leftTasks    machine.LeftTasks
-	restores     backups.Restores
+	LeftTasks    machine.LeftTasks
 	ControlPlane *controlplane.ControlPlane
+	Agent        agent.Agent
 	Leader       *leader.Leader
 	worker       *cluster.Worker
-	siteBackups  *sitebackups.Node
-	enrollment   *enrollment.Box
-	retiree      *enrollment.Retiree
-
-	// AccessLog, if an add-on sets it, reads the requests of an Ingress.
-	AccessLog machine.LogReader
 
 	addons []Addon
 }
@@ -189,7 +182,7 @@ func (n *Node) runParts(ctx context.Context) error {
 		ended = n.Member.Etcd.Load().Done()
 	}
 	n.Settings.Load() // before the first connection and the first task
-	if err := n.Parts.Start(ctx, append(parts(), n.addonParts()...)...); err != nil {
+	if err := n.Parts.Start(ctx, append(parts(), n.addonParts(func(a Addon) func() []part.Part { return a.Parts })...)...); err != nil {
 		return err
 	}
 	n.Log.Info("node is up", "node", n.Self.Name, "cluster", n.Self.Cluster, "role", n.Self.Role(), "version", Version, "data", n.DataDir, "socket", filepath.Join(n.RunDir, server.SocketName))

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"warren.io/warren/runtime/addons/sites"
-	"warren.io/warren/runtime/addons/sites/enrollment"
 	"warren.io/warren/runtime/addons/upgrades"
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/internal/delay"
@@ -23,13 +21,6 @@ import (
 // managerParts returns the parts of a manager, which runs tasks, too.
 func (n *Node) managerParts() []part.Part {
 	m := n.ControlPlane
-	site := sites.Site{Node: n.Self.Name, Log: n.Log, Token: n.RelayToken, Etcd: n.Member.Etcd.Load(), Store: n.Store,
-		Secrets: n.Secrets, Server: n.API.Server, Health: &n.Parts.Health}
-	relayLink := []part.Part{part.Loop("relay link", site.FollowRelay), {Name: "relay token", Run: site.ApplyToken}}
-	backups := []part.Part{m.BackupPart()}
-	if n.Self.IsRehearsal() {
-		relayLink, backups = nil, nil
-	}
 	return slices.Concat([]part.Part{
 		{Name: "original", Start: n.Service.LookForOriginal, Run: part.Infallible(n.Service.WatchOriginal), Checks: m.CheckOrigin},
 		{Name: "listen", Start: n.API.Listen},
@@ -46,8 +37,7 @@ func (n *Node) managerParts() []part.Part {
 		n.leases.Part(),
 		part.Loop("nodes", func(ctx context.Context) { n.Service.FollowNodes(ctx, n.API.Server) }),
 		part.Loop("authority", n.Secrets.Run),
-		part.Loop("unapplied files", func(ctx context.Context) { enrollment.FollowUnapplied(ctx, n.Store) }),
-	}, relayLink, n.agentParts(m.UnknownTasks()), []part.Part{
+	}, n.agentParts(m.UnknownTasks()), []part.Part{
 		{Name: "leader", Run: n.Leader.Run},
 		part.Loop("heartbeat", func(ctx context.Context) { n.heartbeat.Run(ctx, m.Beat) }),
 		part.Loop("image copies", n.Images.Copies.Run),
@@ -56,7 +46,7 @@ func (n *Node) managerParts() []part.Part {
 		part.Loop("identity", func(ctx context.Context) { n.Member.RegisterKey(ctx, n.Link.Store) }),
 		part.Loop("conditions", m.WriteConditions),
 		part.Loop("store space", m.WatchStoreSpace),
-	}, backups)
+	})
 }
 
 // workerParts returns the parts of a worker: the agent, over the store of the managers.
@@ -72,12 +62,12 @@ func (n *Node) workerParts() []part.Part {
 
 // agentParts run the tasks of this machine.
 func (n *Node) agentParts(unknown *agent.UnknownTasks) []part.Part {
-	a := &agent.Agent{}
+	a := &n.Agent
 	n.Hosts.Recorder = a
-	return []part.Part{
+	return append(n.addonParts(func(a Addon) func() []part.Part { return a.EarlyParts }), []part.Part{
 		{Name: "daemons", Stop: n.API.StopDaemons},
 		{Name: "agent", Run: a.Run, Checks: a.Checks, Start: func(ctx context.Context) error {
-			a.Config, n.siteBackups.Decrypt = n.agentConfig(unknown), a.Decrypt
+			a.Config = n.agentConfig(unknown)
 			if err := a.Start(ctx); err != nil {
 				return err
 			}
@@ -94,12 +84,10 @@ func (n *Node) agentParts(unknown *agent.UnknownTasks) []part.Part {
 				n.Link.AnnounceStop(ctx)
 			}
 		})},
-		part.Loop("recovery", n.restores.FinishRecovery),
 		part.Loop("keys", n.Secrets.Trust.Follow),
 		part.Loop("events", n.Events.Run),
-		{Name: "enrollment", Run: func(ctx context.Context) error { return n.enrollment.Finish(ctx, n.Self.Name, n.Store) }},
 		{Name: "images-dir", Run: n.Images.Dir.Run},
-	}
+	}...)
 }
 
 // storePart is the data directory with the identity of the node, and the store of a manager.
@@ -138,7 +126,7 @@ func (n *Node) openData(ctx context.Context) (lock *os.File, err error) {
 			return lock, err
 		}
 		if errors.Is(err, membership.ErrDuplicate) {
-			if ran, wrong := n.leftTasks.StopDuplicates(ctx); ran { // a process that has opened containerd once cannot open it again
+			if ran, wrong := n.LeftTasks.StopDuplicates(ctx); ran { // a process that has opened containerd once cannot open it again
 				return nil, errors.Join(membership.ErrRestart, wrong)
 			}
 		}
@@ -198,8 +186,10 @@ func (n *Node) findData(ctx context.Context) error {
 	if err := migrations.CheckDirectory(n.DataDir); err != nil {
 		return err
 	}
-	if err := n.retiree.Resume(ctx); err != nil {
-		return err
+	if n.Box != nil {
+		if err := n.Box.Resume(ctx); err != nil {
+			return err
+		}
 	}
 	if err := n.Member.AwaitOldManagers(ctx); err != nil {
 		return err
@@ -207,5 +197,8 @@ func (n *Node) findData(ctx context.Context) error {
 	if n.Join != nil && membership.CheckNode(n.DataDir) != nil {
 		return n.Join(ctx)
 	}
-	return n.enrollment.Install(ctx)
+	if n.Box != nil {
+		return n.Box.Install(ctx)
+	}
+	return nil
 }

@@ -11,9 +11,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	agentnode "warren.io/warren/controllers/agent/node"
 	"warren.io/warren/controllers/registry"
-	"warren.io/warren/runtime/addons/backups"
-	"warren.io/warren/runtime/addons/backups/sitebackups"
-	"warren.io/warren/runtime/addons/sites/enrollment"
 	"warren.io/warren/runtime/addons/upgrades"
 	"warren.io/warren/runtime/api/admission"
 	"warren.io/warren/runtime/api/server"
@@ -63,43 +60,15 @@ func New(ctx context.Context, cfg Config) *Node {
 	n.worker = &cluster.Worker{Env: n.env, RunDir: n.RunDir, Link: n.Link, Secrets: n.Secrets, Heartbeat: n.heartbeat, Disk: n.Disk, Hosts: &n.Hosts}
 	n.ControlPlane = &controlplane.ControlPlane{Env: n.env, Version: Version, RunDir: n.RunDir, Networks: n.Networks,
 		Link: n.Link, Events: n.Events, Service: n.Service, Leader: n.Leader, Hosts: &n.Hosts, Metrics: n.Metrics}
-	n.ControlPlane.Connect(n.Backups)
+	n.ControlPlane.Connect()
 	n.API = &api.API{Log: n.Log, Version: Version, RunDir: n.RunDir, MetricsListen: n.MetricsListen, Member: n.Member, Secrets: n.Secrets,
 		Leader: n.Leader, Hosts: &n.Hosts, Socket: api.Handover{Log: n.Log, RunDir: n.RunDir, KeysDir: n.Self.KeysDir()}}
 	n.pool = &volumes.Pool{Env: n.env, Size: n.VolumePool, Disk: n.Disk, Hosts: &n.Hosts, Events: n.Events}
 	n.leases = volumes.Leases{Env: n.env, RunDir: n.RunDir, Link: n.Link, Leader: n.Leader}
 	n.upgrades = &upgrades.Runner{RunDir: n.RunDir, Link: n.Link, Hosts: &n.Hosts, Disk: n.Disk, Health: &n.Parts.Health, Restart: n.restart}
-	n.Volumes = volumes.Data{Version: Version, HostPaths: n.HostPaths, Link: n.Link, Hosts: &n.Hosts, Store: n.Store, API: n.API}
-	n.siteBackups = &sitebackups.Node{
-		Version: Version, DataDir: n.DataDir, HostPaths: n.HostPaths, Log: n.Log.WithName("backups"),
-		Name:      func() string { return n.Self.Identity().Name },
-		Cluster:   func() string { return n.Self.Identity().Cluster },
-		Machine:   func() (sitebackups.Machine, error) { return n.Hosts.Local() },
-		Dial:      n.Link.DialBackupObjects,
-		OnBackup:  n.Metrics.CountBackups(),
-		Store:     func() (store.Store, error) { return n.Service.Store, n.Link.CheckManager() },
-		State:     n.ControlPlane.Backup,
-		IsManager: n.Service.IsManager,
-		Recovered: make(chan struct{}),
-	}
-	n.siteBackups.BeforeState, n.siteBackups.Succession = n.ControlPlane.RecordExposure, n.Member
-	paths := &n.Settings.HostPaths
-	n.Volumes.AllowedPaths, n.siteBackups.AllowedPaths = paths, paths
-	n.restores = backups.Restores{Log: n.Log, Link: n.Link, Hosts: &n.Hosts, Events: n.Events, Volumes: n.Volumes, Targets: n.siteBackups}
+	n.Volumes = volumes.Data{Link: n.Link, Hosts: &n.Hosts, Store: n.Store, API: n.API}
 	n.Images = &images.Exchange{Log: n.Log, Link: n.Link, Events: n.Events, Hosts: &n.Hosts, Dir: images.NewDirImporter(n.ImagesDir)}
 	n.Images.Connect(n.Disk)
-	n.enrollment = &enrollment.Box{
-		Token: n.EnrollmentToken, DataDir: n.DataDir, RunDir: n.RunDir, Version: Version, VolumePool: n.VolumePool,
-		Log: n.Log.WithName("enrollment"), Join: n.joinApproved,
-		SetStatus: func(err error) {
-			n.Parts.Health.Set("store", err)
-			n.Store.SetReason(err.Error())
-		},
-	}
-	n.retiree = &enrollment.Retiree{
-		Box: n.enrollment, Wipe: n.leftTasks.Wipe, Installed: process().Installed,
-		NamesItsSite: n.RelayToken != "" || n.NodeName != "" || n.Join != nil,
-	}
 	n.Logs = logs.Finder{Store: n.Store, Nodes: &n.Hosts, Self: func() string { return n.Self.Name }, IsWorker: n.Self.IsWorker}
 
 	// These were made first, since they are handed to the parts, but call the parts in turn.
@@ -108,7 +77,6 @@ func New(ctx context.Context, cfg Config) *Node {
 	n.Hosts.Dial, n.Hosts.CallsFrom = n.Service.Conns.DialNode, n.Service.Conns.Tunnels.CallsFrom
 	n.Leader.Membership = n.Service
 	n.Service.Autolock.OnChange = n.ControlPlane.RecordChange
-	n.Metrics.Registry.MustRegister(metrics.BackupAge(n.ControlPlane.Backups.Current))
 
 	n.Parts.Health.Set("store", errors.New("is starting"))
 	n.attachAddons()
@@ -120,9 +88,9 @@ func New(ctx context.Context, cfg Config) *Node {
 
 // wireMembership connects the node with what it does as a member of a cluster.
 func (n *Node) wireMembership() {
-	n.leftTasks = machine.LeftTasks{DataDir: n.DataDir, RunDir: n.RunDir, Containerd: n.Containerd, Log: n.Log}
+	n.LeftTasks = machine.LeftTasks{DataDir: n.DataDir, RunDir: n.RunDir, Containerd: n.Containerd, Log: n.Log}
 	n.Member = &membership.Member{
-		Env: n.env, MoreManagers: n.Managers, StopLeftTasks: n.leftTasks.StopSuperseded, StopEverything: n.leftTasks.StopReplaced,
+		Env: n.env, MoreManagers: n.Managers, StopLeftTasks: n.LeftTasks.StopSuperseded, StopEverything: n.LeftTasks.StopReplaced,
 		Config: etcd.Config{OnCommit: n.Metrics.Committed, ReleaseReserve: n.Disk.MakeRoom, AllowOnLowSpace: controlplane.CreatesNothing,
 			Reserve: n.Disk.Reserve, CloseTimeout: 2 * time.Second}, // it costs nothing, since no process opens the store twice
 		StopTasks: func(ctx context.Context) {
@@ -147,7 +115,7 @@ func (n *Node) newServer(ownLog *logs.NodeLog) *server.Server {
 	answers := cluster.OwnTasks{Store: n.Store, IsWorker: n.Self.IsWorker, Host: func() (host.Tasks, error) { return n.Hosts.Local() }}
 	watched := cluster.LiveWatches{Store: answers, AwaitCutOff: n.Link.AwaitCutOff}
 	why := explain.Explainer{Link: n.Link, Leader: n.Leader, Hosts: &n.Hosts, Logs: n.Logs, Store: answers, Checks: n.Parts.Checks}
-	why.ImportsRecovered = n.restores.ImportsRecovered
+	why.ImportsRecovered = n.ImportsRecovered
 	m := n.ControlPlane
 	c := server.Config{
 		Store: admission.Tasks{Store: watched, IsWorker: n.Self.IsWorker}, Kinds: v1.Kinds, Log: n.Log.WithName("api"),
@@ -156,7 +124,7 @@ func (n *Node) newServer(ownLog *logs.NodeLog) *server.Server {
 		Graph:      func() []string { return control.Graph(n.Contracts()) },
 		Membership: n.Service.API(), Nodes: &n.Service.Conns.Nodes, SuccessorEpoch: n.Self.SuccessorEpoch, Claim: n.Self.Claim,
 		Backup: m.SendBackup, Audit: m.ReadAudit, RecordCall: m.RecordCall,
-		BackupObjects: n.siteBackups.Objects(), Restores: n.restores.On, Scrapers: n.scraperOf,
+		Scrapers: n.scraperOf,
 		Peers: server.Peers{Match: etcd.IsPeerRequest, ConnContext: etcd.ConnContext, Handler: func() http.Handler {
 			if s := n.Member.Etcd.Load(); s != nil {
 				return s.Handler()
@@ -170,7 +138,9 @@ func (n *Node) newServer(ownLog *logs.NodeLog) *server.Server {
 			Checks: n.Parts.Checks, CheckNext: n.checkNext, Restart: n.restartOnRequest, AccessLog: n.AccessLog}
 		router := o.Router(n.Operations.Check)
 		router.Local.ResumeReboot(n.ctx)
-		c.Retirement = o.Retirement(router, n.retiree, n.upgrades.Upgrader.Fallback)
+		if n.Box != nil {
+			c.Retirement = o.Retirement(router, n.Box, n.upgrades.Upgrader.Fallback)
+		}
 		c.NodeOperations, n.API.Reboots = router, o.Window(router.Local)
 	}
 	if n.Pprof {
@@ -210,17 +180,19 @@ func (n *Node) agentConfig(unknown *agent.UnknownTasks) agent.Config {
 			Node: agentnode.Controller{Node: n.Self.Name, Role: n.Self.Role(), Address: n.address.Advertise, SetHeartbeat: n.heartbeat.SetInterval,
 				SetRole: func(role v1.Role) { n.worker.SetRole(n.ctx, role) }, Keys: n.Secrets.Trust},
 			Disconnected: n.Link.Disconnected, Applied: n.heartbeat.SetApplied, Copies: &n.Images.Copies,
-			BackupSeries: n.siteBackups, Upgrader: n.upgrades.Upgrader,
+			Upgrader: n.upgrades.Upgrader,
 		},
 		Store: n.Link.Store, Log: n.Log, Metrics: n.Metrics, Disk: n.Disk, SetHealth: n.Parts.Health.Set, OnEvent: n.Images.HostEvent, NewEvent: n.Events.New,
 		OnOpen: func(h *containers.Host, mesh host.Mesh) {
 			n.Images.Dir.Host = images.RecordingHost{Host: h, Records: n.Hosts.ImageRecords}
-			backups := n.Volumes.Backups(h)
-			backups.OnKept = h.VolumesChanged
+			var backups host.VolumeBackups
+			if n.VolumeBackups != nil {
+				backups = n.VolumeBackups(h)
+			}
 			n.Hosts.ImagePeers.OnStandby = h.ServeStandby
 			n.Hosts.Open(h, backups, mesh)
 		},
-		OnMesh: n.Hosts.ImagePeers.Serve, FetchVolume: n.Volumes.Fetch, VolumeBackups: n.Volumes.Backups, Unknown: unknown,
+		OnMesh: n.Hosts.ImagePeers.Serve, FetchVolume: n.Volumes.Fetch, Unknown: unknown,
 		DialStandby: n.Hosts.ImagePeers.DialStandby, ConfirmWriter: n.leases.ConfirmPrimary,
 		FallbackVersion: n.upgrades.Upgrader.Fallback, Installed: process().Installed,
 		RollbackImages: n.Hosts.Repositories.Needed, ServeAPI: n.API.ForTasks(n.Link),

@@ -6,6 +6,8 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/addons/alerts"
+	"warren.io/warren/controllers/addons/backups"
+	"warren.io/warren/controllers/addons/backups/backupseries"
 	"warren.io/warren/controllers/addons/gitops"
 	"warren.io/warren/controllers/addons/gitops/sets"
 	"warren.io/warren/controllers/addons/ingress"
@@ -15,6 +17,7 @@ import (
 	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/addons/trials"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/host"
 )
 
 // addons returns the controllers of the add-ons on a leader. Their slow work is the real one, but for the servers outside.
@@ -26,6 +29,7 @@ func (l *leader) addons() []control.Controller {
 	}
 	return []control.Controller{
 		alerts.Controller{Sender: sender{&l.process}, Memory: &alerts.Memory{}},
+		backups.Targets{Unlock: unlockBackups, Seal: sealed},
 		sets.Controller{Applier: s, Memory: &sets.Memory{}, StableTime: v1.DefaultHealthyTime, FindImage: l.w.findImage},
 		gitops.Controller{Repositories: git},
 		gitops.Cache{Repositories: git},
@@ -42,15 +46,18 @@ func (l *leader) addons() []control.Controller {
 // equipment is what the controllers of a node work with, also those of the add-ons.
 type equipment struct {
 	registry.Agent
-	Ingress     *ingress.Controller
-	LogShipping logship.Host // may be nil
+	Ingress      *ingress.Controller
+	LogShipping  logship.Host         // may be nil
+	Backups      host.BackupScheduler // may be nil
+	BackupSeries backupseries.Host    // may be nil
 }
 
 func (e equipment) controllers() []control.Controller {
 	name := e.Node.Node
 	e.Ingress.Node = name
 	e.Services, e.Applied = e.Ingress.Follow(e.Services, e.Applied)
-	e.Addons = []control.Controller{e.Ingress, logship.Shippers{Node: name, Host: e.LogShipping}}
+	e.Addons = []control.Controller{e.Ingress, logship.Shippers{Node: name, Host: e.LogShipping},
+		&backups.Files{Node: name, Host: e.Backups}, &backupseries.Controller{Node: name, Host: e.BackupSeries}}
 	return e.Controllers()
 }
 

@@ -53,7 +53,7 @@ func (ms *managers) newLeader(m *member) {
 		all := registry.Leader{Liveness: l.heartbeats, Applied: l.applied, Members: noMembers{}, Secrets: secrets.Controller{Seal: sealed}}
 		l.balancer = &scheduler.BalancerMemory{}
 		all.Balancer = l.balancer
-		all.FindImage, all.UnlockBackups = l.w.findImage, unlockBackups
+		all.FindImage = l.w.findImage
 		return append(all.Controllers(), l.addons()...)
 	}
 	l.boot()

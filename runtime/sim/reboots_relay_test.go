@@ -8,7 +8,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/addons/sites/batches"
+	"warren.io/warren/runtime/policy/batches"
 	"warren.io/warren/runtime/store"
 )
 

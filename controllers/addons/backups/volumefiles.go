@@ -8,9 +8,9 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/addons/backups/backupseries"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/policy/schedule"
 	"warren.io/warren/runtime/policy/ties"
 )
 
@@ -30,8 +30,8 @@ type Files struct {
 
 // fileState is the memory of the backups of a volume.
 type fileState struct {
-	backupseries.Schedule
-	backupseries.Runner[host.BackupState]
+	schedule.Schedule
+	schedule.Runner[host.BackupState]
 	job    host.BackupJob // of the last attempt; before that, it has only the spec
 	result host.BackupState
 }
@@ -61,7 +61,7 @@ func (c *Files) Reconcile(_ context.Context, tx *control.Tx, _ string) (control.
 	c.started = false
 	for _, v := range scheduled {
 		s, d := c.states[dataOf(v)], deliveryFor(v, delivered)
-		together, alike := backupseries.Sharing(tx, v, func(other *v1.Volume) bool { return other.Spec.Backup == v.Spec.Backup })
+		together, alike := schedule.Sharing(tx, v, func(other *v1.Volume) bool { return other.Spec.Backup == v.Spec.Backup })
 		if d == nil || slices.ContainsFunc(alike, c.isRunning) { // the delivery or the result triggers another run
 			continue
 		}
@@ -167,12 +167,12 @@ func (c *Files) scheduled(tx *control.Tx) (all []*v1.Volume) {
 }
 
 // plan continues from the status, so that a restart neither adds a backup nor hides a failure.
-func (c *Files) plan(tx *control.Tx, v *v1.Volume, s *fileState, listings map[string]host.BackupListing) backupseries.Plan {
+func (c *Files) plan(tx *control.Tx, v *v1.Volume, s *fileState, listings map[string]host.BackupListing) schedule.Plan {
 	v = withResult(v, s.result)
 	spec, status := v.Spec.Backup, v.Status.Backup
 	present, _ := c.judgeLast(v, listings)
 	failedBefore := s.result.File == "" && status.Conditions.Find(v1.ConditionBackedUp).Reason == reasonFileFailed
-	p := backupseries.Plan{Every: time.Duration(spec.Every), Last: status.Time, Gone: present.Status == meta.False || failedBefore}
+	p := schedule.Plan{Every: time.Duration(spec.Every), Last: status.Time, Gone: present.Status == meta.False || failedBefore}
 	if isFirst := p.Last.IsZero() && s.result.Problem == ""; isFirst {
 		p.Hold = host.FirstBackupDelay(v, control.Where[v1.Task](tx, v1.ByNode, c.Node), p.Every, tx.Now())
 	} else {

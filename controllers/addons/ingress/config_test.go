@@ -24,7 +24,7 @@ func TestClosedPort(t *testing.T) {
 		{host.IngressListen{HTTPPort: 80}, []*v1.Ingress{plain, secure}, "ingress secure has TLS"},
 		{host.IngressListen{HTTPSPort: 443}, []*v1.Ingress{secure, plain}, "ingress plain has a rule without TLS"},
 	} {
-		if got, _, _ := strings.Cut(closedPort(c.listen, c.all), ","); got != c.want {
+		if got, _, _ := strings.Cut(missingPort(c.listen, c.all), ","); got != c.want {
 			t.Errorf("%+v: got %q, want %q", c.listen, got, c.want)
 		}
 	}

@@ -140,7 +140,7 @@ func (c *Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (con
 		return tx.Result(), nil
 	}
 	report.Turn, report.Error, report.BadCertificates = max(report.Turn, c.turn), c.problem(taken, state), firstFew(state.BadCertificates)
-	report.Error = cmp.Or(report.Error, closedPort(c.Listen, selected))
+	report.Error = cmp.Or(report.Error, missingPort(c.Listen, selected))
 	report.UI = state.UI
 	report.WrongProtocols, report.ClosedPorts = firstFew(state.WrongProtocols), firstFew(state.ClosedPorts)
 	control.Modify(tx, n, func(n *v1.Node) { n.Status.Ingress = &report })

@@ -67,8 +67,8 @@ func (c *Controller) ports(config host.IngressConfig) (all []int) {
 	return all
 }
 
-// closedPort says which port some Ingresses need although the node has turned it off, or returns "".
-func closedPort(l host.IngressListen, all []*v1.Ingress) string {
+// missingPort says which port some Ingresses need although the node has turned it off, or returns "".
+func missingPort(l host.IngressListen, all []*v1.Ingress) string {
 	if l.HTTPPort != 0 && l.HTTPSPort != 0 {
 		return ""
 	}

@@ -5,10 +5,10 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/addons/backups/backupseries"
 	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/policy/schedule"
 	"warren.io/warren/runtime/policy/ties"
 )
 
@@ -28,8 +28,8 @@ type Snapshots struct {
 
 // snapshotState is the memory of the snapshots of a volume.
 type snapshotState struct {
-	backupseries.Schedule
-	backupseries.Runner[host.SnapshotJobState]
+	schedule.Schedule
+	schedule.Runner[host.SnapshotJobState]
 	job    host.SnapshotJob // of the last round
 	result host.SnapshotJobState
 }
@@ -37,8 +37,8 @@ type snapshotState struct {
 // Contract implements control.Controller.
 func (*Snapshots) Contract() control.Contract {
 	return control.Contract{Name: SnapshotsName, Kind: "Volume", Runs: control.OnEveryNode,
-		Reads: []control.Input{{Kind: "Volume"}, {Kind: "Volume", Dependents: backupseries.Belonging},
-			{Kind: "Volume", Items: backupseries.FormerCompanions}, {Kind: "Cluster", Items: trigger.All}}}
+		Reads: []control.Input{{Kind: "Volume"}, {Kind: "Volume", Dependents: schedule.Belonging},
+			{Kind: "Volume", Items: schedule.FormerCompanions}, {Kind: "Cluster", Items: trigger.All}}}
 }
 
 // Reconcile implements control.Controller.
@@ -48,7 +48,7 @@ func (c *Snapshots) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 		delete(c.states, name)
 		return control.Result{}, nil
 	}
-	together, alike := backupseries.Sharing(tx, v, func(other *v1.Volume) bool { return other.Spec.Snapshots == v.Spec.Snapshots })
+	together, alike := schedule.Sharing(tx, v, func(other *v1.Volume) bool { return other.Spec.Snapshots == v.Spec.Snapshots })
 	if alike[0].Metadata.Name != name { // that one makes the snapshots of all
 		delete(c.states, name)
 		return control.Result{}, nil
@@ -63,7 +63,7 @@ func (c *Snapshots) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	if s.Running() {
 		return control.Result{}, nil
 	}
-	wait, due := s.Next(backupseries.Plan{Every: every, CheckEvery: every, Last: s.result.Last}, tx.Now())
+	wait, due := s.Next(schedule.Plan{Every: every, CheckEvery: every, Last: s.result.Last}, tx.Now())
 	if wait == 0 {
 		job := host.SnapshotJob{Data: s.job.Data, Every: every, Keep: v.Spec.Snapshots.Keep, Due: due,
 			With: ties.OtherIDs(together, v), Alike: ties.OtherIDs(alike, v)}

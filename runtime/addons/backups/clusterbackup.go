@@ -17,32 +17,24 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/addons/backups/backupseries"
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/host/machine/datadisk"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/policy/schedule"
 	"warren.io/warren/runtime/store"
 )
 
 // This file takes backups of a cluster and keeps the newest ones in a directory.
-
-// FileConfig says where scheduled backups go.
-type FileConfig struct {
-	Dir            string // "" for no backups
-	PassphraseFile string
-	Interval       time.Duration
-	Keep           int
-}
 
 // checkEvery is the time between looks at the directory.
 const checkEvery = time.Minute
 
 // FileScheduler takes a backup in each interval if something has changed.
 type FileScheduler struct {
-	FileConfig
+	backup.Schedule
 	Cluster string
 	Log     logr.Logger
 	// Revision returns that of the store. It is called often and reads memory only.
@@ -100,7 +92,7 @@ func (s *FileScheduler) report(ctx context.Context, current time.Time, err error
 
 // fileState is what Run remembers.
 type fileState struct {
-	backupseries.Schedule
+	schedule.Schedule
 	last    fileEntry // the newest backup that was seen
 	isGone  bool      // that is no longer there
 	current time.Time // when that held everything
@@ -138,7 +130,7 @@ func (s *FileScheduler) Run(ctx context.Context) error {
 }
 
 func (s *FileScheduler) next(ctx context.Context, st *fileState) (wait time.Duration, backUp bool) {
-	plan := backupseries.Plan{Every: s.Interval, CheckEvery: checkEvery, Last: st.current, Gone: st.isGone, Hold: s.hold(ctx, st)}
+	plan := schedule.Plan{Every: s.Interval, CheckEvery: checkEvery, Last: st.current, Gone: st.isGone, Hold: s.hold(ctx, st)}
 	return st.Next(plan, time.Now())
 }
 

@@ -44,7 +44,7 @@ func TestBackupThatIsGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		name := nameAt(time.Now(), 1)
 		touch(t, dir, name)
-		s := &FileScheduler{FileConfig: FileConfig{Dir: dir, PassphraseFile: dir + "/none", Interval: 24 * time.Hour}, Cluster: "C1",
+		s := &FileScheduler{Schedule: backup.Schedule{Dir: dir, PassphraseFile: dir + "/none", Interval: 24 * time.Hour}, Cluster: "C1",
 			Revision: func() store.Revision { return 2 }, Record: func(context.Context, control.Event) {},
 			SetHealth: func(error) {}, Backup: func(context.Context) (*backup.Backup, error) { return nil, errors.New("no store") }}
 		go s.Run(t.Context())
@@ -74,7 +74,7 @@ func TestRetriesOnAFullDisk(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 			defer cancel()
 			attempts, events := 0, 0
-			s := &FileScheduler{FileConfig: FileConfig{Dir: dir, PassphraseFile: passphrase, Interval: 24 * time.Hour}, Cluster: "C1",
+			s := &FileScheduler{Schedule: backup.Schedule{Dir: dir, PassphraseFile: passphrase, Interval: 24 * time.Hour}, Cluster: "C1",
 				Revision: func() store.Revision { return 2 }, Record: func(context.Context, control.Event) { events++ },
 				SetHealth: func(error) {}, Backup: func(context.Context) (*backup.Backup, error) { attempts++; return nil, failure }}
 			if err := s.Run(ctx); err != nil || attempts != want || events != 1 {

@@ -1,4 +1,4 @@
-// Package backups is a node's part in restores: it reads the backups on a target into volumes of this machine.
+// Package backups writes the backup files of the cluster's state, and restores volumes from a target.
 package backups
 
 import (
@@ -22,7 +22,6 @@ import (
 	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/node/cluster"
 	"warren.io/warren/runtime/node/hosts"
-	"warren.io/warren/runtime/node/volumes"
 )
 
 // Restores prepares the restores of volumes, and finishes the recovery of a site.
@@ -31,7 +30,7 @@ type Restores struct {
 	Link    *cluster.Link
 	Hosts   *hosts.Hosts
 	Events  *cluster.Events
-	Volumes volumes.Data
+	Files   func(host.Snapshots) *volumefiles.Store
 	Targets *sitebackups.Node
 }
 
@@ -51,7 +50,7 @@ func (x Restores) On(ctx context.Context, name string) (server.Restores, error) 
 	if err != nil {
 		return nil, err
 	}
-	local := localRestores{host: h, store: x.Volumes.Backups(h), open: x.openBackups}
+	local := localRestores{host: h, store: x.Files(h), open: x.openBackups}
 	local.store.OnKept = h.VolumesChanged
 	if x.Link.IsWorker() {
 		return local, nil

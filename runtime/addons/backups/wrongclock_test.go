@@ -51,7 +51,7 @@ func TestBackupAfterOneFromAhead(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
 		tried := false
-		s := &FileScheduler{FileConfig: FileConfig{Dir: dir, PassphraseFile: passphrase, Interval: 24 * time.Hour, Keep: 2}, Cluster: "C1",
+		s := &FileScheduler{Schedule: backup.Schedule{Dir: dir, PassphraseFile: passphrase, Interval: 24 * time.Hour, Keep: 2}, Cluster: "C1",
 			Revision: func() store.Revision { return 2 }, Record: func(context.Context, control.Event) {}, SetHealth: func(error) {},
 			Backup: func(context.Context) (*backup.Backup, error) {
 				tried = true

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+	"warren.io/warren/runtime/api/server"
 
 	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/store"

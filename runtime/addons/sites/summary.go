@@ -12,10 +12,10 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/addons/signon"
-	"warren.io/warren/runtime/addons/sites/batches"
 	"warren.io/warren/runtime/addons/sites/fleet"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/policy/batches"
 	"warren.io/warren/runtime/policy/health"
 	"warren.io/warren/runtime/store"
 )

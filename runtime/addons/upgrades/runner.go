@@ -11,7 +11,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/addons/upgrades/guard"
-	"warren.io/warren/runtime/addons/upgrades/release"
+	"warren.io/warren/runtime/bundle/release"
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/host/machine/reserve"
 	"warren.io/warren/runtime/manifest"

@@ -9,6 +9,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/addons/backups"
+	"warren.io/warren/controllers/addons/backups/backupseries"
 	"warren.io/warren/controllers/addons/ingress"
 	"warren.io/warren/controllers/addons/logship"
 	"warren.io/warren/controllers/agent/tasks"
@@ -56,7 +58,8 @@ func anEvent(node, kind, name string) *v1.Event {
 // testNodes checks workers against the contracts of the controllers on every node.
 func testNodes(s store.Store) *Nodes {
 	return &Nodes{Store: s, IsManager: func(string) bool { return false },
-		Contracts: append(registry.AgentContracts(), control.ContractsOf(&ingress.Controller{}, logship.Shippers{})...)}
+		Contracts: append(registry.AgentContracts(), control.ContractsOf(&ingress.Controller{}, logship.Shippers{},
+			&backups.Files{}, &backupseries.Controller{})...)}
 }
 
 func asWorker() (*memstore.Store, store.Store) {

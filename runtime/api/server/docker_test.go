@@ -17,6 +17,9 @@ import (
 	"warren.io/warren/runtime/store"
 )
 
+// NewDockerAPI is set in dockerapi_test.go.
+var NewDockerAPI func(DockerCluster) DockerAPI
+
 func openDocker(t *testing.T, s *client.Store, path string) *http.Response {
 	t.Helper()
 	dial := func(context.Context, string, string) (net.Conn, error) { return s.DialDocker(t.Context()) }

@@ -37,7 +37,7 @@ type fixture struct {
 func serve(t testing.TB, change func(*Config)) *fixture {
 	t.Helper()
 	f := &fixture{store: memstore.New()}
-	c := Config{Store: f.store, Kinds: v1.Kinds, Log: logr.Discard()}
+	c := Config{Store: f.store, Kinds: v1.Kinds, Log: logr.Discard(), Docker: NewDockerAPI}
 	if change != nil {
 		change(&c)
 	}

@@ -16,7 +16,6 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/api/access"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/store"
@@ -144,7 +143,7 @@ func (x *writeRequest) context() context.Context {
 		}
 	}
 	if x.allowLockOut {
-		md.Set(relay.LockOutHeader, "true")
+		md.Set(rpc.LockOutHeader, "true")
 	}
 	return metadata.NewIncomingContext(x.r.Context(), md)
 }

@@ -8,7 +8,7 @@ import (
 
 	"google.golang.org/grpc/metadata"
 
-	"warren.io/warren/runtime/addons/sites/relay"
+	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/api/access"
 	"warren.io/warren/runtime/store"
 )
@@ -41,7 +41,7 @@ func isRelayedConn(ctx context.Context) bool {
 
 // checkLockOut keeps a caller's way through a relay open, unless the caller insists.
 func checkLockOut(ctx context.Context, ops []store.Op) error {
-	if len(metadata.ValueFromIncomingContext(ctx, relay.LockOutHeader)) > 0 {
+	if len(metadata.ValueFromIncomingContext(ctx, rpc.LockOutHeader)) > 0 {
 		return nil
 	}
 	return access.CallerOf(ctx).CheckLockOut(ops)

@@ -19,7 +19,6 @@ import (
 	"warren.io/warren/controllers/scheduler"
 	"warren.io/warren/controllers/secrets"
 	"warren.io/warren/controllers/vip"
-	"warren.io/warren/runtime/addons/backups/sitebackups"
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/encryption"
@@ -140,8 +139,6 @@ func (l *Leader) control(ctx context.Context, s store.Store, lockChange <-chan s
 		DataKeys: &membership.DataKeys{Secrets: m.Secrets, Store: s, Kinds: v1.Kinds}, Keys: pki.Rotation{Ring: keyring},
 		Secrets: secrets.Controller{Seal: encryption.SealForNode, Intact: encryption.Intact}, WritersFrom: l.WritersFrom,
 		Balancer: &scheduler.BalancerMemory{}}
-	all.UnlockBackups = sitebackups.Unlock
-	all.Epoch = m.Identity().BackupEpoch()
 	l.balancer.Store(all.Balancer)
 	defer l.balancer.Store(nil)
 	all.FindImage = func(ctx context.Context, image, credentials string) error {

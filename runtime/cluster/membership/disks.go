@@ -19,7 +19,7 @@ func (r Recovery) continueWithoutDisk() error {
 		return fmt.Errorf("without its disk there is no node in %s; "+
 			"try: warren recover --from BACKUP --without-disk, or warren reset", r.DataDir)
 	}
-	if err := r.expectPresentDisks(); err != nil {
+	if err := r.ExpectPresentDisks(); err != nil {
 		return err
 	}
 	if err := CheckDisks(r.DataDir); err != nil {
@@ -29,8 +29,8 @@ func (r Recovery) continueWithoutDisk() error {
 	return nil
 }
 
-// expectPresentDisks makes the node wait for the disks that are mounted now, and for no others.
-func (r Recovery) expectPresentDisks() error {
+// ExpectPresentDisks makes the node wait for the disks that are mounted now, and for no others.
+func (r Recovery) ExpectPresentDisks() error {
 	err := datadisk.Unmark(r.DataDir)
 	_ = datadisk.Mark(r.DataDir) // the next start tries again, and reports a failure
 	return err

@@ -41,6 +41,8 @@ type Member struct {
 	StopLeftTasks func(context.Context) (bool, error)
 	// StopEverything also stops the addresses and the processes that serve them.
 	StopEverything func(context.Context) error
+	// OnReplaced is called once this machine has stood down for a successor. It may be nil.
+	OnReplaced func(context.Context)
 	// Etcd is nil until Open has started it.
 	Etcd atomic.Pointer[etcd.Server]
 

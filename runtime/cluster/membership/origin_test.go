@@ -42,7 +42,7 @@ func TestRecoveryFindsAManagerWithAnotherAuthority(t *testing.T) {
 	for name, want := range map[string]error{"m": ErrSiteRuns, "other": nil} {
 		n := meta.New[v1.Node](name)
 		n.Status.Role, n.Status.Address = v1.RoleManager, l.Addr().String()
-		if err := (Recovery{}).checkSiteLost(t.Context(), []meta.Object{n}, nil); !errors.Is(err, want) {
+		if err := (Recovery{}).CheckSiteLost(t.Context(), []meta.Object{n}, nil); !errors.Is(err, want) {
 			t.Errorf("the backup has manager %s: error = %v, want %v", name, err, want)
 		}
 	}
@@ -64,7 +64,7 @@ func TestOnlyASpareAsksWhetherTheSiteIsLost(t *testing.T) {
 		if err := c.id.Save(r.DataDir); err != nil {
 			t.Fatal(err)
 		}
-		if err := r.confirmLoss(t.Context(), &backup.Backup{Cluster: "shop"}); (err != nil) != c.asks {
+		if err := r.ConfirmLoss(t.Context(), &backup.Backup{Cluster: "shop"}); (err != nil) != c.asks {
 			t.Errorf("%s: error = %v, want one: %t", name, err, c.asks)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/store/etcd"
 )
 
 // asRecovered returns the objects with what may no longer be true taken out: that nodes are ready, that tasks may write alone on a server,
@@ -75,4 +76,31 @@ func lastRecorded(all []meta.Object, now time.Time) (last time.Time) {
 		}
 	}
 	return last
+}
+
+// withoutBackupStatus returns the objects of a recovered store without what they say about backups, which is outdated.
+// With the new epoch, the cluster prunes none of the backups that it came from. With 0, it continues them.
+func withoutBackupStatus(all []meta.Object, epoch int64) (out []meta.Object) {
+	for _, o := range all {
+		switch x := o.(type) {
+		case *v1.Cluster:
+			x = meta.CloneOf(x)
+			x.Status.Epoch = max(x.Status.Epoch, epoch)
+			o = x
+		case *v1.BackupSeries:
+			continue
+		case *v1.BackupTarget:
+			x = meta.CloneOf(x)
+			x.Status = v1.BackupTargetStatus{Request: x.Metadata.Annotations[v1.AnnotationBackupAt]}
+			o = x
+		}
+		out = append(out, o)
+	}
+	return out
+}
+
+// IsRecovered reports whether a recovery has finished in a data directory that had no node before. The store comes last.
+func IsRecovered(dataDir string) bool {
+	id, err := ReadIdentity(dataDir)
+	return err == nil && id.Epoch > 0 && etcd.Exists(Recovery{DataDir: dataDir}.EtcdDir())
 }

@@ -17,7 +17,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/addons/backups/restore"
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/cluster/removal"
 	"warren.io/warren/runtime/host/volumes"
@@ -55,11 +54,14 @@ type Recovery struct {
 	Progress io.Writer
 }
 
-func (r Recovery) stdout() io.Writer { return cmp.Or[io.Writer](r.Progress, os.Stdout) }
+// Stdout returns where the plan is printed.
+func (r Recovery) Stdout() io.Writer { return cmp.Or[io.Writer](r.Progress, os.Stdout) }
 
-func (r Recovery) stderr() io.Writer { return cmp.Or[io.Writer](r.Progress, os.Stderr) }
+// Stderr returns where warnings and progress are printed.
+func (r Recovery) Stderr() io.Writer { return cmp.Or[io.Writer](r.Progress, os.Stderr) }
 
-func (r Recovery) warn(text string) { _, _ = fmt.Fprintln(r.stderr(), "warning:", text) }
+// Warn prints a warning.
+func (r Recovery) Warn(text string) { _, _ = fmt.Fprintln(r.Stderr(), "warning:", text) }
 
 // Run recovers the store, or checks it if nothing is to be recovered.
 func (r Recovery) Run(ctx context.Context) error {
@@ -70,20 +72,20 @@ func (r Recovery) Run(ctx context.Context) error {
 	case missing != nil && !r.WithoutDisk:
 		err = missing
 	case r.AcceptHardware:
-		err = r.locked(r.acceptHardware)
+		err = r.Locked(r.acceptHardware)
 	case r.Alone:
-		err = r.locked(func() error {
+		err = r.Locked(func() error {
 			if err := r.checkOthersLost(ctx); err != nil {
 				return err
 			}
 			return r.recoverAlone(ctx)
 		})
 	case r.StopUnknown:
-		err = r.locked(r.releaseHold)
+		err = r.Locked(r.releaseHold)
 	case r.From == "" && r.Standing != "":
-		err = r.locked(r.setStanding)
+		err = r.Locked(r.setStanding)
 	case r.From == "":
-		err = r.locked(func() error { return r.check(ctx) })
+		err = r.Locked(func() error { return r.Check(ctx) })
 	default:
 		err = r.recoverBackup(ctx)
 	}
@@ -93,8 +95,8 @@ func (r Recovery) Run(ctx context.Context) error {
 	return nil
 }
 
-// locked calls a function while no other process can use the data directory.
-func (r Recovery) locked(do func() error) error {
+// Locked calls a function while no other process can use the data directory.
+func (r Recovery) Locked(do func() error) error {
 	if _, err := os.Stat(r.DataDir); r.From == "" && err != nil {
 		return err
 	}
@@ -112,11 +114,13 @@ func (r Recovery) locked(do func() error) error {
 	return do()
 }
 
-func (r Recovery) etcdDir() string { return filepath.Join(r.DataDir, "etcd") }
+// EtcdDir returns the directory of the store.
+func (r Recovery) EtcdDir() string { return filepath.Join(r.DataDir, "etcd") }
 
-func (r Recovery) keysDir() string { return filepath.Join(r.DataDir, "keys") }
+// KeysDir returns the directory of the keys.
+func (r Recovery) KeysDir() string { return filepath.Join(r.DataDir, "keys") }
 
-func etcdConfig(dir, name string) etcd.Config {
+func EtcdConfig(dir, name string) etcd.Config {
 	return etcd.Config{DataDir: dir, Name: name, Kinds: v1.Kinds, Log: logr.Discard(), Skippable: []string{v1.EventKind.Name}}
 }
 
@@ -133,8 +137,8 @@ func (r Recovery) releaseHold() error {
 	return id.Save(r.DataDir)
 }
 
-// check says whether the store that is there can be used.
-func (r Recovery) check(ctx context.Context) error {
+// Check says whether the store that is there can be used.
+func (r Recovery) Check(ctx context.Context) error {
 	id, err := ReadIdentity(r.DataDir)
 	switch {
 	case err != nil:
@@ -142,16 +146,16 @@ func (r Recovery) check(ctx context.Context) error {
 	case len(id.Managers) > 0:
 		return fmt.Errorf("node %s is one of several managers: %s; while a majority of them is running, nothing has to be recovered: warren run\n"+
 			"try: warren recover --alone, only if the others are lost for good", id.Name, strings.Join(id.Managers, ", "))
-	case !etcd.Exists(r.etcdDir()):
-		return fmt.Errorf("there is no store in %s; try: warren recover --from BACKUP", r.etcdDir())
+	case !etcd.Exists(r.EtcdDir()):
+		return fmt.Errorf("there is no store in %s; try: warren recover --from BACKUP", r.EtcdDir())
 	}
-	m, err := etcd.Start(ctx, etcdConfig(r.etcdDir(), id.Name))
+	m, err := etcd.Start(ctx, EtcdConfig(r.EtcdDir(), id.Name))
 	if err != nil {
 		return fmt.Errorf("%w; try: warren recover --from BACKUP --force", err)
 	}
 	all, rev, err := m.Store().List(ctx)
 	if err == nil {
-		if err = checkCluster(r.etcdDir(), all, rev, id); err != nil {
+		if err = checkCluster(r.EtcdDir(), all, rev, id); err != nil {
 			err = fmt.Errorf("%w; try: warren recover --from BACKUP --force", err)
 		}
 	}
@@ -224,9 +228,9 @@ func (r Recovery) recoverAlone(ctx context.Context) error {
 	case id.IsWorker():
 		return fmt.Errorf("node %s is a worker and has no store; try: warren recover --from BACKUP, or a manager's directory", id.Name)
 	}
-	all, rev, err := etcd.ReadOffline(ctx, etcdConfig(r.etcdDir(), id.Name), r.etcdDir()+".copy")
+	all, rev, err := etcd.ReadOffline(ctx, EtcdConfig(r.EtcdDir(), id.Name), r.EtcdDir()+".copy")
 	if err == nil {
-		err = checkCluster(r.etcdDir(), all, rev, id)
+		err = checkCluster(r.EtcdDir(), all, rev, id)
 	}
 	if errors.Is(err, store.ErrNoSpace) {
 		return err
@@ -239,7 +243,7 @@ func (r Recovery) recoverAlone(ctx context.Context) error {
 		id.Origin.Standing = succession.Rehearsal
 	}
 	id.Standbys, id.TakingOver = nil, false
-	id.Epoch, id.Hold, id.Managers, id.Leases = newEpoch(max(rev, id.Epoch, id.ReplacedAt), now, now), true, nil, longestLease(all)
+	id.Epoch, id.Hold, id.Managers, id.Leases = NewEpoch(max(rev, id.Epoch, id.ReplacedAt), now, now), true, nil, longestLease(all)
 	id.Origin = id.Origin.continued(id.Epoch)
 	if err := r.restore(ctx, id, all); err != nil {
 		return err
@@ -260,29 +264,29 @@ func (r Recovery) recoverAlone(ctx context.Context) error {
 // recoverBackup makes a data directory from a backup. It writes the identity before it replaces the store: after a kill in between, warren finds a
 // store from before the epoch, or none, and does not take part until this is done again. A kill before that changes nothing.
 func (r Recovery) recoverBackup(ctx context.Context) error {
-	b, all, err := r.planFile()
+	b, all, err := r.PlanFile()
 	if err == nil {
-		err = r.checkEmpty()
+		err = r.CheckEmpty()
 	}
 	if err != nil {
 		return err
 	}
-	return r.locked(func() error {
-		if err := r.checkSiteOfFileLost(ctx, b, all); err != nil {
+	return r.Locked(func() error {
+		if err := r.CheckSiteOfFileLost(ctx, b, all); err != nil {
 			return err
 		}
-		if err := r.confirmLoss(ctx, b); err != nil {
+		if err := r.ConfirmLoss(ctx, b); err != nil {
 			return err
 		}
-		if err := r.install(ctx, b, all, func(Identity) error { return nil }); err != nil {
+		if err := r.Install(ctx, b, all, func(Identity) error { return nil }); err != nil {
 			return err
 		}
-		return r.expectPresentDisks()
+		return r.ExpectPresentDisks()
 	})
 }
 
-// planFile reads the backup file, and says what a recovery from it gives up.
-func (r Recovery) planFile() (*backup.Backup, []meta.Object, error) {
+// PlanFile reads the backup file, and says what a recovery from it gives up.
+func (r Recovery) PlanFile() (*backup.Backup, []meta.Object, error) {
 	b, err := backup.Open(r.From, r.Passphrases...)
 	if err != nil {
 		return nil, nil, err
@@ -291,16 +295,16 @@ func (r Recovery) planFile() (*backup.Backup, []meta.Object, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", r.From, err)
 	}
-	_, _ = fmt.Fprintf(r.stderr(), "%s has the state from %s, %s ago, and no volumes; later changes of the state are given up\n",
+	_, _ = fmt.Fprintf(r.Stderr(), "%s has the state from %s, %s ago, and no volumes; later changes of the state are given up\n",
 		r.From, b.Created.UTC().Format(time.RFC3339), v1.Age(b.Created, time.Now()))
 	for _, warning := range backup.LocalDataWarnings(all) {
-		r.warn(warning)
+		r.Warn(warning)
 	}
 	return b, all, nil
 }
 
-// checkEmpty fails if something would be overwritten without Force, or if there are tasks that the node could not take over.
-func (r Recovery) checkEmpty() error {
+// CheckEmpty fails if something would be overwritten without Force, or if there are tasks that the node could not take over.
+func (r Recovery) CheckEmpty() error {
 	if r.Force {
 		return nil
 	}
@@ -323,8 +327,8 @@ func (r Recovery) checkEmpty() error {
 	return nil
 }
 
-// install writes the identity, the keys and the store. It calls complete just before the store is put in place.
-func (r Recovery) install(ctx context.Context, b *backup.Backup, all []meta.Object, complete func(Identity) error) error {
+// Install writes the identity, the keys and the store. It calls complete just before the store is put in place.
+func (r Recovery) Install(ctx context.Context, b *backup.Backup, all []meta.Object, complete func(Identity) error) error {
 	id, err := ReadIdentity(r.DataDir)
 	isNew := err != nil
 	if isNew {
@@ -332,7 +336,7 @@ func (r Recovery) install(ctx context.Context, b *backup.Backup, all []meta.Obje
 	}
 	id.Standbys, id.TakingOver = nil, false
 	id.Role, id.Managers, id.Leases = "", nil, longestLease(all) // other managers have the store from before
-	id.Cluster, id.Epoch, id.Hold = b.Cluster, newEpoch(max(b.Revision, id.Epoch, id.ReplacedAt), b.Created, time.Now()), true
+	id.Cluster, id.Epoch, id.Hold = b.Cluster, NewEpoch(max(b.Revision, id.Epoch, id.ReplacedAt), b.Created, time.Now()), true
 	id.Origin = r.origin(all, id.Epoch)
 	id.Superseded = id.Superseded || !isNew && r.Standing == succession.Rehearsal
 	if isNew { // warren must not take half a recovery for an empty directory, in which to begin a cluster
@@ -344,7 +348,7 @@ func (r Recovery) install(ctx context.Context, b *backup.Backup, all []meta.Obje
 	if err := r.restore(ctx, id, withoutBrowsers(withoutUpgradeTurns(all))); err != nil {
 		return err
 	}
-	keys := r.keysDir()
+	keys := r.KeysDir()
 	if err := errors.Join(os.MkdirAll(keys, 0o700), id.Save(r.DataDir)); err != nil {
 		return err
 	}
@@ -363,13 +367,13 @@ func (r Recovery) install(ctx context.Context, b *backup.Backup, all []meta.Obje
 	if err != nil {
 		return err
 	}
-	_, _ = fmt.Fprintf(r.stdout(), "node %s of cluster %s is recovered: %d resources of %s; its store begins at revision %d\n",
+	_, _ = fmt.Fprintf(r.Stdout(), "node %s of cluster %s is recovered: %d resources of %s; its store begins at revision %d\n",
 		id.Name, id.Cluster, len(all), b.Created.UTC().Format(time.RFC3339), id.Epoch)
 	r.printStanding(id)
 	if old != "" {
-		_, _ = fmt.Fprintf(r.stderr(), "the previous store is kept in %s; remove it when all is well\n", old)
+		_, _ = fmt.Fprintf(r.Stderr(), "the previous store is kept in %s; remove it when all is well\n", old)
 	}
-	_, _ = fmt.Fprint(r.stderr(), accessWarning(all), nodesWarning(all, id.Name))
+	_, _ = fmt.Fprint(r.Stderr(), accessWarning(all), nodesWarning(all, id.Name))
 	if r.Progress == nil { // somebody at a terminal has started the recovery
 		fmt.Fprintln(os.Stderr, "now: warren run")
 	}
@@ -439,29 +443,29 @@ func removeOtherKeys(dir string, files []backup.File) error {
 	return err
 }
 
-func (r Recovery) newStoreDir() string { return r.etcdDir() + ".recovered" }
+func (r Recovery) newStoreDir() string { return r.EtcdDir() + ".recovered" }
 
 // restore makes the new store beside the one that is there.
 func (r Recovery) restore(ctx context.Context, id Identity, all []meta.Object) error {
 	if err := os.RemoveAll(r.newStoreDir()); err != nil {
 		return err
 	}
-	all = removal.Recovered(restore.Recovered(all, id.BackupEpoch()), id.Name)
+	all = removal.Recovered(withoutBackupStatus(all, id.BackupEpoch()), id.Name)
 	if slices.ContainsFunc(all, func(o meta.Object) bool { return isStandbyManager(o, id.Name) }) {
 		all = withOnlyVoter(all, id.Name)
 	}
-	return etcd.Restore(ctx, etcdConfig(r.newStoreDir(), id.Name), asRecovered(all, time.Now()), id.Epoch)
+	return etcd.Restore(ctx, EtcdConfig(r.newStoreDir(), id.Name), asRecovered(all, time.Now()), id.Epoch)
 }
 
 // replaceStore sets the old store aside and puts the new one in its place.
 func (r Recovery) replaceStore(epoch store.Revision) (old string, err error) {
-	if _, err := os.Stat(r.etcdDir()); err == nil {
-		old = fmt.Sprintf("%s.before-%d", r.etcdDir(), epoch)
-		if err := os.Rename(r.etcdDir(), old); err != nil {
+	if _, err := os.Stat(r.EtcdDir()); err == nil {
+		old = fmt.Sprintf("%s.before-%d", r.EtcdDir(), epoch)
+		if err := os.Rename(r.EtcdDir(), old); err != nil {
 			return "", err
 		}
 	}
-	if err := os.Rename(r.newStoreDir(), r.etcdDir()); err != nil {
+	if err := os.Rename(r.newStoreDir(), r.EtcdDir()); err != nil {
 		return "", err
 	}
 	return old, durable.SyncDir(r.DataDir)
@@ -487,9 +491,9 @@ func longestLease(all []meta.Object) (longest meta.Duration) {
 // maxCommitRate is more commits in a second than any cluster makes for long.
 const maxCommitRate = 1000
 
-// newEpoch returns the revision at which a recovered store begins: higher than any that a store of this cluster has had, also after the backup or in
+// NewEpoch returns the revision at which a recovered store begins: higher than any that a store of this cluster has had, also after the backup or in
 // an earlier recovery. So it comes from the clock, or from the backup if the clock is wrong.
-func newEpoch(last store.Revision, created, now time.Time) store.Revision {
+func NewEpoch(last store.Revision, created, now time.Time) store.Revision {
 	if now.Before(created) {
 		now = created
 	}

@@ -13,8 +13,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/addons/backups/restore"
 	"warren.io/warren/runtime/backup"
+	"warren.io/warren/runtime/internal/dial"
 	"warren.io/warren/runtime/pki/succession"
 )
 
@@ -32,7 +32,7 @@ var ErrSiteRuns = errors.New("the site of this backup still runs, with a newer s
 
 // listeningManagers returns the managers of a state that other machines can reach.
 func listeningManagers(all []meta.Object) []*v1.Node {
-	return slices.DeleteFunc(objectsIn[*v1.Node](all), func(n *v1.Node) bool {
+	return slices.DeleteFunc(ObjectsIn[*v1.Node](all), func(n *v1.Node) bool {
 		return n.Status.Role != v1.RoleManager || n.Status.Address == ""
 	})
 }
@@ -46,9 +46,9 @@ func (r Recovery) origin(all []meta.Object, epoch int64) Origin {
 	return o
 }
 
-// checkSiteLost fails if managers of a backup answer, unless the user has said what the copy is for. A minority may
+// CheckSiteLost fails if managers of a backup answer, unless the user has said what the copy is for. A minority may
 // run if all of it is among the kept nodes. Silence proves nothing, so the live nodes have a check of their own.
-func (r Recovery) checkSiteLost(ctx context.Context, all []meta.Object, kept []string) error {
+func (r Recovery) CheckSiteLost(ctx context.Context, all []meta.Object, kept []string) error {
 	if r.Standing != "" {
 		return nil
 	}
@@ -87,20 +87,20 @@ func (r Recovery) checkSiteLost(ctx context.Context, all []meta.Object, kept []s
 const chooseStanding = "try: warren recover with --rehearse, to try the backup on this machine and leave the site alone\n" +
 	"try: warren recover with --take-over, to replace the state of the site with that of the backup"
 
-// checkSiteOfFileLost also looks for a manager without a port, as the plan for a backup target does.
-func (r Recovery) checkSiteOfFileLost(ctx context.Context, b *backup.Backup, all []meta.Object) error {
-	for _, n := range objectsIn[*v1.Node](all) {
+// CheckSiteOfFileLost also looks for a manager without a port, as the plan for a backup target does.
+func (r Recovery) CheckSiteOfFileLost(ctx context.Context, b *backup.Backup, all []meta.Object) error {
+	for _, n := range ObjectsIn[*v1.Node](all) {
 		if r.Standing != "" || n.Metadata.Name != b.Node || n.Status.Address != "" {
 			continue
 		}
 		for _, address := range n.Status.Endpoints {
-			if restore.Answers(ctx, address) {
+			if dial.Answers(ctx, address) {
 				return fmt.Errorf("a machine answers at %s, so node %s may still run; nothing was restored\ntry: switch it off\n%s",
 					hostOf(address), b.Node, chooseStanding)
 			}
 		}
 	}
-	return r.checkSiteLost(ctx, all, nil)
+	return r.CheckSiteLost(ctx, all, nil)
 }
 
 // isOneOf reports whether one of some managers is at an address. It goes by the name in the certificate, and verifies
@@ -119,9 +119,9 @@ func isOneOf(ctx context.Context, managers []*v1.Node, address string) bool {
 	return slices.Contains(cert.DNSNames, v1.ManagerName) && slices.ContainsFunc(managers, isNamed)
 }
 
-// confirmLoss asks a person whether the site is lost. Only they can tell that from a site which this machine does not
+// ConfirmLoss asks a person whether the site is lost. Only they can tell that from a site which this machine does not
 // reach, and whose servers the copy would use beside it.
-func (r Recovery) confirmLoss(ctx context.Context, b *backup.Backup) error {
+func (r Recovery) ConfirmLoss(ctx context.Context, b *backup.Backup) error {
 	id, err := ReadIdentity(r.DataDir)
 	isOfSite := err == nil && id.Cluster == b.Cluster && id.Origin.Standing != succession.Rehearsal
 	if r.Confirm == nil || r.Standing != "" || isOfSite {
@@ -157,8 +157,18 @@ func (r Recovery) setStanding() error {
 func (r Recovery) printStanding(id Identity) {
 	switch {
 	case id.Origin.Standing == succession.Rehearsal:
-		_, _ = fmt.Fprintf(r.stdout(), "node %s is a rehearsal, which acts on nothing outside this machine\n", id.Name)
+		_, _ = fmt.Fprintf(r.Stdout(), "node %s is a rehearsal, which acts on nothing outside this machine\n", id.Name)
 	case r.Standing == succession.TakesOver:
-		_, _ = fmt.Fprintf(r.stdout(), "node %s takes over the site when it runs: the other managers give up their state\n", id.Name)
+		_, _ = fmt.Fprintf(r.Stdout(), "node %s takes over the site when it runs: the other managers give up their state\n", id.Name)
 	}
+}
+
+// ObjectsIn returns the objects of one kind.
+func ObjectsIn[P meta.Object](all []meta.Object) (found []P) {
+	for _, o := range all {
+		if x, ok := o.(P); ok {
+			found = append(found, x)
+		}
+	}
+	return found
 }

@@ -23,7 +23,7 @@ func TestWaysOut(t *testing.T) {
 	dir := t.TempDir()
 	id := Identity{Name: "n", Cluster: "c"}
 	r := Recovery{DataDir: dir}
-	config := etcd.Config{DataDir: r.etcdDir(), Name: id.Name, Kinds: v1.Kinds, Log: logr.Discard()}
+	config := etcd.Config{DataDir: r.EtcdDir(), Name: id.Name, Kinds: v1.Kinds, Log: logr.Discard()}
 	begin := func(objects ...meta.Object) {
 		t.Helper()
 		q, err := etcd.Start(t.Context(), config)
@@ -50,7 +50,7 @@ func TestWaysOut(t *testing.T) {
 
 	empty := func(files string) {
 		t.Helper()
-		found, err := filepath.Glob(filepath.Join(r.etcdDir(), "member", files))
+		found, err := filepath.Glob(filepath.Join(r.EtcdDir(), "member", files))
 		if err != nil || len(found) == 0 {
 			t.Fatal(found, err)
 		}
@@ -83,7 +83,7 @@ func TestWaysOut(t *testing.T) {
 		t.Errorf("without its database: %v", err)
 	}
 
-	if err := os.RemoveAll(r.etcdDir()); err != nil {
+	if err := os.RemoveAll(r.EtcdDir()); err != nil {
 		t.Fatal(err)
 	}
 	begin() // as a start does that finds none
@@ -105,19 +105,19 @@ func touch(t *testing.T, dir string, names ...string) {
 // A recovered store begins beyond everything that any store of the cluster can have had.
 func TestEpoch(t *testing.T) {
 	made, year := time.Date(2026, 5, 1, 0, 0, 0, 0, time.UTC), 365*24*time.Hour
-	first := newEpoch(5000, made, made.Add(time.Hour))
+	first := NewEpoch(5000, made, made.Add(time.Hour))
 	for name, e := range map[string]int64{
-		"the same backup again, later":    newEpoch(5000, made, made.Add(time.Hour+time.Minute)),
-		"a directory recovered before":    newEpoch(first, made, made.Add(time.Hour)),
-		"a clock that is wrong":           newEpoch(first+90, made, time.Unix(3600, 0)),
-		"a backup of what was recovered":  newEpoch(first+1_000_000, made.Add(year), made.Add(year)),
-		"the newest with the clock of it": newEpoch(first+100, made.Add(time.Hour), time.Unix(0, 0)),
+		"the same backup again, later":    NewEpoch(5000, made, made.Add(time.Hour+time.Minute)),
+		"a directory recovered before":    NewEpoch(first, made, made.Add(time.Hour)),
+		"a clock that is wrong":           NewEpoch(first+90, made, time.Unix(3600, 0)),
+		"a backup of what was recovered":  NewEpoch(first+1_000_000, made.Add(year), made.Add(year)),
+		"the newest with the clock of it": NewEpoch(first+100, made.Add(time.Hour), time.Unix(0, 0)),
 	} {
 		if e <= first || e >= 1<<53 {
 			t.Errorf("%s: %d after %d", name, e, first)
 		}
 	}
-	if e := newEpoch(5000, made, time.Unix(3600, 0)); e < made.Unix()*maxCommitRate {
+	if e := NewEpoch(5000, made, time.Unix(3600, 0)); e < made.Unix()*maxCommitRate {
 		t.Errorf("a wrong clock: %d", e)
 	}
 }
@@ -127,23 +127,23 @@ func TestRecoverySparesWhatIsThere(t *testing.T) {
 	r := Recovery{DataDir: data, RunDir: run, From: "x"}
 	touch(t, data, LockFile)
 	touch(t, data, "volumes/db-7/volume.json") // a disk that outlived its machine
-	if err := r.checkEmpty(); err != nil {
+	if err := r.CheckEmpty(); err != nil {
 		t.Error(err)
 	}
 	touch(t, run, "tasks/web-1-1")
-	if err := r.checkEmpty(); err == nil || !strings.Contains(err.Error(), "tasks are running under") {
+	if err := r.CheckEmpty(); err == nil || !strings.Contains(err.Error(), "tasks are running under") {
 		t.Error(err)
 	}
 	touch(t, data, "etcd/member/x")
-	if err := r.checkEmpty(); err == nil || !strings.Contains(err.Error(), "is not empty: it has etcd") {
+	if err := r.CheckEmpty(); err == nil || !strings.Contains(err.Error(), "is not empty: it has etcd") {
 		t.Error(err)
 	}
 	r.Force = true
-	if err := r.checkEmpty(); err != nil {
+	if err := r.CheckEmpty(); err != nil {
 		t.Error(err)
 	}
 	r.DataDir = filepath.Join(data, "none")
-	if r.Force = false; r.checkEmpty() == nil { // the tasks are still there
+	if r.Force = false; r.CheckEmpty() == nil { // the tasks are still there
 		t.Error("tasks of another directory")
 	}
 }
@@ -228,5 +228,17 @@ func TestRecoveryNamesTheOtherNodes(t *testing.T) {
 	}
 	if got := nodesWarning([]meta.Object{self}, "m"); got != "" {
 		t.Errorf("got %q, want no warning", got)
+	}
+}
+
+func TestWithoutBackupStatus(t *testing.T) {
+	cluster, target := meta.New[v1.Cluster](v1.ClusterName), meta.New[v1.BackupTarget]("offsite")
+	target.Status.Restorable = 1
+	all := withoutBackupStatus([]meta.Object{cluster, target, meta.New[v1.BackupSeries]("offsite-db")}, 7)
+	if len(all) != 2 || all[0].(*v1.Cluster).Status.Epoch != 7 || all[1].(*v1.BackupTarget).Status.Restorable != 0 {
+		t.Errorf("recovered %+v, want the new epoch and no reports", all)
+	}
+	if epoch := withoutBackupStatus(all, 0)[0].(*v1.Cluster).Status.Epoch; epoch != 7 {
+		t.Errorf("epoch after a takeover = %d, want 7", epoch)
 	}
 }

@@ -127,7 +127,7 @@ func TestFirstStartWaitsForOldWorkers(t *testing.T) {
 	callInterval = 500 * time.Millisecond
 	s, shown := startingManager(t)
 	s.Listen = ":7070"
-	m, err := etcd.Start(t.Context(), etcdConfig(filepath.Join(s.DataDir, "etcd"), s.Name))
+	m, err := etcd.Start(t.Context(), EtcdConfig(filepath.Join(s.DataDir, "etcd"), s.Name))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -79,7 +79,7 @@ func (m *Member) joinRecovered() error {
 }
 
 func (m *Member) setStoreAside() (kept string, err error) {
-	epoch := newEpoch(m.Identity().Epoch, time.Time{}, time.Now())
+	epoch := NewEpoch(m.Identity().Epoch, time.Time{}, time.Now())
 	for ; ; epoch++ { // a slow clock gives the same epoch each time
 		kept = fmt.Sprintf("%s.before-%d", m.etcdDir(), epoch)
 		if _, err := os.Lstat(kept); err != nil {

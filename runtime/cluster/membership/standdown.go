@@ -1,13 +1,17 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 
+	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/pki/succession"
+	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/etcd"
 )
 
 // What a machine says once another has taken its place.
@@ -73,9 +77,20 @@ func (m *Member) stayDown(ctx context.Context) error {
 			return ErrRestart // a process can open containerd only once
 		}
 	}
-	if ctx.Err() == nil {
-		m.reportUnsaved(ctx)
+	if ctx.Err() == nil && m.OnReplaced != nil {
+		m.OnReplaced(ctx)
 	}
 	<-ctx.Done()
 	return ctx.Err()
+}
+
+// ReadOffline returns what the store of a manager that does not run has. It reads a copy.
+func (m *Member) ReadOffline(ctx context.Context) ([]meta.Object, store.Revision, error) {
+	return etcd.ReadOffline(ctx, EtcdConfig(m.etcdDir(), m.Name), m.etcdDir()+".copy")
+}
+
+// LastUsedBySuccessor returns the Unix time of the newest backup of this machine that its successor has restored, or else
+// when the successor began.
+func (id Identity) LastUsedBySuccessor() int64 {
+	return cmp.Or(id.SuccessorRestored, id.ReplacedAt/maxCommitRate)
 }

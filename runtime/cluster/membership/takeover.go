@@ -48,7 +48,7 @@ func (s *Service) TakeOver(ctx context.Context, confirmed string) (*rpc.TakeOver
 	}
 	now := time.Now().UTC()
 	plan := takeoverPlan{self: s.Name, lost: lost, contact: m.Leadership.LastContact(), now: now,
-		epoch: newEpoch(max(rev, id.Epoch), now, now)}
+		epoch: NewEpoch(max(rev, id.Epoch), now, now)}
 	if err := plan.build(all); err != nil {
 		return nil, err
 	}

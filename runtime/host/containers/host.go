@@ -22,7 +22,7 @@ import (
 	"github.com/go-logr/logr"
 	"github.com/opencontainers/go-digest"
 
-	"warren.io/warren/runtime/addons/upgrades/release"
+	"warren.io/warren/runtime/bundle/release"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containers/embedded"
 	"warren.io/warren/runtime/host/containers/etcfiles"

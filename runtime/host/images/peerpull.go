@@ -13,7 +13,7 @@ import (
 	"github.com/containerd/platforms"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"warren.io/warren/runtime/addons/upgrades/release"
+	"warren.io/warren/runtime/bundle/release"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/images/ociarchive"
 	"warren.io/warren/runtime/host/images/registry"

@@ -22,7 +22,6 @@ import (
 	"warren.io/warren/controllers/agent/tasks"
 	imagerecords "warren.io/warren/controllers/images"
 	"warren.io/warren/controllers/registry"
-	"warren.io/warren/runtime/addons/backups/volumefiles"
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/encryption"
@@ -116,8 +115,6 @@ type Config struct {
 	// DialStandby connects a volume's node and its standby, and ConfirmWriter asks the managers for the lease of a writer.
 	DialStandby   func(ctx context.Context, node string, at netip.Addr) (net.Conn, error)
 	ConfirmWriter func(ctx context.Context, id string, r standby.Request) standby.Verdict
-	// VolumeBackups returns where backups of volumes go.
-	VolumeBackups func(host.Snapshots) *volumefiles.Store
 	// RollbackImages is that of images.Config.
 	RollbackImages func(context.Context) ([]string, error)
 	// ServeAPI and ServeDocker are those of containers.Config.
@@ -221,7 +218,7 @@ func (a *Agent) Start(ctx context.Context) (err error) {
 	})
 	a.OnOpen(a.host, tunnels)
 	a.openServices(ctx)
-	a.openVolumes(ctx)
+	a.openVolumes()
 	a.Floating = a.openFloating(ctx)
 	c.Floating = a.Floating
 	c.Node.Network = &renumberingNetwork{Network: a.network, agent: a}
@@ -242,9 +239,10 @@ func (a *Agent) Start(ctx context.Context) (err error) {
 	a.watchConnections(ctx)
 	a.followSettings(ctx)
 	a.openAddons(ctx)
-	if a.engine.Controllers = c.Controllers(); a.Rehearsal {
+	if a.Rehearsal {
 		a.rehearse()
 	}
+	a.engine.Controllers = c.Controllers()
 	if a.StartRebooter != nil {
 		a.StartRebooter(ctx, a.Waker(agentnode.RebootName))
 	}

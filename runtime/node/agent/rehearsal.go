@@ -1,12 +1,8 @@
 package agent
 
 import (
-	"slices"
-
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/addons/backups"
-	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy/fence"
 	"warren.io/warren/runtime/store"
 )
@@ -22,8 +18,4 @@ func (a *Agent) rehearse() {
 		return true
 	})
 	a.Controllers.Fences = fence.Isolated{Enforcer: a.Controllers.Fences}
-	// The directory of a volume's backup files may be on a server, and a schedule prunes it.
-	a.engine.Controllers = slices.DeleteFunc(a.Controllers.Controllers(), func(c control.Controller) bool {
-		return c.Contract().Name == backups.FilesName
-	})
 }

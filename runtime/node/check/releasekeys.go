@@ -5,7 +5,7 @@ import (
 	"os"
 	"strings"
 
-	"warren.io/warren/runtime/addons/upgrades/release"
+	"warren.io/warren/runtime/bundle/release"
 )
 
 // releaseKeys examines the keys whose releases the node would run. It finds nothing if upgrades were never turned on.

@@ -41,8 +41,6 @@ func (c *conditions) set(condition, reason string, err error) {
 	chans.Notify(c.changed)
 }
 
-func (c *conditions) setBackedUp(err error) { c.set(v1.ConditionBackedUp, "BackupFailed", err) }
-
 // SetCondition makes a condition of this manager's Node False for a reason if there is an error, and True otherwise.
 func (m *ControlPlane) SetCondition(condition, reason string, err error) {
 	m.conditions.set(condition, reason, err)

@@ -1,4 +1,4 @@
-// Package controlplane is what only managers do: they open the cluster, admit changes, and keep its audit log and backups.
+// Package controlplane is what only managers do: they open the cluster, admit changes, and keep its audit log.
 package controlplane
 
 import (
@@ -12,7 +12,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/addons/backups"
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/client"
@@ -45,16 +44,13 @@ type ControlPlane struct {
 	Metrics *metrics.Metrics
 
 	Audit      nodeops.AuditLog
-	Backups    backups.FileScheduler
 	conditions *conditions
 }
 
 // Connect completes a ControlPlane before its first use.
-func (m *ControlPlane) Connect(files backups.FileConfig) {
+func (m *ControlPlane) Connect() {
 	m.conditions = &conditions{changed: make(chan struct{}, 1), wanted: map[string]meta.Condition{}}
 	m.Audit.Log, m.Audit.Others = m.Log, m.others
-	m.Backups = backups.FileScheduler{FileConfig: files, Log: m.Log, Backup: m.Backup, Record: m.Events.As("backup"),
-		SetHealth: m.conditions.setBackedUp}
 }
 
 // etcd returns the store of this manager, which has started.
@@ -64,13 +60,6 @@ func (m *ControlPlane) etcd() *etcd.Server { return m.Service.Etcd.Load() }
 func (m *ControlPlane) AuditPart() part.Part {
 	open := func(context.Context) { m.Audit.Open(filepath.Join(m.DataDir, "audit"), m.Metrics.AuditLost.Inc) }
 	return part.Part{Name: "audit log", Start: part.Infallible(open), Stop: func(context.Context) error { return m.Audit.Close() }}
-}
-
-// BackupPart backs up the cluster to a directory.
-func (m *ControlPlane) BackupPart() part.Part {
-	return part.Part{Name: "backup", Run: m.Backups.Run, Checks: m.Backups.Checks, Start: part.Infallible(func(context.Context) {
-		m.Backups.Cluster, m.Backups.Revision = m.Cluster, func() store.Revision { return m.etcd().Health().Revision }
-	})}
 }
 
 // Beat records the heartbeat of this node, which stays in memory.

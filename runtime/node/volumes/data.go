@@ -7,7 +7,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/addons/backups/volumefiles"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/node/api"
@@ -18,14 +17,10 @@ import (
 
 // Data moves the data of volumes between nodes. It implements server.VolumeData.
 type Data struct {
-	Version   string
-	HostPaths []string
-	// AllowedPaths, if set, takes the place of HostPaths.
-	AllowedPaths *host.AllowedPaths
-	Link         *cluster.Link
-	Hosts        *hosts.Hosts
-	Store        store.Store // as people see it
-	API          *api.API    // for its server, which is made later
+	Link  *cluster.Link
+	Hosts *hosts.Hosts
+	Store store.Store // as people see it
+	API   *api.API    // for its server, which is made later
 }
 
 // SendVolume implements server.VolumeData. A manager passes on what another node has.
@@ -122,23 +117,4 @@ func (d Data) awaitPush(ctx context.Context, worker *client.Store, volume, node 
 	case <-ended:
 		return nil
 	}
-}
-
-// Backups returns the backups of volumes on this node.
-func (d Data) Backups(h host.Snapshots) *volumefiles.Store {
-	return &volumefiles.Store{Node: d.Link.Name, Cluster: d.Link.Cluster, Version: d.Version, DataDir: d.Link.DataDir, HostPaths: d.HostPaths,
-		AllowedPaths: d.AllowedPaths,
-		Send:         d.sendBackup, Snapshots: h}
-}
-
-// sendBackup has another node keep a backup. A worker reaches it through its managers.
-func (d Data) sendBackup(ctx context.Context, node string, p host.PutBackupRequest, from func(uint32) (io.ReadCloser, error)) (string, error) {
-	if d.Link.IsWorker() {
-		return d.Link.Uplink.Conn.Host.PutBackup(client.WithNode(ctx, node), p, from)
-	}
-	other, err := d.Link.Conns.DialNode(node)
-	if err != nil {
-		return "", err
-	}
-	return other.Host.PutBackup(ctx, p, from)
 }

@@ -7,7 +7,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/addons/sites/batches"
 	"warren.io/warren/runtime/policy"
 )
 
@@ -53,9 +52,6 @@ func ObstacleToReboot(v Input, n *v1.Node) string {
 	}
 	return ""
 }
-
-// RebootTurnsOf returns what a site has asked of its relay, which may be nil, and the answer.
-func RebootTurnsOf(r *v1.Relay) *batches.Site { return batches.SiteOf(r) }
 
 func refOf(key meta.Key) string { return strings.ToLower(key.Kind) + "/" + key.Name }
 

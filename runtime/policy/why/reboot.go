@@ -8,6 +8,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/policy"
+	"warren.io/warren/runtime/policy/batches"
 	"warren.io/warren/runtime/policy/health"
 )
 
@@ -52,7 +53,7 @@ func (s *explainer) addReboot(n *v1.Node) {
 		return
 	}
 	isOpen, changes := v1.InRebootWindow(n, s.Now)
-	turns := health.RebootTurnsOf(health.Get[v1.Relay](&s.Input, v1.RelayName))
+	turns := batches.SiteOf(health.Get[v1.Relay](&s.Input, v1.RelayName))
 	switch {
 	case n.Status.Reboot.State != "", changes.IsZero():
 	case isOpen:

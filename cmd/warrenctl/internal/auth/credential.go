@@ -21,6 +21,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/get"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/pki"
 )
@@ -121,14 +122,14 @@ func admitToRelay(ctx context.Context, site *ctl.SiteRoute, token pki.ProgramTok
 	if err != nil {
 		return route, err
 	}
-	own, err := client.NewRelay(route.Relay, route.Fingerprint, token.RelayKey())
+	own, err := relay.NewClient(route.Relay, route.Fingerprint, token.RelayKey())
 	if err != nil {
 		return route, err
 	}
-	if _, err := own.Login(ctx, client.RelayLogin{Secret: invitation.Secret}); err != nil {
+	if _, err := own.Login(ctx, relay.LoginRequest{Secret: invitation.Secret}); err != nil {
 		return route, err
 	}
-	return route, site.Relay.SetAccess(ctx, user, client.SiteGranted, []string{site.Name})
+	return route, site.Relay.SetAccess(ctx, user, relay.Granted, []string{site.Name})
 }
 
 // finishRevocation removes revoked credentials from the relay, and names the tokens that they have created.
@@ -138,10 +139,10 @@ func finishRevocation(p *ctl.Program, c *cli.Context, s *client.Store) {
 		users, _ := via.Site.Relay.Users(c.Context) // the site refuses the credential in any case
 		for _, name := range names {
 			user := relayUser(via.Site.Name, name)
-			if !slices.ContainsFunc(users, func(u client.RelayUser) bool { return u.Name == user }) {
+			if !slices.ContainsFunc(users, func(u relay.User) bool { return u.Name == user }) {
 				continue
 			}
-			err := via.Site.Relay.SetAccess(c.Context, user, client.SiteNoAccess, []string{via.Site.Name})
+			err := via.Site.Relay.SetAccess(c.Context, user, relay.NoAccess, []string{via.Site.Name})
 			if err = errors.Join(err, via.Site.Relay.RemoveUser(c.Context, user)); err != nil {
 				p.Note("warning: the site refuses %s, but the relay keeps its user %s: %v", name, user, err)
 			}

@@ -10,11 +10,11 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/relaylogin"
-	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/addons/sites/relay"
 )
 
 // SignOnAtRelay logs in to a relay and its sites by single sign-on. Without a token, it repeats the last such login.
-func SignOnAtRelay(p *ctl.Program, c *cli.Context, token *client.RelayToken) error {
+func SignOnAtRelay(p *ctl.Program, c *cli.Context, token *relay.Token) error {
 	login, err := p.RelayLogin(p.ReadClientFlags(c))
 	switch {
 	case err != nil:
@@ -57,7 +57,7 @@ func SignOnAtRelay(p *ctl.Program, c *cli.Context, token *client.RelayToken) err
 	return visitSites(p, c, login, relay)
 }
 
-func visitSites(p *ctl.Program, c *cli.Context, login *relaylogin.Login, relay *client.Relay) error {
+func visitSites(p *ctl.Program, c *cli.Context, login *relaylogin.Login, relay *relay.Client) error {
 	results, err := login.SignOnAtSites(c.Context, relay)
 	if err != nil {
 		return err

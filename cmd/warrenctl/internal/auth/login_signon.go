@@ -21,6 +21,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/contexts"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/runtime/addons/signon"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/pki"
 )
@@ -32,7 +33,7 @@ func NoBrowserFlag() cli.Flag {
 
 // getIDToken has the user log in at a provider.
 func getIDToken(p *ctl.Program, c *cli.Context, provider *v1.SingleSignOn, key string) (string, error) {
-	flow := client.SignOnFlow{Provider: provider, Key: key, ShowPage: func(address string) {
+	flow := signon.Flow{Provider: provider, Key: key, ShowPage: func(address string) {
 		p.Note("Log in with your browser. If it does not open, go to %s", address)
 		p.OpenBrowser(address)
 	}}

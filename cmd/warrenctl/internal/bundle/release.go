@@ -23,6 +23,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/runtime/bundle"
+	"warren.io/warren/runtime/bundle/release"
 )
 
 // ReleaseCommand returns the verb release.
@@ -51,7 +52,7 @@ func ReleaseCommand(p *ctl.Program) *cli.Command {
 		Name: "verify", Usage: "check a release as a node would, and list its content; needs no node",
 		ArgsUsage: "FILE", Action: p.Action(verifyRelease),
 		Flags: []cli.Flag{&cli.StringFlag{
-			Name: "signers", Value: bundle.DefaultReleaseKeys,
+			Name: "signers", Value: release.DefaultKeysFile,
 			Usage: "`FILE` with the public keys of accepted signers, one per line",
 		}},
 	}
@@ -76,7 +77,7 @@ func createRelease(p *ctl.Program, c *cli.Context) error {
 		wrong := ctl.Usagef("--built %q: write a time like 2026-11-01T12:00:00Z", c.String("built"))
 		return ctl.WithHint(wrong, "git log -1 --format=%%cI")
 	}
-	r, err := bundle.NewRelease(c.String("version"), built)
+	r, err := release.New(c.String("version"), built)
 	if err != nil {
 		return ctl.WithHint(ctl.Usagef("--version: %w", err), "warren --version")
 	}
@@ -88,13 +89,13 @@ func createRelease(p *ctl.Program, c *cli.Context) error {
 	return saveRelease(p, r, c.String("key"), cmp.Or(c.String("output"), "warren-release_"+r.Version+".tar"))
 }
 
-func addProgram(ctx context.Context, p *ctl.Program, r *bundle.Release, file string) error {
+func addProgram(ctx context.Context, p *ctl.Program, r *release.Release, file string) error {
 	f, err := os.Open(file)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	program, err := io.ReadAll(io.LimitReader(f, bundle.MaxReleaseProgram+1))
+	program, err := io.ReadAll(io.LimitReader(f, release.MaxProgram+1))
 	if err != nil {
 		return err
 	}
@@ -155,7 +156,7 @@ func archOf(program []byte) string {
 }
 
 // saveRelease signs a release unless keyFile is empty, and writes it.
-func saveRelease(p *ctl.Program, r *bundle.Release, keyFile, out string) error {
+func saveRelease(p *ctl.Program, r *release.Release, keyFile, out string) error {
 	state := "unsigned"
 	if keyFile != "" {
 		key, err := SigningKey(p, keyFile)
@@ -183,12 +184,12 @@ func saveRelease(p *ctl.Program, r *bundle.Release, keyFile, out string) error {
 	return nil
 }
 
-func readRelease(c *cli.Context) (*bundle.Release, error) {
+func readRelease(c *cli.Context) (*release.Release, error) {
 	if c.Args().Len() != 1 {
 		usage := c.Command.Name + " " + c.Command.ArgsUsage
 		return nil, ctl.WithHint(ctl.Usagef("name one release file"), "warrenctl release %s", usage)
 	}
-	return bundle.ReadRelease(c.Args().First())
+	return release.ReadFile(c.Args().First())
 }
 
 func signRelease(p *ctl.Program, c *cli.Context) error {
@@ -222,7 +223,7 @@ func verifyRelease(p *ctl.Program, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	keys, err := bundle.ReadReleaseKeys(c.String("signers"))
+	keys, err := release.ReadKeys(c.String("signers"))
 	if err != nil {
 		return ctl.WithHint(ctl.Usagef("--signers: %w", err), "--signers KEY.pub")
 	}

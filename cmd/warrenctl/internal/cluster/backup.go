@@ -18,6 +18,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/cmd/warrenctl/internal/volumes"
+	"warren.io/warren/runtime/addons/backups/restore"
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/encryption"
 )
@@ -118,7 +119,7 @@ func createBackup(p *ctl.Program, c *cli.Context) error {
 }
 
 func verifyBackup(p *ctl.Program, c *cli.Context) error {
-	if backup.IsTarget(c.Args().First()) {
+	if restore.IsURL(c.Args().First()) {
 		return onTarget(openTarget.verify)(p, c)
 	}
 	// A name would not do: the API never returns the passphrase and the credentials of a BackupTarget.

@@ -12,7 +12,8 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/runtime/backup"
+	"warren.io/warren/runtime/addons/backups/repository"
+	"warren.io/warren/runtime/addons/backups/restore"
 )
 
 func pruneBackupsCommand(p *ctl.Program) *cli.Command {
@@ -33,7 +34,7 @@ func pruneBackupsCommand(p *ctl.Program) *cli.Command {
 }
 
 func pruneBackups(p *ctl.Program, c *cli.Context) error {
-	o := backup.PruneOptions{Now: p.Now(), DryRun: !c.Bool("yes")}
+	o := restore.PruneOptions{Now: p.Now(), DryRun: !c.Bool("yes")}
 	o.Keep.Within, o.Keep.Days, o.Keep.Weeks = c.Duration("keep-within"), c.Int("keep-days"), c.Int("keep-weeks")
 	if o.Keep.Within < 0 || o.Keep.Days < 0 || o.Keep.Weeks < 0 {
 		return ctl.Usagef("--keep-within, --keep-days and --keep-weeks must not be negative")
@@ -42,20 +43,20 @@ func pruneBackups(p *ctl.Program, c *cli.Context) error {
 	case c.Bool("unhide") && c.Bool("accept-loss"):
 		return ctl.Usagef("--unhide brings hidden backups back, and --accept-loss removes them; choose one")
 	case c.Bool("unhide"):
-		o.Hidden = backup.Unhide
+		o.Hidden = repository.Unhide
 	case c.Bool("accept-loss"):
-		o.Hidden = backup.Abandon
+		o.Hidden = repository.Abandon
 	}
-	return onListed((*backup.Target).ListWithHidden, func(t openTarget) error { return t.prune(o) })(p, c)
+	return onListed((*restore.Source).ListWithHidden, func(t openTarget) error { return t.prune(o) })(p, c)
 }
 
-func (t openTarget) prune(o backup.PruneOptions) error {
-	if o.Hidden != backup.Unhide && !t.c.Bool("force") {
+func (t openTarget) prune(o restore.PruneOptions) error {
+	if o.Hidden != repository.Unhide && !t.c.Bool("force") {
 		if err := t.checkAppendOnly(o); err != nil {
 			return err
 		}
 	}
-	var tally backup.PruneTally
+	var tally repository.Tally
 	o.Tally = &tally
 	pruned, failure := t.Prune(t.c.Context, t.selected.Backups, o)
 	if tally.Abandoned > 0 {
@@ -65,7 +66,7 @@ func (t openTarget) prune(o backup.PruneOptions) error {
 		t.p.Note("objects that Object Lock still protects, and that a later run frees: %d", tally.Locked)
 	}
 	switch err := errors.Join(t.print(pruned, pruned.Backups), failure); {
-	case errors.Is(err, backup.ErrHidden):
+	case errors.Is(err, repository.ErrHidden):
 		return ctl.WithHint(err, "--unhide --yes, to bring them back, and revoke the site's key unless you know who it was; "+
 			"--accept-loss --yes removes them for good")
 	case err != nil:
@@ -74,7 +75,7 @@ func (t openTarget) prune(o backup.PruneOptions) error {
 		return ctl.WithHint(ctl.ErrNothingRemoved, "--yes, to remove these backups")
 	case t.p.IsPreview():
 		t.p.Note("would remove no backup, and keep %d (dry run)", tally.Kept)
-	case o.Hidden == backup.Unhide:
+	case o.Hidden == repository.Unhide:
 		t.p.Note("backups brought back: %d", tally.Unhidden)
 	default:
 		t.p.Note("backups removed: %d; kept: %d", len(pruned.Backups), tally.Kept)
@@ -84,8 +85,8 @@ func (t openTarget) prune(o backup.PruneOptions) error {
 
 // checkAppendOnly refuses to remove the backups of a site that has its own retention for them. That site would also
 // report them as lost: one whose own key can delete believes no receipt, since a thief could write one.
-func (t openTarget) checkAppendOnly(o backup.PruneOptions) error {
-	bySite := map[string][]backup.Entry{}
+func (t openTarget) checkAppendOnly(o restore.PruneOptions) error {
+	bySite := map[string][]restore.Backup{}
 	for _, b := range t.selected.Backups {
 		bySite[b.Site.Cluster()] = append(bySite[b.Site.Cluster()], b)
 	}
@@ -95,13 +96,13 @@ func (t openTarget) checkAppendOnly(o backup.PruneOptions) error {
 			continue
 		}
 		expired, err := t.Prune(t.c.Context, bySite[cluster], o)
-		isUndecided := errors.Is(err, backup.ErrHidden) && o.Hidden == backup.Abandon // a dry run stops at hidden backups
+		isUndecided := errors.Is(err, repository.ErrHidden) && o.Hidden == repository.Abandon // a dry run stops at hidden backups
 		if len(expired.Backups) > 0 || isUndecided {
 			return ctl.WithHint(fmt.Errorf("the target of site %s is not appendOnly, so the site prunes it itself; nothing was removed",
 				cmp.Or(bySite[cluster][0].SiteName, cluster)),
 				"--site with another site, or keep in its BackupTarget; --force, if the site is closed or this is a copy")
 		}
-		if err != nil && !errors.Is(err, backup.ErrHidden) { // the run itself reports those
+		if err != nil && !errors.Is(err, repository.ErrHidden) { // the run itself reports those
 			return err
 		}
 	}
@@ -111,12 +112,12 @@ func (t openTarget) checkAppendOnly(o backup.PruneOptions) error {
 // prunesItself asks the newest backup of a cluster's state, and is false if that does not tell. The site may know the
 // target by another URL; then none of its targets must be append-only.
 func (t openTarget) prunesItself(cluster string) bool {
-	states, err := t.all.Select(backup.Choice{Site: cluster, Of: backup.OfState})
+	states, err := t.all.Select(restore.Choice{Site: cluster, Of: restore.State})
 	if err != nil {
 		return false
 	}
-	newest := slices.MaxFunc(states.Backups, func(a, b backup.Entry) int { return a.Time.Compare(b.Time) })
-	state, err := backup.ReadState(t.c.Context, t.Target, newest)
+	newest := slices.MaxFunc(states.Backups, func(a, b restore.Backup) int { return a.Time.Compare(b.Time) })
+	state, err := restore.ReadState(t.c.Context, t.Source, newest)
 	if err != nil {
 		return false
 	}

@@ -19,7 +19,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/cmd/warrenctl/internal/volumes"
-	"warren.io/warren/runtime/backup"
+	"warren.io/warren/runtime/addons/backups/restore"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy/health"
 	"warren.io/warren/runtime/policy/why"
@@ -45,7 +45,7 @@ func listBackupsCommand(p *ctl.Program) *cli.Command {
 // listBackups reads a URL, or asks the cluster about a BackupTarget. A directory of that name comes first.
 func listBackups(p *ctl.Program, c *cli.Context) error {
 	name := strings.TrimPrefix(c.Args().First(), "backuptarget/")
-	if backup.IsTarget(c.Args().First()) || meta.CheckName(name) != "" {
+	if restore.IsURL(c.Args().First()) || meta.CheckName(name) != "" {
 		return onTarget(openTarget.list)(p, c)
 	}
 	s, err := p.Client(c)
@@ -106,14 +106,14 @@ func removeBackupsCommand(p *ctl.Program) *cli.Command {
 type openTarget struct {
 	p *ctl.Program
 	c *cli.Context
-	*backup.Target
-	choice   backup.Choice
-	all      backup.Catalog
-	selected backup.Catalog
+	*restore.Source
+	choice   restore.Choice
+	all      restore.Catalog
+	selected restore.Catalog
 }
 
 func onTarget(do func(openTarget) error) func(*ctl.Program, *cli.Context) error {
-	return onListed(func(t *backup.Target, ctx context.Context) (backup.Catalog, error) { return t.List(ctx, "") }, do)
+	return onListed(func(t *restore.Source, ctx context.Context) (restore.Catalog, error) { return t.List(ctx, "") }, do)
 }
 
 func onListed(list volumes.Lister, do func(openTarget) error) func(*ctl.Program, *cli.Context) error {
@@ -138,8 +138,8 @@ func onListed(list volumes.Lister, do func(openTarget) error) func(*ctl.Program,
 	}
 }
 
-func readTargetArgs(p *ctl.Program, c *cli.Context) (choice backup.Choice, err error) {
-	url, of := c.Args().First(), backup.Subject(c.Args().Get(1))
+func readTargetArgs(p *ctl.Program, c *cli.Context) (choice restore.Choice, err error) {
+	url, of := c.Args().First(), restore.Subject(c.Args().Get(1))
 	switch form := c.String("output"); {
 	case url == "":
 		return choice, ctl.WithHint(ctl.Usagef("missing URL of the target"), "warrenctl backup %s %s",
@@ -150,7 +150,7 @@ func readTargetArgs(p *ctl.Program, c *cli.Context) (choice backup.Choice, err e
 		return choice, ctl.Usagef("%v", of.Check())
 	case !slices.Contains([]string{"", "json", "yaml"}, form):
 		return choice, ctl.Usagef("unknown output %q; use json or yaml", form)
-	case !backup.IsTarget(url): // not quoted, since it may have a password
+	case !restore.IsURL(url): // not quoted, since it may have a password
 		return choice, ctl.WithHint(errors.New("a target is an existing directory, s3://BUCKET/PREFIX or sftp://USER@HOST/PATH"),
 			"warrenctl get backuptargets, which shows the URLs")
 	}
@@ -158,7 +158,7 @@ func readTargetArgs(p *ctl.Program, c *cli.Context) (choice backup.Choice, err e
 }
 
 // print prints the result in the form that -o names, or else backups as a table.
-func (t openTarget) print(result any, backups []backup.Entry) error {
+func (t openTarget) print(result any, backups []restore.Backup) error {
 	if form := t.c.String("output"); form != "" {
 		return printer.Document(t.p, form, result)
 	}
@@ -190,7 +190,7 @@ func (t openTarget) verify() error {
 	if err != nil {
 		return err
 	}
-	damaged := slices.DeleteFunc(slices.Clone(verdict.Backups), func(b backup.Entry) bool { return b.Problem == "" })
+	damaged := slices.DeleteFunc(slices.Clone(verdict.Backups), func(b restore.Backup) bool { return b.Problem == "" })
 	if err := t.print(verdict, damaged); err != nil {
 		return err
 	}
@@ -219,12 +219,12 @@ func (t openTarget) remove() error {
 	if err := t.selected.CheckOneSite(); err != nil {
 		return err
 	}
-	doomed := backup.Catalog{Backups: t.selected.Backups}
+	doomed := restore.Catalog{Backups: t.selected.Backups}
 	if t.c.Bool("unreadable") { // others of the site have opened, so the passphrase is not just mistyped
 		if t.c.IsSet("at") || t.c.IsSet("backup") {
 			return ctl.Usagef("the times and IDs of unreadable backups are not known; leave out --at and --backup")
 		}
-		doomed = backup.Catalog{}
+		doomed = restore.Catalog{}
 		for _, u := range t.selected.Unreadable {
 			if !u.Archived {
 				doomed.Unreadable = append(doomed.Unreadable, u)
@@ -265,7 +265,7 @@ func (t openTarget) extract() error {
 	}
 	defer out.Release()
 	to = out.Path
-	b, err := t.selected.Choose(backup.Choice{ID: t.choice.ID})
+	b, err := t.selected.Choose(restore.Choice{ID: t.choice.ID})
 	if err == nil {
 		err = t.checkDestination(b, to)
 	}
@@ -276,8 +276,8 @@ func (t openTarget) extract() error {
 	write := func(w io.Writer) error { return t.Write(t.c.Context, b, path, w) }
 	var skipped []string
 	switch {
-	case b.Of == backup.OfState:
-		err = backup.SaveState(t.c.Context, t.Target, b, to)
+	case b.Of == restore.State:
+		err = restore.SaveState(t.c.Context, t.Source, b, to)
 	case to == "-":
 		return write(t.p.Out)
 	case b.Of.Volume() == "" || archiveName.MatchString(to):
@@ -297,7 +297,7 @@ func (t openTarget) extract() error {
 	return t.print(b, nil)
 }
 
-func (t openTarget) checkDestination(b backup.Entry, to string) error {
+func (t openTarget) checkDestination(b restore.Backup, to string) error {
 	_, absent := os.Lstat(to)
 	switch {
 	case t.c.IsSet("path") && b.Of.Volume() == "":
@@ -306,7 +306,7 @@ func (t openTarget) checkDestination(b backup.Entry, to string) error {
 		return fmt.Errorf("%s exists; name a new directory or file", to)
 	case to != "-":
 		return nil
-	case b.Of == backup.OfState:
+	case b.Of == restore.State:
 		return ctl.Usagef("the state has the keys of the cluster, and is written only to an encrypted file")
 	case t.p.OutIsTerminal() || t.c.IsSet("output"):
 		return ctl.Usagef("--to - writes an archive, and works neither with a terminal nor with -o")

@@ -7,7 +7,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/addons/sites/relay"
 )
 
 // noteEnrollmentTokens covers the token in the configuration of a box, of which only the site's relay has a record.
@@ -30,7 +30,7 @@ func noteEnrollmentTokens(p *ctl.Program, c *cli.Context, relay *v1.Relay) {
 }
 
 // installedBoxes returns none unless the user can ask the site's relay.
-func installedBoxes(p *ctl.Program, c *cli.Context, r *v1.Relay) []client.RelayInstallation {
+func installedBoxes(p *ctl.Program, c *cli.Context, r *v1.Relay) []relay.Installation {
 	login, relay, err := p.Relay(p.ReadClientFlags(c))
 	if err != nil || login.Fingerprint != r.Spec.Fingerprint {
 		return nil

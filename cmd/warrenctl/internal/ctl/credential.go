@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"warren.io/warren/cmd/warrenctl/internal/relaylogin"
+	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/pki"
 )
@@ -55,12 +56,12 @@ func (p *Program) Credential(a ClientFlags) (*Credential, error) {
 }
 
 // Relay returns a client for the relay of the credential's site.
-func (c *Credential) Relay() (*client.Relay, error) {
+func (c *Credential) Relay() (*relay.Client, error) {
 	if c.Route.Site == "" {
 		return nil, WithHint(Usagef("the credential %s was not created through a relay", c.Token.Name),
 			"warrenctl --context SITE token create --program NAME --role ROLE")
 	}
-	return client.NewRelay(c.Route.Relay, c.Route.Fingerprint, c.Token.RelayKey())
+	return relay.NewClient(c.Route.Relay, c.Route.Fingerprint, c.Token.RelayKey())
 }
 
 // endpoint returns the way to the cluster. A server replaces the route, or names a manager behind the relay.
@@ -90,7 +91,7 @@ func (p *Program) credentialHint(err error) string {
 	case !p.usesCredential:
 	case errors.Is(err, client.ErrCertificate):
 		return "a manager of the credential's cluster; after warrenctl cluster rotate-ca, a new credential"
-	case client.IsRevoked(err):
+	case relay.IsRevoked(err):
 		return "a new credential from an administrator: this one was revoked at the relay, or the site was removed"
 	}
 	return ""

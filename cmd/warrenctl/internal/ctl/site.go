@@ -13,13 +13,14 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"warren.io/warren/cmd/warrenctl/internal/relaylogin"
+	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/client"
 )
 
 // SiteRoute leads to a site behind a relay.
 type SiteRoute struct {
 	Name  string
-	Relay *client.Relay
+	Relay *relay.Client
 	Login *relaylogin.Login
 	// conn is the latest connection, if the relay has chosen its manager.
 	conn atomic.Pointer[net.Conn]
@@ -66,7 +67,7 @@ func (p *Program) RelayLogin(a ClientFlags) (*relaylogin.Login, error) {
 }
 
 // Relay returns the user's login at a relay, which has to exist, and a client for that relay.
-func (p *Program) Relay(a ClientFlags) (*relaylogin.Login, *client.Relay, error) {
+func (p *Program) Relay(a ClientFlags) (*relaylogin.Login, *relay.Client, error) {
 	login, err := p.RelayLogin(a)
 	if err != nil {
 		return nil, nil, err
@@ -92,7 +93,7 @@ func (p *Program) siteEndpoint(a ClientFlags, name string, noContext error) (End
 		return Endpoint{}, errKeysAndContext
 	}
 	t, err := EndpointOfSite(cmp.Or(p.Context, context.Background()), login, site)
-	if client.RelayReasonOf(err) == client.RelayNotFound {
+	if relay.ReasonOf(err) == relay.NotFound {
 		return Endpoint{}, WithHint(Usagef("there is no context %q, and %v", name, err),
 			"warrenctl site list; warrenctl config get-contexts")
 	}
@@ -151,16 +152,16 @@ func forgetHint(site string) string {
 
 // siteHint returns the next step for a failure on the way to a site, where the hints about nodes would mislead.
 func (p *Program) siteHint(err error) string {
-	switch client.RelayReasonOf(err) {
-	case client.RelayUnreachable:
+	switch relay.ReasonOf(err) {
+	case relay.Unreachable:
 		return "check your network and warren relay; if it has moved: warrenctl site login --address HOST:PORT"
-	case client.RelayUnauthenticated:
+	case relay.Unauthenticated:
 		return "warrenctl site login TOKEN, with a token from an administrator: warrenctl site invite NAME"
-	case client.RelayPending:
+	case relay.Pending:
 		return "warren run --relay-token TOKEN at the site, or warrenctl site connect TOKEN"
-	case client.RelaySilent:
+	case relay.Silent:
 		return "check the power and the network of the site; see warrenctl site list"
-	case client.RelayNotFound:
+	case relay.NotFound:
 		if p.userEndpoint != nil {
 			return "the site or your grant was revoked after your last visit; see warrenctl site add and site grant"
 		}

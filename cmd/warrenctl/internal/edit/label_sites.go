@@ -10,7 +10,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/relaylogin"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
-	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/addons/sites/relay"
 )
 
 func isSiteKind(word string) bool { return word == "site" || word == "sites" }
@@ -28,11 +28,11 @@ func labelSites(p *ctl.Program, c *cli.Context) error {
 	if len(names) == 0 || len(changes) == 0 || selects {
 		return ctl.WithHint(ctl.Usagef("name each site, and the labels"), "warrenctl label site NAME... KEY=VALUE")
 	}
-	login, relay, err := p.Relay(p.ReadClientFlags(c))
+	login, office, err := p.Relay(p.ReadClientFlags(c))
 	if err != nil {
 		return err
 	}
-	var sites []client.RelaySite
+	var sites []relay.Site
 	for _, name := range names {
 		if kind, rest, ok := strings.Cut(name, "/"); ok && isSiteKind(kind) {
 			name = rest
@@ -40,7 +40,7 @@ func labelSites(p *ctl.Program, c *cli.Context) error {
 		if why := meta.CheckName(name); why != "" {
 			return ctl.Usagef("the name of a site %s", why)
 		}
-		site, err := relay.Site(c.Context, name)
+		site, err := office.Site(c.Context, name)
 		if err != nil {
 			return err
 		}
@@ -55,7 +55,7 @@ func labelSites(p *ctl.Program, c *cli.Context) error {
 		sites = append(sites, site)
 	}
 	for _, site := range sites {
-		if err := relay.SetLabels(c.Context, site.Name, login.Secret.Label(site.Name, site.Labels.Values)); err != nil {
+		if err := office.SetLabels(c.Context, site.Name, login.Secret.Label(site.Name, site.Labels.Values)); err != nil {
 			return err
 		}
 		p.Printf("site/%s labelled\n", site.Name)
@@ -66,7 +66,7 @@ func labelSites(p *ctl.Program, c *cli.Context) error {
 	return nil
 }
 
-func changeSiteLabels(site *client.RelaySite, changes []metadataChange, overwrite bool) error {
+func changeSiteLabels(site *relay.Site, changes []metadataChange, overwrite bool) error {
 	if err := applyMetadataChanges(&site.Labels.Values, changes, "site/"+site.Name, overwrite); err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
+	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/store"
@@ -96,7 +97,7 @@ func (w *imageWatch) on(ctx context.Context, i int) context.Context {
 // update prints what has changed.
 func (w *imageWatch) update(ctx context.Context, c nodePulls) error {
 	n := &w.nodes[c.node]
-	isRefused := client.IsRevoked(c.err) || errors.Is(c.err, store.ErrForbidden)
+	isRefused := relay.IsRevoked(c.err) || errors.Is(c.err, store.ErrForbidden)
 	if isRefused || c.err != nil && !errors.Is(c.err, store.ErrUnavailable) && len(w.nodes) == 1 {
 		return c.err
 	}

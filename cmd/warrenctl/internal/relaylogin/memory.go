@@ -5,12 +5,12 @@ import (
 	"io/fs"
 	"sync"
 
-	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/pki"
 )
 
 // InMemory returns the login of a browser, which has no files and must not be saved. The relay is the one in a PublicToken.
-func InMemory(relay client.RelayToken, key *ecdsa.PrivateKey) *Login {
+func InMemory(relay relay.Token, key *ecdsa.PrivateKey) *Login {
 	l := &Login{Address: relay.Address, Fingerprint: relay.Fingerprint, Signer: relay.Secret}
 	l.memory = &memory{bySite: map[string]pki.Credentials{}}
 	l.setKey(key)

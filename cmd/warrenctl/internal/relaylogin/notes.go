@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/addons/sites/relay"
 )
 
 // SiteNotes are what the user has last told the relay about a site. A relay that is restored from a copy may lack it.
@@ -42,14 +42,14 @@ func (l *Login) ChangeSiteNotes(site string, change func(*SiteNotes)) error {
 const maxRemovals = 4000
 
 // KeepRemovals adds the relay's removals to the user's copy of them, and returns those that the relay has lost.
-func (l *Login) KeepRemovals(current []client.RelayRemoval) (lost []client.RelayRemoval, _ error) {
-	var kept []client.RelayRemoval
+func (l *Login) KeepRemovals(current []relay.Removal) (lost []relay.Removal, _ error) {
+	var kept []relay.Removal
 	path := l.notesFile("removals")
 	if err := read(path, &kept); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
 	for _, k := range kept {
-		isRepeated := func(r client.RelayRemoval) bool {
+		isRepeated := func(r relay.Removal) bool {
 			return r.Kind == k.Kind && r.Name == k.Name && !r.Time.Before(k.Time)
 		}
 		if !slices.ContainsFunc(current, isRepeated) {
@@ -57,7 +57,7 @@ func (l *Login) KeepRemovals(current []client.RelayRemoval) (lost []client.Relay
 		}
 	}
 	all := slices.Concat(lost, current)
-	slices.SortStableFunc(all, func(a, b client.RelayRemoval) int { return a.Time.Compare(b.Time) })
+	slices.SortStableFunc(all, func(a, b relay.Removal) int { return a.Time.Compare(b.Time) })
 	all = all[max(len(all)-maxRemovals, 0):]
 	if slices.Equal(all, kept) {
 		return lost, nil

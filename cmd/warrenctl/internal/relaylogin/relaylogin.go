@@ -23,7 +23,8 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/cmd/warrenctl/internal/contexts"
 	"warren.io/warren/cmd/warrenctl/internal/system"
-	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/addons/sites/fleet"
+	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store/durable"
 )
@@ -34,11 +35,11 @@ const Prefix = "site:"
 // Login is a user's identity at a relay and at all of its sites.
 type Login struct {
 	// Address is empty until the relay has accepted the key.
-	Address     string             `json:"address"`
-	Fingerprint string             `json:"fingerprint"`
-	User        string             `json:"user"`
-	Key         string             `json:"key"`
-	Secret      client.FleetSecret `json:"secret"`
+	Address     string       `json:"address"`
+	Fingerprint string       `json:"fingerprint"`
+	User        string       `json:"user"`
+	Key         string       `json:"key"`
+	Secret      fleet.Secret `json:"secret"`
 	// Signer is the fingerprint of the fleet's public key. It is set if Secret is not that of the fleet.
 	Signer string `json:"signer,omitempty"`
 	// SignOn is set for somebody who has come by single sign-on.
@@ -93,7 +94,7 @@ func (l *Login) EnsureKey() error {
 		return err
 	}
 	l.setKey(key)
-	l.Secret = client.NewFleetSecret()
+	l.Secret = fleet.NewSecret()
 	return l.Save()
 }
 
@@ -104,18 +105,18 @@ func (l *Login) setKey(key *ecdsa.PrivateKey) {
 
 // PublicToken returns the token that names the relay and the key of its fleet. It is not secret.
 func (l *Login) PublicToken() string {
-	return client.SignOnToken(l.Address, l.Fingerprint, cmp.Or(l.Signer, l.Secret.PublicKey().Fingerprint())).Encode()
+	return relay.NewSignOnToken(l.Address, l.Fingerprint, cmp.Or(l.Signer, l.Secret.PublicKey().Fingerprint())).Encode()
 }
 
 // Self returns the user's name and public key.
-func (l *Login) Self() client.RelayUser {
+func (l *Login) Self() relay.User {
 	der, _ := x509.MarshalPKIXPublicKey(&l.key.PublicKey) // cannot fail for a key that x509 has handled
-	return client.RelayUser{Name: l.User, Key: fmt.Sprintf("%x", sha256.Sum256(der))}
+	return relay.User{Name: l.User, Key: fmt.Sprintf("%x", sha256.Sum256(der))}
 }
 
 // Relay returns a client for the relay. It does not connect.
-func (l *Login) Relay() (*client.Relay, error) {
-	return client.NewRelay(l.Address, l.Fingerprint, l.key)
+func (l *Login) Relay() (*relay.Client, error) {
+	return relay.NewClient(l.Address, l.Fingerprint, l.key)
 }
 
 // Site returns the site that the name of a context may stand for.

@@ -5,13 +5,15 @@ import (
 	"errors"
 	"fmt"
 
+	"warren.io/warren/runtime/addons/sites/fleet"
+	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 )
 
 // FirstVisit verifies the authority of a site, gets a certificate from it, and stores both.
-func (l *Login) FirstVisit(ctx context.Context, relay *client.Relay, site string) (pki.Credentials, error) {
+func (l *Login) FirstVisit(ctx context.Context, relay *relay.Client, site string) (pki.Credentials, error) {
 	authority, manager, err := l.authorityOf(ctx, relay, site)
 	if err != nil {
 		return pki.Credentials{}, err
@@ -26,7 +28,7 @@ func (l *Login) FirstVisit(ctx context.Context, relay *client.Relay, site string
 		return pki.Credentials{}, err
 	}
 	defer s.Close()
-	for _, name := range client.SiteUserNames(l.User) {
+	for _, name := range fleet.UserNames(l.User) {
 		params := client.LoginParams{User: name, CSR: csr}
 		if l.SignOn != nil {
 			params.IDToken, params.Browser = l.SignOn.IDToken, l.memory != nil
@@ -63,7 +65,7 @@ func (l *Login) vouchingCommand(site string) string {
 
 // authorityOf returns the authority that a site vouches for. If some managers do not vouch, as when they are locked,
 // it also names one that does. Otherwise the relay chooses, and skips those that have just died.
-func (l *Login) authorityOf(ctx context.Context, r *client.Relay, name string) (authority, manager string, err error) {
+func (l *Login) authorityOf(ctx context.Context, r *relay.Client, name string) (authority, manager string, err error) {
 	site, err := r.Site(ctx, name)
 	if err != nil {
 		return "", "", err
@@ -76,7 +78,7 @@ func (l *Login) authorityOf(ctx context.Context, r *client.Relay, name string) (
 		_ = conn.Close()
 	}
 	if l.Signer != "" {
-		key := client.FleetKey(site.SignedAuthority.Key)
+		key := fleet.PublicKey(site.SignedAuthority.Key)
 		if key.Fingerprint() != l.Signer || !key.Proves(name, site.SignedAuthority) {
 			return "", "", fmt.Errorf("no administrator has vouched for site %s\ntry: ask one to repeat %s", name, l.vouchingCommand(name))
 		}
@@ -84,13 +86,13 @@ func (l *Login) authorityOf(ctx context.Context, r *client.Relay, name string) (
 	}
 	valid, invalid := 0, 0
 	for _, link := range site.Links {
-		switch voucher := client.SiteVoucherOf(link.Summary); {
+		switch voucher := fleet.ParseSummary(link.Summary).Voucher; {
 		case l.Secret.Verify(name, voucher):
 			if valid == 0 {
 				authority, manager = voucher.Authority, link.Node
 			}
 			valid++
-		case voucher != client.SiteVoucher{}:
+		case voucher != fleet.Voucher{}:
 			invalid++
 		}
 	}

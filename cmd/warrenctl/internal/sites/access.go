@@ -8,15 +8,15 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/addons/sites/relay"
 )
 
 // keepsNoRecord reports whether the relay has not recorded access because the caller administers only sites. Grants and
 // revocations work at the sites all the same.
-func keepsNoRecord(err error) bool { return client.RelayReasonOf(err) == client.RelayForbidden }
+func keepsNoRecord(err error) bool { return relay.ReasonOf(err) == relay.Forbidden }
 
 // grantError returns what a user has to know of a grant that the relay has not recorded.
-func grantError(u client.RelayUser, err error) error {
+func grantError(u relay.User, err error) error {
 	switch {
 	case err != nil && u.Limited:
 		return fmt.Errorf("the relay does not let %s through to these sites yet: %w", u.Name, err)
@@ -39,18 +39,18 @@ func pendingError(sites []string, user string) error {
 // its issuer is one, and makes the issuer an admin of the site.
 func (o *office) hasIssuedAllTokens(ctx context.Context) bool {
 	users, err := o.relay.Users(ctx)
-	return err == nil && !slices.ContainsFunc(users, func(u client.RelayUser) bool { return u.Admin && u.Name != o.login.User })
+	return err == nil && !slices.ContainsFunc(users, func(u relay.User) bool { return u.Admin && u.Name != o.login.User })
 }
 
 // accessByUser returns the sites that each user was granted, and those that a revocation has not reached.
-func accessByUser(sites []client.RelaySite) (granted, revoking map[string][]string) {
+func accessByUser(sites []relay.Site) (granted, revoking map[string][]string) {
 	granted, revoking = map[string][]string{}, map[string][]string{}
 	for _, site := range sites {
 		for user, access := range site.Access {
 			switch access {
-			case client.SiteGranted:
+			case relay.Granted:
 				granted[user] = append(granted[user], site.Name)
-			case client.SiteRevoking:
+			case relay.Revoking:
 				revoking[user] = append(revoking[user], site.Name)
 			}
 		}
@@ -58,7 +58,7 @@ func accessByUser(sites []client.RelaySite) (granted, revoking map[string][]stri
 	return granted, revoking
 }
 
-func (o *office) warnOfRevocations(sites []client.RelaySite) {
+func (o *office) warnOfRevocations(sites []relay.Site) {
 	_, revoking := accessByUser(sites)
 	for _, user := range meta.SortedKeys(revoking) {
 		o.Note("warning: some sites may still accept %s; once they are connected: warrenctl site revoke %[1]s %s",

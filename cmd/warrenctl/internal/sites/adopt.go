@@ -13,7 +13,8 @@ import (
 
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
-	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/addons/sites/fleet"
+	"warren.io/warren/runtime/addons/sites/relay"
 )
 
 const (
@@ -37,7 +38,7 @@ func adoptCommand(p *ctl.Program) *cli.Command {
 }
 
 // claimants returns the clusters that the relay refuses, and the removals that it has lost.
-func (o *office) claimants(ctx context.Context, sites []client.RelaySite) ([]client.SiteClaimant, []client.RelayRemoval, error) {
+func (o *office) claimants(ctx context.Context, sites []relay.Site) ([]fleet.Claimant, []relay.Removal, error) {
 	list, err := o.relay.Claims(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -45,11 +46,11 @@ func (o *office) claimants(ctx context.Context, sites []client.RelaySite) ([]cli
 	lost := o.keepRemovals(list.Removals)
 	list.Removals = slices.Concat(list.Removals, lost)
 	lastIssued := func(site string) time.Time { return o.login.SiteNotes(site).Issued }
-	return o.login.Secret.Claimants(client.SiteEvidence{ClaimList: list, Sites: sites, LastIssued: lastIssued}), lost, nil
+	return o.login.Secret.Claimants(fleet.Evidence{ClaimList: list, Sites: sites, LastIssued: lastIssued}), lost, nil
 }
 
 // printClaimants has a table of its own for successors, since they are connected.
-func (o *office) printClaimants(to io.Writer, all []client.SiteClaimant) {
+func (o *office) printClaimants(to io.Writer, all []fleet.Claimant) {
 	refused := printer.Table{{"REFUSED", "FROM", "TOKEN", "LAST ATTEMPT", "MESSAGE"}}
 	linked := printer.Table{{"UNRECORDED SUCCESSOR", "FROM", "TOKEN", "MESSAGE"}}
 	for _, x := range all {
@@ -70,15 +71,15 @@ func (o *office) printClaimants(to io.Writer, all []client.SiteClaimant) {
 }
 
 // adviceOn returns what it takes to adopt a cluster that all leaves out.
-func adviceOn(x client.SiteClaimant) string {
+func adviceOn(x fleet.Claimant) string {
 	if !x.IsProven() {
 		return "wait until " + ctl.Sanitize(x.Name) + " has proven its name, and unlock its managers if they are locked"
 	}
 	return "if you recognize it, run: warrenctl site adopt " + ctl.Sanitize(x.Name) + ctl.When(!x.IsUndisputed(), " --force")
 }
 
-func (o *office) warnOfClaimants(all []client.SiteClaimant) {
-	if slices.ContainsFunc(all, func(x client.SiteClaimant) bool { return !x.Linked }) {
+func (o *office) warnOfClaimants(all []fleet.Claimant) {
+	if slices.ContainsFunc(all, func(x fleet.Claimant) bool { return !x.Linked }) {
 		o.Note("warning: the relay refuses clusters that claim to be sites; if it was restored from a copy, " +
 			"run: warrenctl site adopt all")
 	}
@@ -109,7 +110,7 @@ func (o *office) adopt(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	var chosen []client.SiteClaimant
+	var chosen []fleet.Claimant
 	var undecided error
 	if isAll {
 		chosen, undecided = o.chooseLost(all)
@@ -130,10 +131,10 @@ func (o *office) adopt(c *cli.Context) error {
 	// An earlier run may have been interrupted before its sites connected.
 	for _, s := range sites {
 		if !s.Adopted.IsZero() && s.LastContact.IsZero() && (isAll || slices.Contains(names, s.Name)) {
-			chosen = append(chosen, client.SiteClaimant{Site: s.Name})
+			chosen = append(chosen, fleet.Claimant{Site: s.Name})
 		}
 	}
-	if err := o.awaitAdopted(c, ctl.Collect(chosen, func(x client.SiteClaimant) string { return x.Site })); err != nil {
+	if err := o.awaitAdopted(c, ctl.Collect(chosen, func(x fleet.Claimant) string { return x.Site })); err != nil {
 		return err
 	}
 	return undecided
@@ -141,7 +142,7 @@ func (o *office) adopt(c *cli.Context) error {
 
 // confirmAdoption has a person vouch for each cluster, by its name or at the question. Nothing else tells a lost site
 // from a stolen one whose removal only a colleague knows of.
-func (o *office) confirmAdoption(ctx context.Context, chosen []client.SiteClaimant, isAll, yes bool) error {
+func (o *office) confirmAdoption(ctx context.Context, chosen []fleet.Claimant, isAll, yes bool) error {
 	if len(chosen) == 0 || yes && !isAll {
 		return nil
 	}
@@ -152,22 +153,22 @@ func (o *office) confirmAdoption(ctx context.Context, chosen []client.SiteClaima
 	}
 	hint := "the same command with --yes"
 	if isAll {
-		names := ctl.Collect(chosen, func(x client.SiteClaimant) string { return ctl.Sanitize(x.Name) })
+		names := ctl.Collect(chosen, func(x fleet.Claimant) string { return ctl.Sanitize(x.Name) })
 		hint = "naming those that you have checked: warrenctl site adopt " + strings.Join(names, " ") + " --yes"
 	}
 	return ctl.WithHint(errors.New("not confirmed; nothing was changed"), "%s", hint)
 }
 
 // chooseLost returns what all stands for. Its error names the sites that need a decision.
-func (o *office) chooseLost(all []client.SiteClaimant) (chosen []client.SiteClaimant, _ error) {
-	chosen = slices.DeleteFunc(slices.Clone(all), func(x client.SiteClaimant) bool { return x.Standing != client.ClaimantLost })
+func (o *office) chooseLost(all []fleet.Claimant) (chosen []fleet.Claimant, _ error) {
+	chosen = slices.DeleteFunc(slices.Clone(all), func(x fleet.Claimant) bool { return x.Standing != fleet.Lost })
 	var undecided []string
 	for _, x := range all {
-		if x.Standing == client.ClaimantLost {
+		if x.Standing == fleet.Lost {
 			continue
 		}
 		o.Note("leaving out %s from %s: %s", ctl.Sanitize(x.Name), ctl.Sanitize(x.From), x.Message)
-		isSettled := slices.ContainsFunc(chosen, func(other client.SiteClaimant) bool { return other.Site == x.Site })
+		isSettled := slices.ContainsFunc(chosen, func(other fleet.Claimant) bool { return other.Site == x.Site })
 		if !isSettled && !x.StaysOut() {
 			undecided = append(undecided, ctl.Sanitize(x.Name))
 			o.Note("  %s", adviceOn(x))
@@ -185,17 +186,17 @@ func (o *office) chooseLost(all []client.SiteClaimant) (chosen []client.SiteClai
 
 // chooseNamed never guesses between clusters, and fails unless it can take all names.
 func (o *office) chooseNamed(
-	all []client.SiteClaimant, sites []client.RelaySite, names []string, force bool,
-) (chosen []client.SiteClaimant, _ error) {
+	all []fleet.Claimant, sites []relay.Site, names []string, force bool,
+) (chosen []fleet.Claimant, _ error) {
 	for _, name := range names {
-		named := slices.DeleteFunc(slices.Clone(all), func(x client.SiteClaimant) bool { return x.Site != name && x.Name != name })
-		for _, isBetter := range []func(client.SiteClaimant) bool{client.SiteClaimant.IsProven, client.SiteClaimant.IsUndisputed} {
+		named := slices.DeleteFunc(slices.Clone(all), func(x fleet.Claimant) bool { return x.Site != name && x.Name != name })
+		for _, isBetter := range []func(fleet.Claimant) bool{fleet.Claimant.IsProven, fleet.Claimant.IsUndisputed} {
 			if slices.ContainsFunc(named, isBetter) {
-				named = slices.DeleteFunc(named, func(x client.SiteClaimant) bool { return !isBetter(x) })
+				named = slices.DeleteFunc(named, func(x fleet.Claimant) bool { return !isBetter(x) })
 			}
 		}
 		site, _, _ := strings.Cut(name, "@")
-		isAdopted := slices.ContainsFunc(sites, func(s client.RelaySite) bool { return s.Name == site && !s.Adopted.IsZero() })
+		isAdopted := slices.ContainsFunc(sites, func(s relay.Site) bool { return s.Name == site && !s.Adopted.IsZero() })
 		switch {
 		case isAdopted && (len(named) == 0 || name == site && named[0].StaysOut()):
 			o.Note("site %s was adopted already", site)
@@ -209,7 +210,7 @@ func (o *office) chooseNamed(
 		case !named[0].IsUndisputed() && !force:
 			return nil, ctl.WithHint(fmt.Errorf("not adopting %s from %s: %s", name, ctl.Sanitize(named[0].From), named[0].Message),
 				"--force, if you are sure that this is the shop's own box")
-		case slices.ContainsFunc(chosen, func(x client.SiteClaimant) bool { return x.Site == site }):
+		case slices.ContainsFunc(chosen, func(x fleet.Claimant) bool { return x.Site == site }):
 			return nil, ctl.Usagef("site %s is named twice", site)
 		default:
 			chosen = append(chosen, named[0])
@@ -218,8 +219,8 @@ func (o *office) chooseNamed(
 	return chosen, nil
 }
 
-func (o *office) adoptOne(c *cli.Context, x client.SiteClaimant) error {
-	request := client.RelayAdoption{Claim: x.Claim, Force: c.Bool("force")}
+func (o *office) adoptOne(c *cli.Context, x fleet.Claimant) error {
+	request := relay.AdoptRequest{Claim: x.Claim, Force: c.Bool("force")}
 	if notes := o.login.SiteNotes(x.Site); !notes.Changed.Before(x.Issued) { // older ones are of a former site
 		request.Labels = o.login.Secret.Label(x.Site, notes.Labels)
 	}
@@ -230,7 +231,7 @@ func (o *office) adoptOne(c *cli.Context, x client.SiteClaimant) error {
 	if err != nil {
 		return err
 	}
-	labels := strings.Join(client.StatusOfSite(site).LabelList(), ",")
+	labels := strings.Join(fleet.StatusOf(site).LabelList(), ",")
 	o.Printf("site/%s adopted%s\n", x.Site, ctl.When(labels != "", ", with the labels "+ctl.Sanitize(labels)))
 	if labels == "" {
 		o.Note("warning: site %s has no labels; if it had some, run: warrenctl label site/%[1]s KEY=VALUE...", x.Site)
@@ -244,7 +245,7 @@ func (o *office) awaitAdopted(c *cli.Context, names []string) error {
 	defer cancel()
 	for isFirst := true; len(names) > 0; isFirst = false {
 		sites, err := o.relay.Sites(c.Context)
-		if err != nil && client.RelayReasonOf(err) != client.RelayUnreachable {
+		if err != nil && relay.ReasonOf(err) != relay.Unreachable {
 			return err
 		}
 		for _, s := range sites {

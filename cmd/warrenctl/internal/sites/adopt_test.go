@@ -8,11 +8,12 @@ import (
 	"time"
 
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/addons/sites/fleet"
+	"warren.io/warren/runtime/addons/sites/relay"
 )
 
-func someClaimants() (*office, []client.SiteClaimant) {
-	all := []client.SiteClaimant{
+func someClaimants() (*office, []fleet.Claimant) {
+	all := []fleet.Claimant{
 		{Name: "lost@1", Standing: "Lost"}, {Name: "lost@2", Standing: "Disputed"}, {Name: "lost@3", Standing: "Foreign"},
 		{Name: "stolen@1", Standing: "Removed"}, {Name: "stranger@1", Standing: "Foreign"},
 		{Name: "old@1", Standing: "Undated"}, {Name: "locked@1", Standing: "Unproven"},
@@ -24,8 +25,8 @@ func someClaimants() (*office, []client.SiteClaimant) {
 	return &office{Program: &ctl.Program{Out: io.Discard, Err: io.Discard, Now: time.Now}}, all
 }
 
-func namesOf(all []client.SiteClaimant) string {
-	return ctl.CommaList(all, func(x client.SiteClaimant) string { return x.Name })
+func namesOf(all []fleet.Claimant) string {
+	return ctl.CommaList(all, func(x fleet.Claimant) string { return x.Name })
 }
 
 func TestAllAdoptsOnlyLostSites(t *testing.T) {
@@ -51,7 +52,7 @@ func TestYesVouchesOnlyForNamedSites(t *testing.T) {
 
 func TestAdoptionByNameNeverGuesses(t *testing.T) {
 	o, all := someClaimants()
-	sites := []client.RelaySite{{Name: "done", Adopted: time.Now()}}
+	sites := []relay.Site{{Name: "done", Adopted: time.Now()}}
 	for args, want := range map[string]string{
 		"lost old": "lost@1, old@1", "lost!": "lost@1", "lost@2!": "lost@2", "stolen!": "stolen@1", "twice@2!": "twice@2",
 		"done@2!": "done@2", "done@1!": "",
@@ -79,7 +80,7 @@ func TestAdviceOfAllWorks(t *testing.T) {
 	if len(commands) != 4 {
 		t.Errorf("want a command for each of the four that are proven and undecided:\n%s", &notes)
 	}
-	sites := []client.RelaySite{{Name: "done", Adopted: time.Now()}}
+	sites := []relay.Site{{Name: "done", Adopted: time.Now()}}
 	for _, c := range commands {
 		if chosen, err := o.chooseNamed(all, sites, c[1:2], c[2] != ""); namesOf(chosen) != c[1] {
 			t.Errorf("%s: %s, %v", c[0], namesOf(chosen), err)
@@ -91,7 +92,7 @@ func TestConnectedSuccessorIsNotCalledRefused(t *testing.T) {
 	o, _ := someClaimants()
 	var out strings.Builder
 	o.Err = &out
-	all := []client.SiteClaimant{{Name: "shop@1", Site: "shop", Standing: "Disputed", Linked: true}}
+	all := []fleet.Claimant{{Name: "shop@1", Site: "shop", Standing: "Disputed", Linked: true}}
 	o.printClaimants(&out, all)
 	o.warnOfClaimants(all)
 	if got := strings.ToLower(out.String()); strings.Contains(got, "refuse") || !strings.Contains(got, "site adopt shop@1 --force") {

@@ -12,6 +12,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/runtime/addons/sites/fleet"
+	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/store"
 )
@@ -31,10 +33,10 @@ func connectCommand(p *ctl.Program) *cli.Command {
 }
 
 func connect(p *ctl.Program, c *cli.Context) (err error) {
-	var token client.RelayToken
+	var token relay.Token
 	hasToken := c.NArg() > 0 || c.String("address") == ""
 	if hasToken {
-		if token, err = readToken(p, c, client.ParseSiteToken); err != nil {
+		if token, err = readToken(p, c, fleet.ParseSiteToken); err != nil {
 			return err
 		}
 	}
@@ -58,7 +60,7 @@ func connect(p *ctl.Program, c *cli.Context) (err error) {
 			"another --context, or --replace")
 	default:
 		relay = token.Object()
-		if ops, err = client.SiteTokenOps(c.Context, s, token); err != nil {
+		if ops, err = fleet.TokenOps(c.Context, s, token); err != nil {
 			return err
 		}
 	}
@@ -70,7 +72,7 @@ func connect(p *ctl.Program, c *cli.Context) (err error) {
 	return awaitLink(p, c, s)
 }
 
-func isSameSite(r *v1.Relay, t client.RelayToken) bool {
+func isSameSite(r *v1.Relay, t relay.Token) bool {
 	return r.Spec.Site == t.Name && r.Spec.Fingerprint == t.Fingerprint
 }
 

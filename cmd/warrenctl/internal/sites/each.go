@@ -13,15 +13,15 @@ import (
 
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/relaylogin"
-	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/addons/sites/fleet"
 )
 
 const defaultParallel = 10
 
 // splitPending returns the names of the sites that are installed, and of those that are not yet.
-func splitPending(sites []client.SiteStatus) (installed, pending []string) {
+func splitPending(sites []fleet.Status) (installed, pending []string) {
 	for _, s := range sites {
-		if s.State == client.SiteIsPending {
+		if s.State == fleet.Pending {
 			pending = append(pending, s.Name)
 		} else {
 			installed = append(installed, s.Name)

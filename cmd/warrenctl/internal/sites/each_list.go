@@ -13,7 +13,8 @@ import (
 
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/relaylogin"
-	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/addons/sites/fleet"
+	"warren.io/warren/runtime/addons/sites/relay"
 )
 
 const defaultMaxFailures = 3
@@ -71,7 +72,7 @@ type listRun struct {
 	code int
 }
 
-func (o *office) eachOfList(c *cli.Context, execute ctl.Execute, sites []client.SiteStatus) error {
+func (o *office) eachOfList(c *cli.Context, execute ctl.Execute, sites []fleet.Status) error {
 	list, err := o.readList(c.String("list"), candidate{})
 	if err != nil {
 		return err
@@ -82,7 +83,7 @@ func (o *office) eachOfList(c *cli.Context, execute ctl.Execute, sites []client.
 	}
 	var unknown []string
 	for _, x := range list.rows {
-		if x.role == "" && !slices.ContainsFunc(all, func(s client.RelaySite) bool { return s.Name == x.site }) {
+		if x.role == "" && !slices.ContainsFunc(all, func(s relay.Site) bool { return s.Name == x.site }) {
 			unknown = append(unknown, x.site)
 		}
 	}
@@ -92,7 +93,7 @@ func (o *office) eachOfList(c *cli.Context, execute ctl.Execute, sites []client.
 	return runWithList(o.Program, c, execute, list, sites)
 }
 
-func runWithList(p *ctl.Program, c *cli.Context, execute ctl.Execute, list fleetList, sites []client.SiteStatus) error {
+func runWithList(p *ctl.Program, c *cli.Context, execute ctl.Execute, list fleetList, sites []fleet.Status) error {
 	r := &listRun{
 		p: p, c: c, execute: execute, verb: c.Args().Tail(), wasSilent: map[string]bool{},
 		stdin:    sync.OnceValues(func() ([]byte, error) { return io.ReadAll(p.In) }),
@@ -107,10 +108,10 @@ func runWithList(p *ctl.Program, c *cli.Context, execute ctl.Execute, list fleet
 		switch _, isListed := r.values[s.Name]; {
 		case !isListed:
 			r.outcomes[s.Name] = notListed
-		case s.State == client.SiteIsPending: // its approval has the values from before
+		case s.State == fleet.Pending: // its approval has the values from before
 			r.outcomes[s.Name] = away
 		default:
-			r.outcomes[s.Name], r.wasSilent[s.Name] = notBegun, s.State == client.SiteIsSilent
+			r.outcomes[s.Name], r.wasSilent[s.Name] = notBegun, s.State == fleet.Silent
 			listed = append(listed, s.Name)
 		}
 	}
@@ -182,7 +183,7 @@ func (r *listRun) record(site string, run *ctl.ListedRun, code int) {
 		r.previews[site] = run.Effect
 	case code == ctl.CodeOK:
 		r.outcomes[site] = finished
-	case r.wasSilent[site] && client.RelayReasonOf(run.Err) == client.RelaySilent:
+	case r.wasSilent[site] && relay.ReasonOf(run.Err) == relay.Silent:
 		r.outcomes[site] = away
 	case run.Effect == ctl.OnlyReads && (r.code == ctl.CodeOK || r.code == code):
 		r.outcomes[site], r.code = failedAt, code

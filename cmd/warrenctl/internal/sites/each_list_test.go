@@ -14,7 +14,7 @@ import (
 
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/ctltest"
-	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/addons/sites/fleet"
 )
 
 // shops stands in for the verb at twenty sites.
@@ -48,11 +48,11 @@ func (s *shops) execute(p *ctl.Program, ctx context.Context, args []string) int 
 // run returns the output of site each --list, and last its error.
 func (s *shops) run(t *testing.T, args string) string {
 	t.Helper()
-	text, sites := "site,KEY,USER,TOWN\n", []client.SiteStatus{}
+	text, sites := "site,KEY,USER,TOWN\n", []fleet.Status{}
 	for i := range 20 {
 		name := fmt.Sprintf("s%02d", i)
 		text += fmt.Sprintf("%s,sesame-%[1]s,user-%[1]s,%s\n", name, cmp.Or(ctl.When(i != 7, "Oslo"), s.town))
-		sites = append(sites, client.SiteStatus{Name: name, State: client.SiteIsConnected})
+		sites = append(sites, fleet.Status{Name: name, State: fleet.Connected})
 	}
 	var out ctltest.Text
 	p := &ctl.Program{In: strings.NewReader(s.answer), Out: &out, Err: &out, Interactive: s.answer != ""}

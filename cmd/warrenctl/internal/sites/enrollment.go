@@ -15,6 +15,8 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/cmd/warrenctl/internal/relaylogin"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/runtime/addons/sites/fleet"
+	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/client"
 )
 
@@ -52,16 +54,16 @@ func (o *office) cancel(c *cli.Context) error {
 }
 
 // unfinishedBoxes returns the boxes that site list shows: all, or with a selection those of the selected sites.
-func (o *office) unfinishedBoxes(c *cli.Context, sites []client.SiteStatus) ([]client.BoxStatus, error) {
+func (o *office) unfinishedBoxes(c *cli.Context, sites []fleet.Status) ([]fleet.BoxStatus, error) {
 	all, err := o.relay.Boxes(c.Context)
-	isUnselected := func(b client.BoxStatus) bool {
-		isOf := func(s client.SiteStatus) bool { return s.Name == b.Site }
+	isUnselected := func(b fleet.BoxStatus) bool {
+		isOf := func(s fleet.Status) bool { return s.Name == b.Site }
 		return c.Args().Present() && c.Args().First() != allSites && !slices.ContainsFunc(sites, isOf)
 	}
 	return slices.DeleteFunc(o.login.Secret.UnfinishedBoxes(all), isUnselected), err
 }
 
-func (o *office) printBoxes(boxes []client.BoxStatus) {
+func (o *office) printBoxes(boxes []fleet.BoxStatus) {
 	rows := printer.Table{{"BOX", "STATE", "SERIAL", "MAC", "RELEASE", "FROM", "SINCE", "SITE", "MESSAGE"}}
 	for _, b := range boxes {
 		since := ctl.When(!b.Since.IsZero(), ctl.Ago(b.Since, o.Now()))
@@ -74,16 +76,16 @@ func (o *office) printBoxes(boxes []client.BoxStatus) {
 
 var errNoBox = errors.New("is not waiting at the relay")
 
-func (o *office) findBox(ctx context.Context, name string) (client.RelayBox, error) {
+func (o *office) findBox(ctx context.Context, name string) (relay.Box, error) {
 	all, err := o.relay.Boxes(ctx)
 	if err != nil {
-		return client.RelayBox{}, err
+		return relay.Box{}, err
 	}
 	box, err := findBox(all, name)
 	if errors.Is(err, errNoBox) {
 		err = ctl.WithHint(err, "warrenctl site list; check the power and the network of the box")
 	}
-	if box.State == client.BoxWaiting && box.IsNamedByShortCode(name) { // whatever release the relay lists for it
+	if box.State == relay.BoxWaiting && box.IsNamedByShortCode(name) { // whatever release the relay lists for it
 		o.Note("warning: %s", shortCodeWarning)
 	}
 	return box, err
@@ -91,25 +93,25 @@ func (o *office) findBox(ctx context.Context, name string) (client.RelayBox, err
 
 // findBox never guesses between boxes that could be approved. A box that was wiped has its serial number twice, with
 // its old code and its new one.
-func findBox(all []client.RelayBox, name string) (client.RelayBox, error) {
-	named := slices.DeleteFunc(slices.Clone(all), func(b client.RelayBox) bool { return !b.IsNamed(name) })
+func findBox(all []relay.Box, name string) (relay.Box, error) {
+	named := slices.DeleteFunc(slices.Clone(all), func(b relay.Box) bool { return !b.IsNamed(name) })
 	if len(named) == 0 {
-		return client.RelayBox{}, fmt.Errorf("box %s %w", name, errNoBox)
+		return relay.Box{}, fmt.Errorf("box %s %w", name, errNoBox)
 	}
-	without := func(drop func(client.RelayBox) bool) []client.RelayBox {
+	without := func(drop func(relay.Box) bool) []relay.Box {
 		return slices.DeleteFunc(slices.Clone(named), drop)
 	}
-	unfinished := without(func(b client.RelayBox) bool { return b.State == client.BoxDone })
+	unfinished := without(func(b relay.Box) bool { return b.State == relay.BoxDone })
 	if len(unfinished) == 0 {
-		return slices.MaxFunc(named, func(a, b client.RelayBox) int { return cmp.Compare(a.Approval, b.Approval) }), nil
+		return slices.MaxFunc(named, func(a, b relay.Box) int { return cmp.Compare(a.Approval, b.Approval) }), nil
 	}
 	named = unfinished
-	if live := without(func(b client.RelayBox) bool { return b.State == client.BoxWaiting && !b.Connected }); len(live) > 0 {
+	if live := without(func(b relay.Box) bool { return b.State == relay.BoxWaiting && !b.Connected }); len(live) > 0 {
 		named = live
 	}
 	if len(named) > 1 {
-		codes := ctl.CommaList(named, func(b client.RelayBox) string { return b.Code })
-		return client.RelayBox{}, ctl.WithHint(fmt.Errorf("several boxes claim to be %s: %s", name, codes),
+		codes := ctl.CommaList(named, func(b relay.Box) string { return b.Code })
+		return relay.Box{}, ctl.WithHint(fmt.Errorf("several boxes claim to be %s: %s", name, codes),
 			"the code on the screen of the box")
 	}
 	return named[0], nil
@@ -117,17 +119,17 @@ func findBox(all []client.RelayBox, name string) (client.RelayBox, error) {
 
 // needsApproval reports whether a command has to send an approval. A repeated one only follows the box, unless that
 // has failed: then the arguments may have been corrected.
-func (o *office) needsApproval(box client.RelayBox, a client.BoxApproval) (bool, error) {
+func (o *office) needsApproval(box relay.Box, a fleet.Approval) (bool, error) {
 	switch {
-	case box.State == client.BoxWaiting:
+	case box.State == relay.BoxWaiting:
 		return true, o.login.Secret.CheckBox(box)
 	case box.Site != a.Site || box.Action != a.Action:
 		err := fmt.Errorf("box %s is approved already, to %s site %s", box.Code, strings.ToLower(string(box.Action)), box.Site)
-		if box.State == client.BoxDone {
+		if box.State == relay.BoxDone {
 			return false, err
 		}
 		return false, ctl.WithHint(err, "warrenctl site cancel %s", box.Code)
-	case box.State == client.BoxFailed:
+	case box.State == relay.BoxFailed:
 		return true, nil
 	}
 	o.Note("box %s is approved for site %s already, and keeps what it was given then", box.Code, box.Site)
@@ -135,9 +137,9 @@ func (o *office) needsApproval(box client.RelayBox, a client.BoxApproval) (bool,
 }
 
 // send seals an approval, and leaves it at the relay.
-func (o *office) send(c *cli.Context, box client.RelayBox, a client.BoxApproval, labels map[string]string) error {
+func (o *office) send(c *cli.Context, box relay.Box, a fleet.Approval, labels map[string]string) error {
 	a.ID, a.By = max(o.Now().UnixMilli(), box.Approval+1), o.login.User
-	request := client.RelayApproval{Site: a.Site, Action: a.Action, Force: c.Bool("force")}
+	request := relay.ApproveRequest{Site: a.Site, Action: a.Action, Force: c.Bool("force")}
 	if len(labels) > 0 {
 		request.Labels = o.login.Secret.Label(a.Site, labels)
 	}
@@ -178,7 +180,7 @@ func (o *office) follow(c *cli.Context, code string) (node string, _ error) {
 		case ctx.Err() != nil:
 			err = fmt.Errorf("box %s is not installed %s", code, timeout)
 			return "", &ctl.ExitError{Err: err, Code: ctl.CodeTimeout, Hint: goesOn}
-		case client.RelayReasonOf(err) == client.RelayUnreachable:
+		case relay.ReasonOf(err) == relay.Unreachable:
 			note("cannot reach the relay; trying again")
 			_ = ctl.Sleep(ctx, resource.RetryInterval) // the next call notices the end
 			continue
@@ -197,18 +199,18 @@ func (o *office) follow(c *cli.Context, code string) (node string, _ error) {
 			shown[line] = true
 		}
 		switch {
-		case box.State == client.BoxWaiting:
+		case box.State == relay.BoxWaiting:
 			return "", fmt.Errorf("the approval of box %s was canceled: by a colleague, or since a site that it was to "+
 				"replace has connected again", code)
-		case progress.State == client.BoxDone && progress.Error != "":
+		case progress.State == relay.BoxDone && progress.Error != "":
 			return "", ctl.WithHint(fmt.Errorf("box %s is installed, but %s", code, progress.Error), "%s", applyAgain(c, box.Site))
-		case progress.State == client.BoxDone:
+		case progress.State == relay.BoxDone:
 			return progress.Node, nil
-		case box.State == client.BoxDone:
+		case box.State == relay.BoxDone:
 			return "", fmt.Errorf("the relay says that box %s is installed, but the box has not confirmed that", code)
 		case !box.Connected:
 			note("the box is not connected to the relay; waiting")
-		case progress.State == client.BoxFailed:
+		case progress.State == relay.BoxFailed:
 			return "", ctl.WithHint(fmt.Errorf("box %s: %s", code, progress.Error),
 				"repeat the command with other arguments, or warrenctl site cancel %s; until then the box keeps trying", code)
 		default:
@@ -222,7 +224,7 @@ const visitTimeout = 30 * time.Second
 
 // complete follows a box to the end, and logs in to its site, so that the next command works. The caller closes the
 // connection.
-func (o *office) complete(c *cli.Context, box client.RelayBox, site, result string) (*client.Store, error) {
+func (o *office) complete(c *cli.Context, box relay.Box, site, result string) (*client.Store, error) {
 	node, err := o.follow(c, box.Code)
 	if err != nil {
 		return nil, err
@@ -230,7 +232,7 @@ func (o *office) complete(c *cli.Context, box client.RelayBox, site, result stri
 	s, err := o.visit(c, site)
 	switch {
 	case err != nil:
-	case box.State == client.BoxDone: // the node may have died since
+	case box.State == relay.BoxDone: // the node may have died since
 		o.Printf("box %s was installed earlier, as node/%s of site/%s\n", box.Code, node, site)
 	default:
 		o.Printf("site/%s is %s, with box %s as node/%s\n", site, result, box.Code, node)
@@ -253,7 +255,7 @@ func (o *office) visit(c *cli.Context, site string) (*client.Store, error) {
 		}
 		// The name was that of another cluster, or the backup is older than a rotation. A site that does not know the
 		// user's certificate only closes the connection.
-		isRefused := errors.Is(err, client.ErrCertificate) || failures > 3 && client.RelayReasonOf(err) == ""
+		isRefused := errors.Is(err, client.ErrCertificate) || failures > 3 && relay.ReasonOf(err) == ""
 		if isRefused && hasEarlierLogin {
 			hasEarlierLogin, err = false, errors.Join(err, o.login.Forget(site))
 			o.Note("warning: site %s does not know your earlier login; colleagues who have used it need: "+

@@ -20,6 +20,8 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/relaylogin"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/runtime/addons/sites/fleet"
+	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/store"
@@ -130,11 +132,11 @@ func (o *office) prepare(c *cli.Context, x *candidate) error {
 }
 
 // install approves a box, unless that was done before, and follows it.
-func (o *office) install(c *cli.Context, x candidate, box client.RelayBox) error {
-	a := client.BoxApproval{Action: client.BoxFoundsSite, Site: x.site, Node: cmp.Or(x.node, x.site)}
+func (o *office) install(c *cli.Context, x candidate, box relay.Box) error {
+	a := fleet.Approval{Action: relay.FoundSite, Site: x.site, Node: cmp.Or(x.node, x.site)}
 	complete := o.completeFounder
 	if x.role != "" {
-		a.Action, a.Node, complete = client.BoxJoinsSite, cmp.Or(x.node, x.joinerName()), o.completeJoiner
+		a.Action, a.Node, complete = relay.JoinSite, cmp.Or(x.node, x.joinerName()), o.completeJoiner
 	}
 	isNeeded, err := o.needsApproval(box, a)
 	if isNeeded && err == nil {
@@ -142,7 +144,7 @@ func (o *office) install(c *cli.Context, x candidate, box client.RelayBox) error
 			err = o.send(c, box, a, x.labels)
 		}
 	}
-	if client.RelayReasonOf(err) == client.RelayExists && box.State == client.BoxWaiting {
+	if relay.ReasonOf(err) == relay.Exists && box.State == relay.BoxWaiting {
 		return ctl.WithHint(err, "--role worker, to add the box to that site; or warrenctl site replace, if its box is dead")
 	}
 	if err != nil {
@@ -161,7 +163,7 @@ func (x candidate) joinerName() string {
 	return fmt.Sprintf("%s-%x", x.site, sum[:2])
 }
 
-func (o *office) completeFounder(c *cli.Context, x candidate, _ client.RelayBox, a *client.BoxApproval) error {
+func (o *office) completeFounder(c *cli.Context, x candidate, _ relay.Box, a *fleet.Approval) error {
 	members, err := o.members(c.Context)
 	a.Login, a.Manifests, a.Set = o.login.Secret.Enroll(x.site, members).Encode(), x.manifests, x.set
 	return err
@@ -171,7 +173,7 @@ func (o *office) completeFounder(c *cli.Context, x candidate, _ client.RelayBox,
 const joinTokenLifetime = 7 * 24 * time.Hour
 
 // completeJoiner gets a token from the site, which checks that the user is an admin there.
-func (o *office) completeJoiner(c *cli.Context, x candidate, box client.RelayBox, a *client.BoxApproval) error {
+func (o *office) completeJoiner(c *cli.Context, x candidate, box relay.Box, a *fleet.Approval) error {
 	if err := o.checkAdmin(c.Context); err != nil { // before a token is made that nobody could use
 		return err
 	}
@@ -181,7 +183,7 @@ func (o *office) completeJoiner(c *cli.Context, x candidate, box client.RelayBox
 	}
 	defer func() { _ = s.Close() }()
 	switch _, err := s.Get(c.Context, meta.Key{Kind: v1.NodeKind.Name, Name: a.Node}); {
-	case err == nil && box.State == client.BoxWaiting:
+	case err == nil && box.State == relay.BoxWaiting:
 		return ctl.WithHint(fmt.Errorf("site %s has a node %s already", x.site, a.Node),
 			"--node-name; or if that machine is gone, first: warrenctl --context %s node rm %s", x.site, a.Node)
 	case err != nil && !errors.Is(err, store.ErrNotFound):

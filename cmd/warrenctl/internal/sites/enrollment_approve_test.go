@@ -8,12 +8,12 @@ import (
 	"testing"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/addons/sites/relay"
 )
 
-func waitingBox(code, serial string) client.RelayBox {
-	b := client.RelayBox{Code: code + "-0000-0000", Connected: true}
-	b.Serial, b.State = serial, client.BoxWaiting
+func waitingBox(code, serial string) relay.Box {
+	b := relay.Box{Code: code + "-0000-0000", Connected: true}
+	b.Serial, b.State = serial, relay.BoxWaiting
 	return b
 }
 
@@ -21,7 +21,7 @@ func waitingBox(code, serial string) client.RelayBox {
 func matchText(t *testing.T, w waitingRoom, text string) string {
 	t.Helper()
 	if w.usedUp == nil {
-		w.usedUp = client.RelayInstallations{}.UsedUp
+		w.usedUp = relay.InstallationList{}.UsedUp
 	}
 	a, err := w.match("shops.csv", mustParse(t, text).rows)
 	var due []string
@@ -43,7 +43,7 @@ func wantAll(t *testing.T, got string, patterns ...string) {
 }
 
 func TestRewrittenSerialsAreNeverApproved(t *testing.T) {
-	w := waitingRoom{exists: map[string]bool{"open": true}, boxes: []client.RelayBox{
+	w := waitingRoom{exists: map[string]bool{"open": true}, boxes: []relay.Box{
 		waitingBox("aaaa", "A1"), waitingBox("bbbb", "004711"), waitingBox("cccc", "1234567890"),
 		waitingBox("dddd", "1234568111"), waitingBox("eeee", "Z9"),
 	}}
@@ -59,23 +59,23 @@ func TestRewrittenSerialsAreNeverApproved(t *testing.T) {
 }
 
 func TestErrorsOfSpreadsheetsAreNeverApproved(t *testing.T) {
-	w := waitingRoom{boxes: []client.RelayBox{waitingBox("aaaa", "A1"), waitingBox("bbbb", "B2")}}
+	w := waitingRoom{boxes: []relay.Box{waitingBox("aaaa", "A1"), waitingBox("bbbb", "B2")}}
 	wantAll(t, matchText(t, w, "serial,site,KEY\nA1,north,#REF!\nB2,south,#1 sesame\n"), `^due: \[B2=south\]$`,
 		`^error: shops.csv: site north is not approved: KEY has a spreadsheet's error in line 2 `)
 }
 
 func TestShortCodesInAList(t *testing.T) {
-	w := waitingRoom{boxes: []client.RelayBox{waitingBox("aaaa", "A1"), waitingBox("bbbb", "B2")}}
+	w := waitingRoom{boxes: []relay.Box{waitingBox("aaaa", "A1"), waitingBox("bbbb", "B2")}}
 	wantAll(t, matchText(t, w, "serial,site\nA1,north\nbbbb-0000-0000,south\n"),
 		`=south\]\nwarning: shops.csv:3: three groups .*\nerror: <nil>`)
 }
 
 func TestLinesAreUsedUp(t *testing.T) {
-	var history client.RelayInstallations
+	var history relay.InstallationList
 	for serial, site := range map[string]string{"A1": "robbed", "B2": "open", "C3": "closed"} {
-		history.Installations = append(history.Installations, client.RelayInstallation{Serial: serial, Site: site})
+		history.Installations = append(history.Installations, relay.Installation{Serial: serial, Site: site})
 	}
-	w := waitingRoom{usedUp: history.UsedUp, exists: map[string]bool{"open": true}, boxes: []client.RelayBox{
+	w := waitingRoom{usedUp: history.UsedUp, exists: map[string]bool{"open": true}, boxes: []relay.Box{
 		waitingBox("aaaa", "A1"), waitingBox("bbbb", "B2"), waitingBox("cccc", "C3"), waitingBox("dddd", "D4"),
 	}}
 	const list = "serial,site,role\nA1,robbed,\nB2,open,worker\nD4,open,worker\n"
@@ -86,7 +86,7 @@ func TestLinesAreUsedUp(t *testing.T) {
 
 func TestSuccessorNeedsTheLastRelease(t *testing.T) {
 	for release, isRefused := range map[string]bool{"0.2.5+1a2b3c4d": true, meta.LastRelease + "+1a2b3c4d": false, "0.10": false} {
-		var b client.RelayBox
+		var b relay.Box
 		b.Release = release
 		if err := checkSuccessorRelease(b); (err != nil) != isRefused {
 			t.Errorf("a box of %s: %v", release, err)
@@ -95,16 +95,16 @@ func TestSuccessorNeedsTheLastRelease(t *testing.T) {
 }
 
 func TestFindBoxNeverGuesses(t *testing.T) {
-	box := func(code, serial string, connected bool) client.RelayBox {
-		b := client.RelayBox{Code: code, Connected: connected}
-		b.Serial, b.State, b.MACs = serial, client.BoxWaiting, []string{"02:00:00:00:00:" + code[:2]}
+	box := func(code, serial string, connected bool) relay.Box {
+		b := relay.Box{Code: code, Connected: connected}
+		b.Serial, b.State, b.MACs = serial, relay.BoxWaiting, []string{"02:00:00:00:00:" + code[:2]}
 		return b
 	}
 	done := box("dd00-0000-0000", "WIPED", false)
-	done.State = client.BoxDone
+	done.State = relay.BoxDone
 	first, second := box("1100-0000-0000", "REUSED", false), box("2200-0000-0000", "REUSED", false)
-	first.State, second.State, second.Approval = client.BoxDone, client.BoxDone, 2
-	all := []client.RelayBox{
+	first.State, second.State, second.Approval = relay.BoxDone, relay.BoxDone, 2
+	all := []relay.Box{
 		box("aa10-0000-0000", "TWICE", true), box("bb00-0000-0000", "TWICE", true), done,
 		box("cc00-0000-0000", "WIPED", true), box("ee00-0000-0000", "WIPED", false),
 		box("ff00-0000-0000", "bb00-0000-0000", true), first, second,

@@ -12,7 +12,8 @@ import (
 
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/relaylogin"
-	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/addons/sites/fleet"
+	"warren.io/warren/runtime/addons/sites/relay"
 )
 
 // approveList checks the whole list before it approves anything. Sites are installed side by side, and the boxes of
@@ -78,7 +79,7 @@ func (o *office) prepareRows(c *cli.Context, rows []row) error {
 
 // waitingRoom is what the relay knows of the lines of a list.
 type waitingRoom struct {
-	boxes []client.RelayBox
+	boxes []relay.Box
 	// exists is true for the sites that are installed.
 	exists map[string]bool
 	// usedUp says why a line has been used, or returns "".
@@ -95,7 +96,7 @@ func (o *office) readWaitingRoom(c *cli.Context) (w waitingRoom, err error) {
 	}
 	w.exists = map[string]bool{}
 	for _, s := range sites {
-		w.exists[s.Name] = client.StatusOfSite(s).State != client.SiteIsPending
+		w.exists[s.Name] = fleet.StatusOf(s).State != fleet.Pending
 	}
 	history, err := o.relay.Installations(c.Context)
 	history.AddLost(o.fetchRemovals(c.Context), w.exists)
@@ -119,8 +120,8 @@ func (w waitingRoom) match(file string, rows []row) (a approvals, _ error) {
 	}
 	a.due = map[string][]row{}
 	note := func(format string, args ...any) { a.notes = append(a.notes, fmt.Sprintf(format, args...)) }
-	strays := slices.DeleteFunc(slices.Clone(w.boxes), func(b client.RelayBox) bool {
-		return b.State != client.BoxWaiting || slices.ContainsFunc(rows, func(x row) bool { return b.IsNamed(x.box) })
+	strays := slices.DeleteFunc(slices.Clone(w.boxes), func(b relay.Box) bool {
+		return b.State != relay.BoxWaiting || slices.ContainsFunc(rows, func(x row) bool { return b.IsNamed(x.box) })
 	})
 	var absent, boxless []string
 	rows = slices.Clone(rows)
@@ -128,15 +129,15 @@ func (w waitingRoom) match(file string, rows []row) (a approvals, _ error) {
 	for _, x := range rows {
 		box, err := findBox(w.boxes, x.box)
 		isAbsent, usedUp := errors.Is(err, errNoBox), w.usedUp(x.box, x.site)
-		isUnderWay := err == nil && box.State != client.BoxWaiting && box.Site == x.site
+		isUnderWay := err == nil && box.State != relay.BoxWaiting && box.Site == x.site
 		switch {
-		case isUnderWay && box.State == client.BoxDone:
+		case isUnderWay && box.State == relay.BoxDone:
 		case isAbsent && x.role == "" && w.exists[x.site]: // the relay does not list the boxes that are installed
 		case x.box == "":
 			boxless = append(boxless, x.site)
 		case usedUp != "" && !isUnderWay:
 			isReused := slices.ContainsFunc(rows, func(r row) bool { return r.hasBoxOf(x) && w.usedUp(r.box, r.site) == "" })
-			if !isAbsent && box.State != client.BoxDone && !isReused {
+			if !isAbsent && box.State != relay.BoxDone && !isReused {
 				note("%s:%d: not approved, since the line is used up: %s; if you trust the box that waits now, have its "+
 					"code read from its screen: warrenctl site approve CODE %s ...", file, x.line, usedUp, x.site)
 			}
@@ -148,7 +149,7 @@ func (w waitingRoom) match(file string, rows []row) (a approvals, _ error) {
 		case x.role != "" && !w.exists[x.site] && len(a.due[x.site]) == 0:
 			note("box %s waits for the first box of site %s", x.box, x.site)
 		default:
-			if box.State == client.BoxWaiting && box.IsNamedByShortCode(x.box) {
+			if box.State == relay.BoxWaiting && box.IsNamedByShortCode(x.box) {
 				note("warning: %s:%d: %s", file, x.line, shortCodeWarning)
 			}
 			if len(a.due[x.site]) == 0 {
@@ -185,8 +186,8 @@ func (w waitingRoom) checkRepeated(rows []row) error {
 }
 
 // explainAbsent finds the serial numbers that a spreadsheet has rewritten. A guess is never approved.
-func (a *approvals) explainAbsent(file string, x row, strays []client.RelayBox) {
-	meant := slices.DeleteFunc(slices.Clone(strays), func(b client.RelayBox) bool { return !isRewritten(b.Serial, x.box) })
+func (a *approvals) explainAbsent(file string, x row, strays []relay.Box) {
+	meant := slices.DeleteFunc(slices.Clone(strays), func(b relay.Box) bool { return !isRewritten(b.Serial, x.box) })
 	problem := fmt.Sprintf("%s:%d: a spreadsheet seems to have rewritten the serial number %s", file, x.line, x.box)
 	if len(meant) > 0 {
 		boxes := strings.Join(ctl.Collect(meant, describeBox), " or ")
@@ -196,11 +197,11 @@ func (a *approvals) explainAbsent(file string, x row, strays []client.RelayBox) 
 	}
 }
 
-func describeBox(b client.RelayBox) string {
+func describeBox(b relay.Box) string {
 	return fmt.Sprintf("%s (%s)", b.Code, cmp.Or(b.Serial, strings.Join(b.MACs, " ")))
 }
 
-func (o *office) approveRows(c *cli.Context, a approvals, boxes []client.RelayBox) error {
+func (o *office) approveRows(c *cli.Context, a approvals, boxes []relay.Box) error {
 	if len(a.sites) == 0 {
 		o.Note("no box of the list is waiting for its approval; changed lines do not change installed sites: %s",
 			eachWithList(c, allSites))

@@ -12,7 +12,8 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
-	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/addons/sites/fleet"
+	"warren.io/warren/runtime/addons/sites/relay"
 )
 
 func tokenCommand(p *ctl.Program) *cli.Command {
@@ -68,15 +69,15 @@ func (o *office) token(c *cli.Context) error {
 }
 
 // readEnrollmentToken returns the token in the file that a flag names, if it is one of this office.
-func (o *office) readEnrollmentToken(c *cli.Context, flag string) (client.RelayToken, error) {
+func (o *office) readEnrollmentToken(c *cli.Context, flag string) (relay.Token, error) {
 	text, err := os.ReadFile(c.String(flag))
-	if err != nil && client.IsEnrollmentToken(c.String(flag)) { // the error would quote the token
-		return client.RelayToken{}, ctl.Usagef("--%s takes a file with the token, not the token itself", flag)
+	if err != nil && relay.IsEnrollmentToken(c.String(flag)) { // the error would quote the token
+		return relay.Token{}, ctl.Usagef("--%s takes a file with the token, not the token itself", flag)
 	}
 	if err != nil {
-		return client.RelayToken{}, fmt.Errorf("--%s: %w", flag, err)
+		return relay.Token{}, fmt.Errorf("--%s: %w", flag, err)
 	}
-	token, err := client.ParseEnrollmentToken(string(text))
+	token, err := fleet.ParseEnrollmentToken(string(text))
 	switch {
 	case err != nil:
 		return token, ctl.Usagef("--%s: %v", flag, err)
@@ -135,7 +136,7 @@ func (o *office) tokens(c *cli.Context) error {
 	}
 	rows := printer.Table{{"NAME", "CREATED", "BY", "ADDRESS", "BOXES"}}
 	for _, t := range tokens {
-		isOfOther := func(i client.RelayInstallation) bool { return i.Token != t.Name || i.TokenRevoked }
+		isOfOther := func(i relay.Installation) bool { return i.Token != t.Name || i.TokenRevoked }
 		boxes := strconv.Itoa(len(slices.DeleteFunc(slices.Clone(installed), isOfOther)))
 		rows = append(rows, []string{t.Name, ctl.Ago(t.Created, o.Now()), t.CreatedBy, t.Address, boxes})
 	}
@@ -143,7 +144,7 @@ func (o *office) tokens(c *cli.Context) error {
 	return nil
 }
 
-func (o *office) printInstallations(all []client.RelayInstallation, followsTable bool) {
+func (o *office) printInstallations(all []relay.Installation, followsTable bool) {
 	if len(all) == 0 {
 		return
 	}

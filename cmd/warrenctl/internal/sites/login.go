@@ -9,7 +9,8 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/auth"
 	"warren.io/warren/cmd/warrenctl/internal/contexts"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/addons/sites/fleet"
+	"warren.io/warren/runtime/addons/sites/relay"
 )
 
 func loginCommand(p *ctl.Program) *cli.Command {
@@ -42,11 +43,11 @@ func logIn(p *ctl.Program, c *cli.Context) error {
 	if c.NArg() == 0 && login.SignOn != nil {
 		return auth.SignOnAtRelay(p, c, nil)
 	}
-	token, err := readToken(p, c, client.ParseRelayToken)
+	token, err := readToken(p, c, relay.ParseUserToken)
 	if err != nil {
 		return err
 	}
-	if client.IsSignOnToken(token) {
+	if token.Kind == relay.SignOnToken {
 		return auth.SignOnAtRelay(p, c, &token)
 	}
 	name := cmp.Or(c.String("user"), token.Name, login.User)
@@ -63,14 +64,14 @@ func logIn(p *ctl.Program, c *cli.Context) error {
 		return ctl.WithHint(ctl.Usagef("you are logged in to another relay, at %s", login.Address),
 			"--config with another file, or --replace")
 	}
-	if err := client.CheckSiteUserName(name); err != nil {
+	if err := fleet.CheckUserName(name); err != nil {
 		return ctl.Usagef("%v", err)
 	}
 	if err := login.EnsureKey(); err != nil {
 		return err
 	}
 	if isInvited {
-		if login.Secret, err = client.FleetSecretOf(token); err != nil {
+		if login.Secret, err = fleet.ParseInvitation(token.Login); err != nil {
 			return ctl.Usagef("%v", err)
 		}
 	}

@@ -8,7 +8,8 @@ import (
 
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
-	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/addons/sites/fleet"
+	"warren.io/warren/runtime/addons/sites/relay"
 )
 
 func rebootsCommand(p *ctl.Program) *cli.Command {
@@ -48,7 +49,7 @@ func (o *office) reboots(c *cli.Context) error {
 		o.Printf("reboots are not stopped\n")
 	}
 	rows := printer.Table{{"SITE", "STATE", "WAITS FOR REBOOT"}}
-	for _, s := range ctl.Collect(sites, client.StatusOfSite) {
+	for _, s := range ctl.Collect(sites, fleet.StatusOf) {
 		if text := s.DescribeReboots(o.Now()); text != "" {
 			rows = append(rows, []string{s.Name, string(s.State), text})
 		}
@@ -73,8 +74,8 @@ func (o *office) resumeReboots(c *cli.Context) error {
 }
 
 // warnOfStoppedReboots also reminds those whose selection has no site that waits.
-func (o *office) warnOfStoppedReboots(sites []client.RelaySite) {
-	if slices.ContainsFunc(sites, client.RelaySite.HasRebootsStopped) {
+func (o *office) warnOfStoppedReboots(sites []relay.Site) {
+	if slices.ContainsFunc(sites, relay.Site.HasRebootsStopped) {
 		o.Note("The relay has stopped all reboots: warrenctl site reboots")
 	}
 }

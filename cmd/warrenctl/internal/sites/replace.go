@@ -11,7 +11,10 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/runtime/backup"
+	"warren.io/warren/runtime/addons/backups/restore"
+	"warren.io/warren/runtime/addons/backups/target"
+	"warren.io/warren/runtime/addons/sites/fleet"
+	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/manifest/textfile"
@@ -47,7 +50,7 @@ func (o *office) replace(c *cli.Context) error {
 	if c.NArg() != 2 || c.String("from") == "" {
 		return usageError(c)
 	}
-	a := client.BoxApproval{Action: client.BoxReplacesSite, Site: c.Args().Get(0)}
+	a := fleet.Approval{Action: relay.ReplaceSite, Site: c.Args().Get(0)}
 	if err := checkSiteName(a.Site); err != nil {
 		return err
 	}
@@ -87,7 +90,7 @@ func (o *office) replace(c *cli.Context) error {
 
 // checkSuccessorRelease refuses a box that might not stop before it gives up data, and whose site this program could not
 // work with.
-func checkSuccessorRelease(box client.RelayBox) error {
+func checkSuccessorRelease(box relay.Box) error {
 	if !meta.IsOlder(box.Release, meta.LastRelease) {
 		return nil
 	}
@@ -96,16 +99,16 @@ func checkSuccessorRelease(box client.RelayBox) error {
 }
 
 // checkDead refuses to replace a site that is connected, unless the user insists.
-func checkDead(c *cli.Context, site client.RelaySite) error {
-	state := client.StatusOfSite(site).State
-	if isAlive := state != client.SiteIsSilent && state != client.SiteIsPending; isAlive && !c.Bool("force") {
+func checkDead(c *cli.Context, site relay.Site) error {
+	state := fleet.StatusOf(site).State
+	if isAlive := state != fleet.Silent && state != fleet.Pending; isAlive && !c.Bool("force") {
 		return ctl.WithHint(fmt.Errorf("a manager of site %s is connected, and has newer data than its backups", site.Name),
 			"warrenctl help dead-machine; to swap a box that works, stop its services, run backup run, and add --force")
 	}
 	return nil
 }
 
-func (o *office) completeSuccessor(c *cli.Context, site client.RelaySite, a *client.BoxApproval) error {
+func (o *office) completeSuccessor(c *cli.Context, site relay.Site, a *fleet.Approval) error {
 	if err := checkDead(c, site); err != nil {
 		return err
 	}
@@ -119,16 +122,16 @@ func (o *office) completeSuccessor(c *cli.Context, site client.RelaySite, a *cli
 	if err != nil {
 		return err
 	}
-	isRevokedHere := func(m client.SiteMember) bool {
-		return m.Name != o.login.User && site.Access[m.Name] != client.SiteGranted
+	isRevokedHere := func(m fleet.Member) bool {
+		return m.Name != o.login.User && site.Access[m.Name] != relay.Granted
 	}
 	a.Login = o.login.Secret.Enroll(a.Site, slices.DeleteFunc(members, isRevokedHere)).Encode()
 	return nil
 }
 
 // warnOfOldBox only warns, since the backup may have nothing that the box's release lacks.
-func (o *office) warnOfOldBox(box client.RelayBox, site client.RelaySite) {
-	for _, release := range client.StatusOfSite(site).Releases {
+func (o *office) warnOfOldBox(box relay.Box, site relay.Site) {
+	for _, release := range fleet.StatusOf(site).Releases {
 		if meta.IsOlder(box.Release, release) {
 			o.Note("warning: the box has release %s, and the site had %s; if it cannot read the backup, "+
 				"send a box with a newer image", box.Release, release)
@@ -137,13 +140,13 @@ func (o *office) warnOfOldBox(box client.RelayBox, site client.RelaySite) {
 	}
 }
 
-func (o *office) readRestoreFlags(c *cli.Context, a *client.BoxApproval) (err error) {
+func (o *office) readRestoreFlags(c *cli.Context, a *fleet.Approval) (err error) {
 	r := &a.Restore
 	r.From, r.Site = c.String("from"), c.String("site")
 	r.KeepNodes, r.LostNodes, r.Skip = c.StringSlice("keep-node"), c.StringSlice("lost-node"), c.StringSlice("skip")
 	r.AcceptLoss = c.Bool("accept-loss")
 	if c.IsSet("at") {
-		var choice backup.Choice
+		var choice restore.Choice
 		if err := choice.SetTime(c.String("at"), o.Now()); err != nil {
 			return ctl.Usagef("--at %v", err)
 		}
@@ -152,7 +155,7 @@ func (o *office) readRestoreFlags(c *cli.Context, a *client.BoxApproval) (err er
 	if !strings.Contains(r.From, "://") && !strings.HasPrefix(r.From, "/") {
 		return ctl.Usagef("--from %q: write the URL of a backup target, or the absolute path of a directory on the box", r.From)
 	}
-	if r.Credentials, err = client.CredentialsForBox(r.From, c.String("credentials-file")); err != nil {
+	if r.Credentials, err = target.CredentialsForBox(r.From, c.String("credentials-file")); err != nil {
 		return ctl.Usagef("--from: %v", err)
 	}
 	if file := c.String("unlock-key-file"); file != "" {
@@ -176,14 +179,14 @@ func (o *office) readRestoreFlags(c *cli.Context, a *client.BoxApproval) (err er
 }
 
 // warnOfMissingUsers names the colleagues whose grant is newer than the backup. The relay does not know their roles.
-func (o *office) warnOfMissingUsers(c *cli.Context, s *client.Store, site client.RelaySite) error {
+func (o *office) warnOfMissingUsers(c *cli.Context, s *client.Store, site relay.Site) error {
 	users, _, err := s.Only(v1.UserKind.Name).List(c.Context)
 	if err != nil {
 		return fmt.Errorf("the site is restored, but its users cannot be checked: %w", err)
 	}
 	for _, name := range meta.SortedKeys(site.Access) {
-		isUser := func(u meta.Object) bool { return slices.Contains(client.SiteUserNames(name), u.Meta().Name) }
-		if site.Access[name] == client.SiteGranted && !slices.ContainsFunc(users, isUser) {
+		isUser := func(u meta.Object) bool { return slices.Contains(fleet.UserNames(name), u.Meta().Name) }
+		if site.Access[name] == relay.Granted && !slices.ContainsFunc(users, isUser) {
 			o.Note("warning: the backup is older than the grant for %s; repeat it: warrenctl site grant %[1]s ROLE %s",
 				name, site.Name)
 		}

@@ -10,27 +10,28 @@ import (
 
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
-	"warren.io/warren/runtime/backup"
-	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/addons/backups/restore"
+	"warren.io/warren/runtime/addons/sites/fleet"
+	"warren.io/warren/runtime/addons/sites/relay"
 )
 
 // planHere makes the plan of a replacement on this machine, which need not reach the target.
-func (o *office) planHere(ctx context.Context, a client.BoxApproval) (*backup.RecoveryPlan, error) {
+func (o *office) planHere(ctx context.Context, a fleet.Approval) (*restore.RecoveryPlan, error) {
 	if !strings.Contains(a.Restore.From, "://") {
-		return nil, &backup.UnreadError{Err: errors.New("the backups are in a directory of the box")}
+		return nil, &restore.UnreadError{Err: errors.New("the backups are in a directory of the box")}
 	}
-	return backup.PlanReplacement(ctx, a, o.login.Fingerprint)
+	return fleet.PlanReplacement(ctx, a, o.login.Fingerprint)
 }
 
 // isLeftToBox reports whether an error of planHere is about this machine, and not about the backups or the arguments.
 func isLeftToBox(err error) bool {
-	_, ok := errors.AsType[*backup.UnreadError](err)
+	_, ok := errors.AsType[*restore.UnreadError](err)
 	return ok
 }
 
 // checkPlan shows the plan, and stops before the approval if there is none, or it would give up data. Backups that this
 // machine cannot read are left to the box.
-func (o *office) checkPlan(ctx context.Context, a client.BoxApproval) error {
+func (o *office) checkPlan(ctx context.Context, a fleet.Approval) error {
 	plan, err := o.planHere(ctx, a)
 	switch {
 	case ctx.Err() != nil:
@@ -46,8 +47,8 @@ func (o *office) checkPlan(ctx context.Context, a client.BoxApproval) error {
 }
 
 // dryRunReplacement shows the plan, and fails where the replacement would stop.
-func (o *office) dryRunReplacement(c *cli.Context, site client.RelaySite, box client.RelayBox, a client.BoxApproval) error {
-	if box.State != client.BoxWaiting && box.State != client.BoxFailed {
+func (o *office) dryRunReplacement(c *cli.Context, site relay.Site, box relay.Box, a fleet.Approval) error {
+	if box.State != relay.BoxWaiting && box.State != relay.BoxFailed {
 		return fmt.Errorf("box %s is approved for site %s already", box.Code, box.Site)
 	}
 	if _, err := o.needsApproval(box, a); err != nil {
@@ -62,7 +63,7 @@ func (o *office) dryRunReplacement(c *cli.Context, site client.RelaySite, box cl
 		plan.Print(o.Out, o.Err, o.Now())
 		err = plan.Check()
 	case c.Err() != nil, !isLeftToBox(err):
-	case box.State == client.BoxFailed:
+	case box.State == relay.BoxFailed:
 		err = ctl.WithHint(err, "warrenctl site cancel %s, after which the box can make the plan", box.Code)
 	default:
 		o.Note("the box will make the plan, since this machine cannot: %v", err)
@@ -76,13 +77,13 @@ func (o *office) dryRunReplacement(c *cli.Context, site client.RelaySite, box cl
 }
 
 // planOnBox asks a box for its plan, and lets it wait again. The request travels as an approval, but claims nothing.
-func (o *office) planOnBox(c *cli.Context, box client.RelayBox, a client.BoxApproval) (err error) {
+func (o *office) planOnBox(c *cli.Context, box relay.Box, a fleet.Approval) (err error) {
 	if !box.Connected {
 		return fmt.Errorf("box %s is not connected to the relay", box.Code)
 	}
-	a.Action, a.Restore.DryRun = client.BoxJoinsSite, true
+	a.Action, a.Restore.DryRun = relay.JoinSite, true
 	a.ID, a.By = max(o.Now().UnixMilli(), box.Approval+1), o.login.User
-	request := client.RelayApproval{Site: a.Site, Action: a.Action}
+	request := relay.ApproveRequest{Site: a.Site, Action: a.Action}
 	request.ID = a.ID
 	if request.Sealed, err = o.login.Secret.Seal(a, box); err != nil {
 		return err
@@ -111,11 +112,11 @@ func (o *office) awaitPlan(c *cli.Context, code string) error {
 			return c.Err()
 		case ctx.Err() != nil:
 			return &ctl.ExitError{Err: fmt.Errorf("box %s has made no plan %s", code, timeout), Code: ctl.CodeTimeout}
-		case client.RelayReasonOf(err) == client.RelayUnreachable:
+		case relay.ReasonOf(err) == relay.Unreachable:
 			_ = ctl.Sleep(ctx, resource.RetryInterval) // the next call notices the end
 		case err != nil:
 			return err
-		case box.State == client.BoxWaiting:
+		case box.State == relay.BoxWaiting:
 			return fmt.Errorf("a colleague has canceled the dry run on box %s", code)
 		case progress.DryRunEnded():
 			o.printPlanOfBox(progress.Log)
@@ -138,7 +139,7 @@ func (o *office) printPlanOfBox(log []string) {
 }
 
 // findSuccessor returns a box, and first takes back the dry run that a killed command has left on it.
-func (o *office) findSuccessor(ctx context.Context, name string) (client.RelayBox, error) {
+func (o *office) findSuccessor(ctx context.Context, name string) (relay.Box, error) {
 	box, err := o.findBox(ctx, name)
 	if err != nil || !o.login.Secret.ProgressKey(box.Code).Open(box.Progress).DryRunEnded() {
 		return box, err

@@ -7,11 +7,12 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/addons/sites/fleet"
+	"warren.io/warren/runtime/addons/sites/relay"
 )
 
 // warnOfReturnedBoxes names the replaced boxes that may have the last sales of their sites.
-func (o *office) warnOfReturnedBoxes(sites []client.SiteStatus) {
+func (o *office) warnOfReturnedBoxes(sites []fleet.Status) {
 	for _, s := range sites {
 		for _, line := range s.DescribeReturnedBoxes() {
 			o.Note("warning: site %s: %s", s.Name, line)
@@ -20,8 +21,8 @@ func (o *office) warnOfReturnedBoxes(sites []client.SiteStatus) {
 }
 
 // describeReturnedBoxes says what the replaced boxes of a site have, for a user who is about to remove it.
-func describeReturnedBoxes(site client.RelaySite) (lines []string) {
-	for _, line := range client.StatusOfSite(site).DescribeReturnedBoxes() {
+func describeReturnedBoxes(site relay.Site) (lines []string) {
+	for _, line := range fleet.StatusOf(site).DescribeReturnedBoxes() {
 		lines = append(lines, fmt.Sprintf("an old box of site %s is not wiped, and keeps its secrets: %s", site.Name, line))
 	}
 	return lines

@@ -8,11 +8,12 @@ import (
 
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/relaylogin"
-	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/addons/sites/fleet"
+	"warren.io/warren/runtime/addons/sites/relay"
 )
 
 // keepRemovals copies the relay's removals to the laptop, and returns those that the relay has lost.
-func (o *office) keepRemovals(current []client.RelayRemoval) []client.RelayRemoval {
+func (o *office) keepRemovals(current []relay.Removal) []relay.Removal {
 	lost, err := o.login.KeepRemovals(current)
 	if err != nil {
 		o.Note("warning: cannot keep the list of what was removed from the relay: %v", err)
@@ -21,7 +22,7 @@ func (o *office) keepRemovals(current []client.RelayRemoval) []client.RelayRemov
 }
 
 // fetchRemovals follows each removal. If the relay does not answer, the next site list makes up for that.
-func (o *office) fetchRemovals(ctx context.Context) (lost []client.RelayRemoval) {
+func (o *office) fetchRemovals(ctx context.Context) (lost []relay.Removal) {
 	list, err := o.relay.Claims(ctx)
 	if err != nil {
 		return nil
@@ -30,13 +31,13 @@ func (o *office) fetchRemovals(ctx context.Context) (lost []client.RelayRemoval)
 }
 
 // noteApproval keeps what site adopt needs if the relay loses an approval.
-func (o *office) noteApproval(a client.BoxApproval, labels map[string]string) {
-	if a.Action == client.BoxJoinsSite {
+func (o *office) noteApproval(a fleet.Approval, labels map[string]string) {
+	if a.Action == relay.JoinSite {
 		return
 	}
 	err := o.login.ChangeSiteNotes(a.Site, func(n *relaylogin.SiteNotes) {
 		n.Issued = a.Issued()
-		if a.Action == client.BoxFoundsSite {
+		if a.Action == relay.FoundSite {
 			n.Labels = labels
 		}
 	})
@@ -46,10 +47,10 @@ func (o *office) noteApproval(a client.BoxApproval, labels map[string]string) {
 }
 
 // refusedSites returns those that site list shows, and warns of what else a restore of the relay has done.
-func (o *office) refusedSites(ctx context.Context, sites []client.RelaySite) ([]client.SiteClaimant, error) {
+func (o *office) refusedSites(ctx context.Context, sites []relay.Site) ([]fleet.Claimant, error) {
 	all, lost, err := o.claimants(ctx, sites)
 	o.warnOfRevived(ctx, lost, sites)
-	return slices.DeleteFunc(all, client.SiteClaimant.StaysOut), err
+	return slices.DeleteFunc(all, fleet.Claimant.StaysOut), err
 }
 
 // dismissClaimant takes one refused cluster off the list. Its name alone may be that of a site in use.
@@ -58,7 +59,7 @@ func (o *office) dismissClaimant(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(all, func(x client.SiteClaimant) bool { return x.Name == name })
+	i := slices.IndexFunc(all, func(x fleet.Claimant) bool { return x.Name == name })
 	if i < 0 {
 		return ctl.WithHint(fmt.Errorf("the relay refuses no cluster %s", name), "warrenctl site list")
 	}
@@ -70,19 +71,19 @@ func (o *office) dismissClaimant(ctx context.Context, name string) error {
 	return nil
 }
 
-func (o *office) warnOfRevived(ctx context.Context, lost []client.RelayRemoval, sites []client.RelaySite) {
+func (o *office) warnOfRevived(ctx context.Context, lost []relay.Removal, sites []relay.Site) {
 	if len(lost) == 0 {
 		return
 	}
 	users, _ := o.relay.Users(ctx)             // without an answer there is nothing to warn of
 	tokens, _ := o.relay.EnrollmentTokens(ctx) // only administrators see them
-	for _, text := range client.RevivedAtRelay(lost, sites, users, tokens) {
+	for _, text := range fleet.Revived(lost, sites, users, tokens) {
 		o.Note("warning: %s", ctl.Sanitize(text))
 	}
 }
 
 // repeatRemovals removes again what a restore of the relay has brought back.
-func (o *office) repeatRemovals(ctx context.Context, lost []client.RelayRemoval) error {
+func (o *office) repeatRemovals(ctx context.Context, lost []relay.Removal) error {
 	if len(lost) == 0 {
 		return nil
 	}
@@ -94,19 +95,19 @@ func (o *office) repeatRemovals(ctx context.Context, lost []client.RelayRemoval)
 	}
 	defer o.fetchRemovals(ctx)
 	for i, r := range lost {
-		if len(client.RevivedAtRelay(lost[i:i+1], sites, users, tokens)) == 0 {
+		if len(fleet.Revived(lost[i:i+1], sites, users, tokens)) == 0 {
 			continue
 		}
 		var err error
 		switch r.Kind {
-		case client.RemovedSite:
+		case relay.RemovedSite:
 			err = o.relay.RemoveSite(ctx, r.Name)
-		case client.RemovedUser:
+		case relay.RemovedUser:
 			err = o.relay.RemoveUser(ctx, r.Name)
-		case client.RemovedToken:
+		case relay.RemovedToken:
 			err = o.relay.RevokeEnrollmentToken(ctx, r.Name)
 		}
-		if err != nil && client.RelayReasonOf(err) != client.RelayNotFound { // tokens go with their issuer
+		if err != nil && relay.ReasonOf(err) != relay.NotFound { // tokens go with their issuer
 			return fmt.Errorf("remove the %s %s again: %w", r.Kind, ctl.Sanitize(r.Name), err)
 		}
 		o.Printf("%s/%s removed again\n", r.Kind, ctl.Sanitize(r.Name))

@@ -17,6 +17,8 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/relaylogin"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/runtime/addons/sites/fleet"
+	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/store"
 )
@@ -47,7 +49,7 @@ type retirement struct {
 	site    string
 	only    string // --node
 	// token is that of tokenFlag. tokenMayHelp is set if a stranded box could take one.
-	token        client.RelayToken
+	token        relay.Token
 	tokenMayHelp bool
 
 	store        *client.Store
@@ -144,9 +146,9 @@ func (r *retirement) run(ctx context.Context) (err error) {
 
 // isOutOfReach reports whether a call has failed for want of a connection, and not by a refusal.
 func isOutOfReach(err error) bool {
-	reason := client.RelayReasonOf(err)
+	reason := relay.ReasonOf(err)
 	return errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknown) ||
-		reason == client.RelayUnreachable || reason == client.RelaySilent
+		reason == relay.Unreachable || reason == relay.Silent
 }
 
 // plan asks the nodes, and sorts them into live, wiped and left.
@@ -311,11 +313,11 @@ func (r *retirement) finish(ctx context.Context, isOrdered bool) error {
 
 // awaitBlank waits for the keys behind a code, which the box shows only after its wipe. So the relay cannot invent the
 // result. It has no way to watch for a box that has not connected yet.
-func (r *retirement) awaitBlank(ctx context.Context, box relaylogin.RetiringBox) (client.RelayBox, error) {
-	var blank client.RelayBox
+func (r *retirement) awaitBlank(ctx context.Context, box relaylogin.RetiringBox) (relay.Box, error) {
+	var blank relay.Box
 	err := r.until(ctx, func(ctx context.Context) (string, error) {
 		all, err := r.relay.Boxes(ctx)
-		if i := slices.IndexFunc(all, func(b client.RelayBox) bool { return b.IsNamed(box.Key) }); i >= 0 {
+		if i := slices.IndexFunc(all, func(b relay.Box) bool { return b.IsNamed(box.Key) }); i >= 0 {
 			blank = all[i]
 			return "", nil
 		}
@@ -325,13 +327,13 @@ func (r *retirement) awaitBlank(ctx context.Context, box relaylogin.RetiringBox)
 }
 
 // checkNoSuccessor keeps an old record from removing another cluster that has had the name since.
-func (r *retirement) checkNoSuccessor(ctx context.Context, blank client.RelayBox) error {
+func (r *retirement) checkNoSuccessor(ctx context.Context, blank relay.Box) error {
 	const overlap = 10 * time.Minute // a manager may outlast its workers by the timeouts of some calls
 	site, err := r.relay.Site(ctx, r.site)
 	if err != nil {
 		return err
 	}
-	if client.StatusOfSite(site).State != client.SiteIsPending && !site.LastContact.After(blank.Since.Add(overlap)) {
+	if fleet.StatusOf(site).State != fleet.Pending && !site.LastContact.After(blank.Since.Add(overlap)) {
 		return nil
 	}
 	err = fmt.Errorf("site %s does not answer, and has been in use since box %s was wiped", r.site, blank.Code)
@@ -350,7 +352,7 @@ func (r *retirement) removeRetired(ctx context.Context) error {
 	}
 	r.warnOfRemoval(ctx, r.site) // a box may have returned since the plan
 	err := r.until(ctx, func(ctx context.Context) (string, error) {
-		if err := r.relay.RemoveSite(ctx, r.site); err != nil && client.RelayReasonOf(err) != client.RelayNotFound {
+		if err := r.relay.RemoveSite(ctx, r.site); err != nil && relay.ReasonOf(err) != relay.NotFound {
 			return "the relay to remove the site", err
 		}
 		return "", nil

@@ -11,7 +11,7 @@ import (
 	"warren.io/warren/apis/rpc"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/relaylogin"
-	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/addons/sites/relay"
 )
 
 func TestStrandedHintNamesATokenOnlyIfItHelps(t *testing.T) {
@@ -25,7 +25,7 @@ func TestStrandedHintNamesATokenOnlyIfItHelps(t *testing.T) {
 }
 
 func TestReturnedBoxStopsARetirement(t *testing.T) {
-	var site client.RelaySite
+	var site relay.Site
 	const listed = `{"name": "shop", "returnedBoxes": [{"node": "old", "volumes": [{"name": "sales"}]}]}`
 	if err := json.Unmarshal([]byte(listed), &site); err != nil {
 		t.Fatal(err)

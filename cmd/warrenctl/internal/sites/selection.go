@@ -9,7 +9,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/addons/sites/fleet"
+	"warren.io/warren/runtime/addons/sites/relay"
 )
 
 const (
@@ -52,7 +53,7 @@ func noMatch(text string) error {
 	return ctl.WithHint(ctl.Usagef("no site matches %q", text), "warrenctl site list")
 }
 
-func (o *office) selectSites(ctx context.Context, text string) ([]client.SiteStatus, error) {
+func (o *office) selectSites(ctx context.Context, text string) ([]fleet.Status, error) {
 	all, err := o.relay.Sites(ctx)
 	if err != nil {
 		return nil, err
@@ -61,18 +62,18 @@ func (o *office) selectSites(ctx context.Context, text string) ([]client.SiteSta
 }
 
 // selectFrom fails for a name, a pattern or labels that match no site.
-func selectFrom(all []client.RelaySite, text string, secret client.FleetSecret) ([]client.SiteStatus, error) {
+func selectFrom(all []relay.Site, text string, secret fleet.Secret) ([]fleet.Status, error) {
 	s, err := parseSelection(text)
 	if err != nil {
 		return nil, err
 	}
 	for _, pattern := range s.patterns {
-		found := slices.ContainsFunc(all, func(site client.RelaySite) bool { return matchesName(pattern, site.Name) })
+		found := slices.ContainsFunc(all, func(site relay.Site) bool { return matchesName(pattern, site.Name) })
 		if !found && pattern != allSites {
 			return nil, noMatch(pattern)
 		}
 	}
-	selected := []client.SiteStatus{}
+	selected := []fleet.Status{}
 	for _, site := range all {
 		switch isNamed := slices.ContainsFunc(s.patterns, func(p string) bool { return matchesName(p, site.Name) }); {
 		case !isNamed:
@@ -80,7 +81,7 @@ func selectFrom(all []client.RelaySite, text string, secret client.FleetSecret) 
 			return nil, ctl.WithHint(fmt.Errorf("the labels of site %s do not come from you or a colleague", site.Name),
 				"set them again: warrenctl label site/%s KEY=VALUE...", site.Name)
 		case s.labels.Matches(site.Labels.Values):
-			selected = append(selected, client.StatusOfSite(site))
+			selected = append(selected, fleet.StatusOf(site))
 		}
 	}
 	if len(selected) == 0 && len(s.labels) > 0 {

@@ -5,12 +5,13 @@ import (
 	"testing"
 
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/addons/sites/fleet"
+	"warren.io/warren/runtime/addons/sites/relay"
 )
 
 func TestSelection(t *testing.T) {
-	secret := client.NewFleetSecret()
-	sites := []client.RelaySite{
+	secret := fleet.NewSecret()
+	sites := []relay.Site{
 		{Name: "a", Labels: secret.Label("a", map[string]string{"wave": "1", "region": "north"})},
 		{Name: "b", Labels: secret.Label("b", map[string]string{"wave": "1"})},
 		{Name: "c"},
@@ -20,7 +21,7 @@ func TestSelection(t *testing.T) {
 		"wave=2": "", "=1": "", "wave=1,": "", "": "", "d,wave=1": "",
 	} {
 		selected, err := selectFrom(sites, text, secret)
-		got := strings.Join(ctl.Collect(selected, func(s client.SiteStatus) string { return s.Name }), " ")
+		got := strings.Join(ctl.Collect(selected, func(s fleet.Status) string { return s.Name }), " ")
 		if got != want || want == "" && err == nil {
 			t.Errorf("%q selects %q (%v), want %q", text, got, err, want)
 		}

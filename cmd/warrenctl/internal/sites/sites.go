@@ -17,7 +17,8 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/cmd/warrenctl/internal/relaylogin"
-	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/addons/sites/fleet"
+	"warren.io/warren/runtime/addons/sites/relay"
 )
 
 // Command returns the verb site. It runs other verbs with execute.
@@ -52,7 +53,7 @@ func Command(p *ctl.Program, execute ctl.Execute) *cli.Command {
 type office struct {
 	*ctl.Program
 	login  *relaylogin.Login
-	relay  *client.Relay
+	relay  *relay.Client
 	config string // the flag
 }
 
@@ -80,16 +81,16 @@ func usageError(c *cli.Context) error {
 
 // readToken returns the token in the only argument, or on stdin for a dash.
 func readToken(
-	p *ctl.Program, c *cli.Context, parse func(string) (client.RelayToken, error),
-) (client.RelayToken, error) {
+	p *ctl.Program, c *cli.Context, parse func(string) (relay.Token, error),
+) (relay.Token, error) {
 	if c.NArg() != 1 {
-		return client.RelayToken{}, usageError(c)
+		return relay.Token{}, usageError(c)
 	}
 	text := c.Args().First()
 	if text == ctl.Stdio {
 		data, err := io.ReadAll(io.LimitReader(p.In, 1<<20))
 		if err != nil {
-			return client.RelayToken{}, fmt.Errorf("read the token: %w", err)
+			return relay.Token{}, fmt.Errorf("read the token: %w", err)
 		}
 		text = string(data)
 	}
@@ -123,7 +124,7 @@ func (o *office) add(c *cli.Context) error {
 		return err
 	}
 	token, err := o.relay.AddSite(c.Context, name, c.Bool("replace"))
-	if client.RelayReasonOf(err) == client.RelayExists {
+	if relay.ReasonOf(err) == relay.Exists {
 		return ctl.WithHint(err, "another name; or --replace, if the site is installed again")
 	}
 	if err != nil {
@@ -133,7 +134,7 @@ func (o *office) add(c *cli.Context) error {
 	o.Printf("%s\n", token.Encode())
 	o.Note("Give this token to the first manager of %s: warren run --relay-token TOKEN", name)
 	o.Note("For a running cluster: warrenctl site connect TOKEN")
-	o.Note("It creates these users there: %s", ctl.CommaList(members, func(m client.SiteMember) string {
+	o.Note("It creates these users there: %s", ctl.CommaList(members, func(m fleet.Member) string {
 		return fmt.Sprintf("%s (%s)", m.Name, m.Role)
 	}))
 	if c.Bool("replace") && len(members) > 1 {
@@ -147,13 +148,13 @@ func (o *office) add(c *cli.Context) error {
 }
 
 // members returns the first users of a new site: the caller as an admin, and those with a role at all sites.
-func (o *office) members(ctx context.Context) ([]client.SiteMember, error) {
+func (o *office) members(ctx context.Context) ([]fleet.Member, error) {
 	users, err := o.relay.Users(ctx)
 	self := o.login.Self()
-	members := []client.SiteMember{{Name: self.Name, Role: v1.RoleAdmin, Key: self.Key}}
+	members := []fleet.Member{{Name: self.Name, Role: v1.RoleAdmin, Key: self.Key}}
 	for _, u := range users {
 		if role := o.login.Secret.Granted(u); role != "" && u.Name != self.Name {
-			members = append(members, client.SiteMember{Name: u.Name, Role: role, Key: u.Key})
+			members = append(members, fleet.Member{Name: u.Name, Role: role, Key: u.Key})
 		}
 	}
 	return members, err
@@ -205,13 +206,13 @@ func (o *office) list(c *cli.Context) error {
 
 // siteList is the result of site list.
 type siteList struct {
-	Boxes   []client.BoxStatus    `json:"boxes,omitempty"`
-	Items   []client.SiteStatus   `json:"items"`
-	Refused []client.SiteClaimant `json:"refused,omitempty"`
+	Boxes   []fleet.BoxStatus `json:"boxes,omitempty"`
+	Items   []fleet.Status    `json:"items"`
+	Refused []fleet.Claimant  `json:"refused,omitempty"`
 }
 
-func (o *office) printSites(sites []client.SiteStatus) {
-	slices.SortStableFunc(sites, client.SiteStatus.CompareUrgency)
+func (o *office) printSites(sites []fleet.Status) {
+	slices.SortStableFunc(sites, fleet.Status.CompareUrgency)
 	rows := printer.Table{{"NAME", "STATE", "RELEASE", "COMMIT", "VERDICT", "SERVING", "LAST CONTACT", "LABELS", "CAUSE"}}
 	for _, s := range sites {
 		rows = append(rows, []string{
@@ -219,7 +220,7 @@ func (o *office) printSites(sites []client.SiteStatus) {
 			ctl.Ago(s.LastContact, o.Now()), strings.Join(s.LabelList(), ","), s.Cause,
 		})
 	}
-	if slices.ContainsFunc(sites, func(s client.SiteStatus) bool { return s.DescribeReboots(o.Now()) != "" }) {
+	if slices.ContainsFunc(sites, func(s fleet.Status) bool { return s.DescribeReboots(o.Now()) != "" }) {
 		rows[0] = append(rows[0], "WAITS FOR REBOOT") // last, since scripts count the columns
 		for i, s := range sites {
 			rows[i+1] = append(rows[i+1], s.DescribeReboots(o.Now()))

@@ -17,6 +17,8 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/cmd/warrenctl/internal/relaylogin"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/runtime/addons/sites/fleet"
+	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/store"
 )
@@ -64,7 +66,7 @@ func userArgument(c *cli.Context, count int) (string, error) {
 	if c.NArg() != count {
 		return "", usageError(c)
 	}
-	if err := client.CheckSiteUserName(c.Args().First()); err != nil {
+	if err := fleet.CheckUserName(c.Args().First()); err != nil {
 		return "", ctl.Usagef("%v", err)
 	}
 	return c.Args().First(), nil
@@ -85,7 +87,7 @@ func (o *office) invite(c *cli.Context) error {
 	if c.IsSet("page") {
 		return o.inviteToPage(c, name)
 	}
-	var token client.RelayToken
+	var token relay.Token
 	sites := allSites
 	switch {
 	case c.Bool("limited") && c.Bool("admin"):
@@ -129,7 +131,7 @@ func (o *office) grant(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(users, func(u client.RelayUser) bool { return u.Name == name })
+	i := slices.IndexFunc(users, func(u relay.User) bool { return u.Name == name })
 	if i < 0 || !o.login.Secret.Proves(users[i]) {
 		return ctl.WithHint(fmt.Errorf("%s has not logged in with an invitation from you or a colleague", name),
 			"warrenctl site invite %s", name)
@@ -145,7 +147,7 @@ func (o *office) grant(c *cli.Context) error {
 			return err
 		}
 	}
-	member := client.SiteMember{Name: name, Role: role, Project: c.String("project"), Key: users[i].Key}
+	member := fleet.Member{Name: name, Role: role, Project: c.String("project"), Key: users[i].Key}
 	done, pending, err := o.changeUsers(c, selection, func(p *ctl.Program, s *client.Store, _ string) error {
 		op, err := member.Op(c.Context, s)
 		if err != nil {
@@ -166,11 +168,11 @@ func (o *office) grant(c *cli.Context) error {
 	default:
 		err = errors.Join(err, pendingError(pending, name))
 	}
-	return errors.Join(err, grantError(users[i], o.relay.SetAccess(c.Context, name, client.SiteGranted, done)))
+	return errors.Join(err, grantError(users[i], o.relay.SetAccess(c.Context, name, relay.Granted, done)))
 }
 
 // grantNewSites sets the user's role in later site tokens.
-func (o *office) grantNewSites(ctx context.Context, u client.RelayUser, role v1.Role) error {
+func (o *office) grantNewSites(ctx context.Context, u relay.User, role v1.Role) error {
 	// A site token has no projects, to which these roles may be limited.
 	if role == v1.RoleTechnician || role.IsLimited() {
 		o.Note("%s gets no role at sites that are added later; repeat this command for them", u.Name)
@@ -206,14 +208,14 @@ func (o *office) revoke(c *cli.Context) error {
 	granted, revoking := accessByUser(all)
 	isRepeated := len(revoking[name]) > 0
 	// This comes first, so that it also covers an interrupted command. Its failure must not keep the user at the sites.
-	unrecorded := o.relay.SetAccess(c.Context, name, client.SiteRevoking, slices.Concat(splitPending(sites)))
+	unrecorded := o.relay.SetAccess(c.Context, name, relay.Revoking, slices.Concat(splitPending(sites)))
 	if unrecorded != nil {
 		o.Note("warning: the relay keeps no record of this revocation: %v", unrecorded)
 	}
 	var removed atomic.Bool
 	if selection == allSites {
 		switch err := o.removeFromRelay(c.Context, name); {
-		case client.RelayReasonOf(err) == client.RelayNotFound: // as when this is repeated for a site that was silent
+		case relay.ReasonOf(err) == relay.NotFound: // as when this is repeated for a site that was silent
 			o.Note("%v", err)
 		case err != nil:
 			return err
@@ -224,7 +226,7 @@ func (o *office) revoke(c *cli.Context) error {
 	done, pending, err := o.changeUsers(c, selection, func(p *ctl.Program, s *client.Store, site string) error {
 		result := "no user " + name + " of the relay"
 		hadAccess := slices.Contains(granted[name], site) || slices.Contains(revoking[name], site)
-		for _, local := range client.SiteUserNames(name) {
+		for _, local := range fleet.UserNames(name) {
 			u, err := s.Get(c.Context, meta.Key{Kind: v1.UserKind.Name, Name: local})
 			switch {
 			case errors.Is(err, store.ErrNotFound):
@@ -244,7 +246,7 @@ func (o *office) revoke(c *cli.Context) error {
 			}
 		}
 		p.Printf("%s\n", result)
-		resource.WarnOfInvited(c.Context, p, s, client.SiteUserNames(name)...)
+		resource.WarnOfInvited(c.Context, p, s, fleet.UserNames(name)...)
 		if unrecorded != nil || !hadAccess {
 			return nil
 		}
@@ -253,7 +255,7 @@ func (o *office) revoke(c *cli.Context) error {
 	var left []string
 	if unrecorded == nil {
 		left = o.leaveRevocations(c.Context, name, sites, done)
-		err = errors.Join(err, o.relay.SetAccess(c.Context, name, client.SiteNoAccess, done))
+		err = errors.Join(err, o.relay.SetAccess(c.Context, name, relay.NoAccess, done))
 	}
 	if err == nil && !removed.Load() && !isRepeated {
 		return ctl.WithHint(fmt.Errorf("found no user %s to revoke; nothing was changed", name), "warrenctl site users")
@@ -277,7 +279,7 @@ func (o *office) confirmRevocation(ctx context.Context, s *client.Store, site, u
 }
 
 // leaveRevocations has the relay tell the sites that the command has missed, and returns those that it will tell.
-func (o *office) leaveRevocations(ctx context.Context, user string, sites []client.SiteStatus, done []string) (left []string) {
+func (o *office) leaveRevocations(ctx context.Context, user string, sites []fleet.Status, done []string) (left []string) {
 	for _, site := range sites {
 		if slices.Contains(done, site.Name) {
 			continue
@@ -285,7 +287,7 @@ func (o *office) leaveRevocations(ctx context.Context, user string, sites []clie
 		switch err := o.relay.LeaveRevocation(ctx, site.Name, user, o.login.User); {
 		case err == nil:
 			left = append(left, site.Name)
-		case client.RelayReasonOf(err) != client.RelayNotFound: // a pending site goes with the user's tokens
+		case relay.ReasonOf(err) != relay.NotFound: // a pending site goes with the user's tokens
 			o.Note("warning: the relay cannot pass the revocation on to %s: %v", site.Name, err)
 		}
 	}
@@ -311,7 +313,7 @@ func (o *office) removeFromRelay(ctx context.Context, name string) error {
 		return err
 	}
 	for _, site := range before {
-		if !slices.ContainsFunc(after, func(s client.RelaySite) bool { return s.Name == site.Name }) {
+		if !slices.ContainsFunc(after, func(s relay.Site) bool { return s.Name == site.Name }) {
 			o.Printf("site/%s removed; it needs a new token from warrenctl site add\n", site.Name)
 		}
 	}
@@ -342,7 +344,7 @@ func (o *office) changeUsers(
 			done = append(done, site)
 			mu.Unlock()
 		}
-		if errors.Is(err, client.ErrUnavailable) || client.RelayReasonOf(err) == client.RelaySilent {
+		if errors.Is(err, client.ErrUnavailable) || relay.ReasonOf(err) == relay.Silent {
 			anyAway.Store(true)
 		}
 		return p.Finish(c.Context, err)

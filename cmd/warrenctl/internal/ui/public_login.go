@@ -14,7 +14,7 @@ import (
 	"net/url"
 	"time"
 
-	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/addons/signon"
 	"warren.io/warren/runtime/store"
 )
 
@@ -34,7 +34,7 @@ type loginRequest struct {
 
 // pendingSignOn is what a browser keeps while its user is at the provider.
 type pendingSignOn struct {
-	client.WebSignOn
+	signon.Web
 	Key []byte `json:"key"`
 }
 

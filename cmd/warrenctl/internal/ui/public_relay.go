@@ -13,6 +13,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/relaylogin"
 	"warren.io/warren/cmd/warrenctl/internal/ui/site"
+	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/store"
 )
@@ -23,20 +24,20 @@ const roundTimeout = loginTimeout / 2
 // relayLogins are the logins at a relay, for all of its sites. A token is the person's key in base64. Everything else
 // comes from the relay and the sites, and is verified with the public token of the relay.
 type relayLogins struct {
-	relay  client.RelayToken
+	relay  relay.Token
 	shares *shares
 }
 
 func newRelayLogins(ctx context.Context, publicToken string) (*relayLogins, error) {
-	relay, err := client.ParseRelayToken(publicToken)
-	if err != nil || !client.IsSignOnToken(relay) {
-		return nil, errors.New("the relay of the page is damaged; repeat warrenctl ui --publish HOST --sites")
+	token, err := relay.ParseUserToken(publicToken)
+	if err != nil || token.Kind != relay.SignOnToken {
+		return nil, errors.New("the token of the page is damaged; repeat warrenctl ui --publish HOST --sites")
 	}
-	return &relayLogins{relay: relay, shares: newShares(ctx)}, nil
+	return &relayLogins{relay: token, shares: newShares(ctx)}, nil
 }
 
 // asPerson returns the login for a key, and its client of the relay.
-func (r *relayLogins) asPerson(key *ecdsa.PrivateKey) (*relaylogin.Login, *client.Relay, error) {
+func (r *relayLogins) asPerson(key *ecdsa.PrivateKey) (*relaylogin.Login, *relay.Client, error) {
 	login := relaylogin.InMemory(r.relay, key)
 	relay, err := login.Relay()
 	return login, relay, err
@@ -72,8 +73,8 @@ func (r *relayLogins) redeem(ctx context.Context, secret string) (string, error)
 
 // asRefusal makes an answer of the relay a store.ErrForbidden, unless another attempt may succeed.
 func asRefusal(err error) error {
-	switch client.RelayReasonOf(err) {
-	case client.RelayUnauthenticated, client.RelayForbidden, client.RelayInvalid:
+	switch relay.ReasonOf(err) {
+	case relay.Unauthenticated, relay.Forbidden, relay.Invalid:
 		return fmt.Errorf("%w: %w", store.ErrForbidden, err)
 	}
 	return err
@@ -113,7 +114,7 @@ func (r *relayLogins) signOn(ctx context.Context, key *ecdsa.PrivateKey, idToken
 func (*relayLogins) holder(string) string { return "" }
 
 // identify asks the relay who has a token.
-func (r *relayLogins) identify(ctx context.Context, token string) (*relaylogin.Login, *client.Relay, error) {
+func (r *relayLogins) identify(ctx context.Context, token string) (*relaylogin.Login, *relay.Client, error) {
 	raw, _ := tokenEncoding.DecodeString(token) // what is left of a damaged text does not parse
 	key, err := ecdsa.ParseRawPrivateKey(elliptic.P256(), raw)
 	if err != nil {
@@ -148,7 +149,7 @@ func (r *relayLogins) open(ctx context.Context, token string, s *server, end con
 
 // logout tells the sites first, since only the relay leads to them. One that is away keeps the key for its own port.
 func (r *relayLogins) logout(ctx context.Context, token string) error {
-	login, relay, err := r.identify(ctx, token)
+	login, office, err := r.identify(ctx, token)
 	if errors.Is(err, errEnded) || errors.Is(err, errNoLogin) {
 		return nil
 	}
@@ -157,7 +158,7 @@ func (r *relayLogins) logout(ctx context.Context, token string) error {
 	}
 	round, cancel := context.WithTimeout(ctx, roundTimeout)
 	defer cancel()
-	_, _ = login.AtEachSite(round, relay, func(name string) error {
+	_, _ = login.AtEachSite(round, office, func(name string) error {
 		way, err := ctl.EndpointOfSite(round, login, name)
 		if err != nil {
 			return err
@@ -169,7 +170,7 @@ func (r *relayLogins) logout(ctx context.Context, token string) error {
 		defer conn.Close()
 		return conn.Membership.Logout(round)
 	})
-	if err := relay.Logout(ctx); client.RelayReasonOf(err) != client.RelayUnauthenticated {
+	if err := office.Logout(ctx); relay.ReasonOf(err) != relay.Unauthenticated {
 		return err
 	}
 	return nil

@@ -11,7 +11,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/relaylogin"
 	"warren.io/warren/cmd/warrenctl/internal/ui/site"
-	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/addons/sites/relay"
 )
 
 // maxVisits limits the sites that one session has asked for within sessionLinger.
@@ -50,7 +50,7 @@ func (all *visits) resolve(flags ctl.ClientFlags) (ctl.Endpoint, error) {
 }
 
 func (all *visits) endIfRevoked(err error) {
-	if client.RelayReasonOf(err) == client.RelayUnauthenticated {
+	if relay.ReasonOf(err) == relay.Unauthenticated {
 		all.end(errEnded)
 	}
 }
@@ -102,7 +102,7 @@ func (all *visits) share(v *visit, name string, way ctl.Endpoint) error {
 	switch {
 	case err == nil:
 		v.site.Store(all.shares.join(v.ctx, name, who.rights, way, all.changed))
-	case client.RelayReasonOf(err) == "": // the site may have a new authority
+	case relay.ReasonOf(err) == "": // the site may have a new authority
 		return errors.Join(err, all.login.Forget(name))
 	}
 	return err

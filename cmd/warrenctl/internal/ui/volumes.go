@@ -18,7 +18,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/ui/site"
-	"warren.io/warren/runtime/backup"
+	"warren.io/warren/runtime/addons/backups/restore"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/policy/health"
@@ -94,7 +94,7 @@ func (l *copyList) addFiles(in health.Input, v *v1.Volume) {
 
 func (l *copyList) addTarget(ctx context.Context, conn *client.Store, v *v1.Volume, target string) error {
 	list, err := conn.Host.ListRestorable(client.WithNode(ctx, v.Status.Node), &rpc.ListRestorableRequest{Target: target, Volume: v.Metadata.Name})
-	var all backup.Catalog
+	var all restore.Catalog
 	if err == nil {
 		err = json.Unmarshal(list.GetJson(), &all)
 	}

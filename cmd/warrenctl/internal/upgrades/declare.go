@@ -15,7 +15,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/images"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
-	"warren.io/warren/runtime/bundle"
+	"warren.io/warren/runtime/bundle/release"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/policy/health"
 	"warren.io/warren/runtime/store"
@@ -47,7 +47,7 @@ func readWanted(c *cli.Context) (wanted, error) {
 	if c.IsSet("image") {
 		return wanted{}, ctl.Usagef("--image needs a version; a file brings its own image")
 	}
-	r, err := bundle.ReadRelease(word)
+	r, err := release.ReadFile(word)
 	if err != nil {
 		return wanted{}, ctl.WithHint(err, "a file like warren-release_%s.tar, or a version like %[1]s", meta.Release)
 	}

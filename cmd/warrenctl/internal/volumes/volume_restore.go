@@ -19,7 +19,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
-	"warren.io/warren/runtime/backup"
+	"warren.io/warren/runtime/addons/backups/restore"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/host"
@@ -71,7 +71,7 @@ func restoreVolume(p *ctl.Program, c *cli.Context) error {
 			return err
 		}
 		return restoreSnapshot(p, c)
-	case c.NArg() == 0 && backup.IsUsedTarget(from) && !hasBackupFiles(from):
+	case c.NArg() == 0 && restore.MayHaveBackups(from) && !hasBackupFiles(from):
 		return ctl.WithHint(ctl.Usagef("missing volume: from a backup target, volumes are restored one at a time"),
 			"warrenctl volume restore VOLUME --from URL; for a whole site: warren recover --from URL")
 	case c.NArg() == 0 && !all:
@@ -91,7 +91,7 @@ func restoreVolume(p *ctl.Program, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	if !all && backup.IsUsedTarget(from) {
+	if !all && restore.MayHaveBackups(from) {
 		return restoreFromURL(p, c, s, name, from)
 	}
 	if target := backupTargetIn(c.Context, s, from); target != "" {

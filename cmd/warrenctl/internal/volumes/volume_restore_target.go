@@ -21,7 +21,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
-	"warren.io/warren/runtime/backup"
+	"warren.io/warren/runtime/addons/backups/restore"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/host"
@@ -50,8 +50,8 @@ func RefuseTargetFlags(c *cli.Context) error {
 }
 
 // ReadChoice reads TargetFlags.
-func ReadChoice(p *ctl.Program, c *cli.Context, of backup.Subject) (backup.Choice, error) {
-	choice := backup.Choice{Site: c.String("site"), Of: of, ID: c.String("backup")}
+func ReadChoice(p *ctl.Program, c *cli.Context, of restore.Subject) (restore.Choice, error) {
+	choice := restore.Choice{Site: c.String("site"), Of: of, ID: c.String("backup")}
 	if c.IsSet("backup") && choice.ID == "" { // an unset variable must not select all
 		return choice, ctl.Usagef("--backup is empty")
 	}
@@ -64,22 +64,22 @@ func ReadChoice(p *ctl.Program, c *cli.Context, of backup.Subject) (backup.Choic
 }
 
 // OpenTarget opens a backup target from this machine, and lists the backups of a subject, or with "" all.
-func OpenTarget(p *ctl.Program, c *cli.Context, url string, of backup.Subject) (*backup.Target, backup.Catalog, error) {
-	return OpenTargetWith(p, c, url, func(t *backup.Target, ctx context.Context) (backup.Catalog, error) { return t.List(ctx, of) })
+func OpenTarget(p *ctl.Program, c *cli.Context, url string, of restore.Subject) (*restore.Source, restore.Catalog, error) {
+	return OpenTargetWith(p, c, url, func(t *restore.Source, ctx context.Context) (restore.Catalog, error) { return t.List(ctx, of) })
 }
 
 // Lister lists backups on a target.
-type Lister func(*backup.Target, context.Context) (backup.Catalog, error)
+type Lister func(*restore.Source, context.Context) (restore.Catalog, error)
 
 // OpenTargetWith is like OpenTarget, with another way to list the backups.
-func OpenTargetWith(p *ctl.Program, c *cli.Context, url string, list Lister) (*backup.Target, backup.Catalog, error) {
+func OpenTargetWith(p *ctl.Program, c *cli.Context, url string, list Lister) (*restore.Source, restore.Catalog, error) {
 	passphrases, err := encryption.Passphrases(c.String("passphrase-file"), p.Getenv)
 	if err != nil {
-		return nil, backup.Catalog{}, ctl.PassphraseError(err)
+		return nil, restore.Catalog{}, ctl.PassphraseError(err)
 	}
-	t, err := backup.OpenTargetIn(p.Getenv, url, c.String("credentials-file"), passphrases)
+	t, err := restore.OpenIn(p.Getenv, url, c.String("credentials-file"), passphrases)
 	if err != nil {
-		return nil, backup.Catalog{}, err
+		return nil, restore.Catalog{}, err
 	}
 	catalog, err := list(t, c.Context)
 	if err != nil {
@@ -89,7 +89,7 @@ func OpenTargetWith(p *ctl.Program, c *cli.Context, url string, list Lister) (*b
 }
 
 // SelectBackups returns the backups that match, and warns of unreadable ones that might.
-func SelectBackups(p *ctl.Program, all backup.Catalog, choice backup.Choice) (backup.Catalog, error) {
+func SelectBackups(p *ctl.Program, all restore.Catalog, choice restore.Choice) (restore.Catalog, error) {
 	selected, err := all.Select(choice)
 	if err == nil {
 		for _, warning := range selected.Warnings() {
@@ -118,14 +118,14 @@ func hasBackupFiles(dir string) bool {
 	return len(files) > 0
 }
 
-func subjectOf(volume string) backup.Subject { return backup.Subject("volume/" + volume) }
+func subjectOf(volume string) restore.Subject { return restore.Subject("volume/" + volume) }
 
-func chooseBackup(p *ctl.Program, c *cli.Context, s *client.Store, all backup.Catalog, choice backup.Choice) (backup.Entry, error) {
+func chooseBackup(p *ctl.Program, c *cli.Context, s *client.Store, all restore.Catalog, choice restore.Choice) (restore.Backup, error) {
 	if o, err := s.Get(c.Context, resource.ClusterKey); err == nil { // without it the user is asked
 		choice.Prefer(o.(*v1.Cluster))
 	}
 	if _, err := SelectBackups(p, all, choice); err != nil {
-		return backup.Entry{}, err
+		return restore.Backup{}, err
 	}
 	b, err := all.Choose(choice)
 	if err == nil && choice.FellBack(b) {
@@ -138,7 +138,7 @@ func chooseBackup(p *ctl.Program, c *cli.Context, s *client.Store, all backup.Ca
 	return b, err
 }
 
-func restorableOf(b backup.Entry, volume, target string) restorable {
+func restorableOf(b restore.Backup, volume, target string) restorable {
 	return restorable{
 		about:  b.About(),
 		name:   fmt.Sprintf("backup %s of %s on %s", b.ID, b.Made(), target),
@@ -161,7 +161,7 @@ func restoreFromTarget(p *ctl.Program, c *cli.Context, s *client.Store, volume, 
 		return err
 	}
 	ctx := client.WithNode(c.Context, t.node)
-	list := func(volume string) (all backup.Catalog, err error) {
+	list := func(volume string) (all restore.Catalog, err error) {
 		list, err := s.Host.ListRestorable(ctx, &rpc.ListRestorableRequest{Target: name, Volume: volume})
 		if err == nil {
 			err = json.Unmarshal(list.GetJson(), &all)
@@ -177,13 +177,13 @@ func restoreFromTarget(p *ctl.Program, c *cli.Context, s *client.Store, volume, 
 	if err != nil {
 		return restoreError(volume, err)
 	}
-	return restoreEntries(p, c, s, t, b, others, func(b backup.Entry, t target) restorable {
+	return restoreEntries(p, c, s, t, b, others, func(b restore.Backup, t target) restorable {
 		return fetchedByNode(p, client.WithNode(c.Context, t.node), s, name, t.volume.Metadata.Name, b)
 	})
 }
 
 // fetchedByNode describes a backup of a volume on a BackupTarget.
-func fetchedByNode(p *ctl.Program, ctx context.Context, s *client.Store, name, volume string, b backup.Entry) restorable {
+func fetchedByNode(p *ctl.Program, ctx context.Context, s *client.Store, name, volume string, b restore.Backup) restorable {
 	stage := func(staged string) (written int64, err error) {
 		bar := &printer.Progress{Program: p, What: "restore"}
 		defer bar.End()
@@ -206,13 +206,13 @@ func fetchedByNode(p *ctl.Program, ctx context.Context, s *client.Store, name, v
 
 // chooseSet chooses among the backups for a volume, and adds those of the same moment that list finds for other volumes.
 // It passes over sets that lack a volume.
-func chooseSet(p *ctl.Program, c *cli.Context, s *client.Store, volume string, all backup.Catalog, choice backup.Choice,
-	list func(volume string) (backup.Catalog, error)) (b backup.Entry, others map[string]backup.Entry, err error) {
+func chooseSet(p *ctl.Program, c *cli.Context, s *client.Store, volume string, all restore.Catalog, choice restore.Choice,
+	list func(volume string) (restore.Catalog, error)) (b restore.Backup, others map[string]restore.Backup, err error) {
 	if c.Bool(aloneName) {
 		b, err = chooseBackup(p, c, s, all, choice)
 		return b, nil, err
 	}
-	var beside []backup.Entry
+	var beside []restore.Backup
 	for _, name := range all.CompanionsOf(subjectOf(volume)) {
 		more, err := list(name)
 		if err != nil {
@@ -230,8 +230,8 @@ func chooseSet(p *ctl.Program, c *cli.Context, s *client.Store, volume string, a
 }
 
 // restoreEntries restores a backup on a target, with the others of its set.
-func restoreEntries(p *ctl.Program, c *cli.Context, s *client.Store, t target, b backup.Entry, others map[string]backup.Entry,
-	describe func(backup.Entry, target) restorable) error {
+func restoreEntries(p *ctl.Program, c *cli.Context, s *client.Store, t target, b restore.Backup, others map[string]restore.Backup,
+	describe func(restore.Backup, target) restorable) error {
 	return restoreWithCompanions(p, c, s, t, b.Of.Volume(), b.With, func(t target, isFirst bool) (restorable, error) {
 		if isFirst {
 			return describe(b, t), nil
@@ -249,7 +249,7 @@ func restoreEntries(p *ctl.Program, c *cli.Context, s *client.Store, t target, b
 }
 
 // resumeEntry repeats a transfer that a restart of the node has interrupted. attempt returns how far it has come.
-func resumeEntry(p *ctl.Program, ctx context.Context, b backup.Entry, attempt func() (position int64, err error)) error {
+func resumeEntry(p *ctl.Program, ctx context.Context, b restore.Backup, attempt func() (position int64, err error)) error {
 	var farthest int64
 	err := retryTransfer(p, ctx, func() error {
 		position, err := attempt()
@@ -293,7 +293,7 @@ func restoreFromURL(p *ctl.Program, c *cli.Context, s *client.Store, volume, url
 		return restoreError(volume, err)
 	}
 	defer source.Close()
-	b, others, err := chooseSet(p, c, s, volume, all, choice, func(volume string) (backup.Catalog, error) {
+	b, others, err := chooseSet(p, c, s, volume, all, choice, func(volume string) (restore.Catalog, error) {
 		return source.List(c.Context, subjectOf(volume))
 	})
 	if err != nil {
@@ -306,7 +306,7 @@ func restoreFromURL(p *ctl.Program, c *cli.Context, s *client.Store, volume, url
 	if err != nil {
 		return err
 	}
-	return restoreEntries(p, c, s, t, b, others, func(b backup.Entry, t target) restorable {
+	return restoreEntries(p, c, s, t, b, others, func(b restore.Backup, t target) restorable {
 		ctx := client.WithNode(c.Context, t.node)
 		if err := source.Hold(ctx, b); err != nil {
 			p.Note("warning: %v", err)
@@ -319,7 +319,7 @@ func restoreFromURL(p *ctl.Program, c *cli.Context, s *client.Store, volume, url
 }
 
 // sendEntry sends a backup in the format of a backup file, with a key that is used once.
-func sendEntry(p *ctl.Program, ctx context.Context, s *client.Store, source *backup.Target, b backup.Entry, staged string) error {
+func sendEntry(p *ctl.Program, ctx context.Context, s *client.Store, source *restore.Source, b restore.Backup, staged string) error {
 	blocks, err := encryption.NewBlocks(rand.Text())
 	if err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/policy/schedule"
 	"warren.io/warren/runtime/policy/ties"
 )
 
@@ -113,7 +114,7 @@ func (g *group) end(result control.Progress[Outcome], now time.Time) {
 
 // seriesOfVolume returns the series of a volume, and of those that belong with it.
 func seriesOfVolume(s *control.Snapshot, key meta.Key) (names []string) {
-	for _, name := range Belonging(s, key) {
+	for _, name := range schedule.Belonging(s, key) {
 		names = append(names, trigger.Users(v1.BackupSeriesKind)(s, meta.Key{Kind: key.Kind, Name: name})...)
 	}
 	return names

@@ -8,6 +8,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/policy/schedule"
 )
 
 const (
@@ -44,8 +45,8 @@ type inputs struct {
 // seriesState is the memory of a series.
 type seriesState struct {
 	inputs
-	Schedule
-	Runner[Outcome]
+	schedule.Schedule
+	schedule.Runner[Outcome]
 	round Round // the last one that began
 
 	found       v1.BackupInventory
@@ -73,13 +74,13 @@ func newState(in inputs, series *v1.BackupSeries) *seriesState {
 	return s
 }
 
-func (s *seriesState) plan(spec *v1.BackupSeriesSpec, src source) Plan {
-	p := Plan{Every: time.Duration(spec.Every), CheckEvery: checkServerEvery, Last: s.last}
+func (s *seriesState) plan(spec *v1.BackupSeriesSpec, src source) schedule.Plan {
+	p := schedule.Plan{Every: time.Duration(spec.Every), CheckEvery: checkServerEvery, Last: s.last}
 	p.Requested = src.present && spec.Request != s.request
 	if spec.StoredOn != "" {
 		p.CheckEvery = checkNodeEvery
 	}
-	failing := s.unavailable != nil || s.failures > 0
+	failing := s.unavailable != nil || s.HasFailed()
 	switch {
 	case !src.present:
 		p.Hold = p.CheckEvery
@@ -134,7 +135,7 @@ func (s *seriesState) report(tx *control.Tx, series *v1.BackupSeries, src source
 	switch {
 	case s.Running() && tx.Now().Sub(s.Began) > limit:
 		c.Reason, c.Message = reasonOverdue, "a backup has been running for more than "+meta.Duration(limit).String()
-	case s.checked.IsZero():
+	case !s.WasChecked():
 		return
 	case s.unavailable != nil:
 		c.Reason, c.Message = v1.ReasonBackupUnavailable, s.unavailable.Error()

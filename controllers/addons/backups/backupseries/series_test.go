@@ -34,7 +34,7 @@ func TestAfterRestart(t *testing.T) {
 		"requested":            {func(s *state) { s.Spec.Request = "now" }, 0, true},
 		"changed by a user":    {func(s *state) { s.Spec.Digest = "new" }, 0, true},
 		"on a node":            {func(s *state) { s.Spec.StoredOn = "n2" }, time.Minute, false},
-		"unreachable":          {func(s *state) { s.Unavailable = errors.New("no route") }, firstRetry, false},
+		"unreachable":          {func(s *state) { s.Unavailable = errors.New("no route") }, 2 * time.Second, false},
 		"no data":              {func(s *state) { s.present, s.Spec.Request = false, "now" }, time.Hour, false},
 		"later ones never wait": {
 			func(s *state) { s.awaited, s.delay = "initdb", time.Second }, 20 * time.Minute, true,

@@ -3,7 +3,6 @@ package restore
 import (
 	"encoding/json"
 
-	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/addons/backups/repository"
 )
@@ -50,25 +49,4 @@ func BeforeReplacements(newestFirst []repository.Backup) (last []repository.Back
 		}
 	}
 	return last
-}
-
-// Recovered returns the objects of a recovered store without what they say about backups, which is outdated.
-// With the new epoch, the cluster prunes none of the backups that it came from. With 0, it continues them.
-func Recovered(all []meta.Object, epoch int64) (out []meta.Object) {
-	for _, o := range all {
-		switch x := o.(type) {
-		case *v1.Cluster:
-			x = meta.CloneOf(x)
-			x.Status.Epoch = max(x.Status.Epoch, epoch)
-			o = x
-		case *v1.BackupSeries:
-			continue
-		case *v1.BackupTarget:
-			x = meta.CloneOf(x)
-			x.Status = v1.BackupTargetStatus{Request: x.Metadata.Annotations[v1.AnnotationBackupAt]}
-			o = x
-		}
-		out = append(out, o)
-	}
-	return out
 }

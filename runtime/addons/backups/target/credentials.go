@@ -210,3 +210,25 @@ func (c Credentials) addSSH(l Location, getenv func(string) string) {
 
 // password leaves out the line break that editors and echo add.
 func (c Credentials) password() string { return strings.TrimRight(string(c.text(KeyPassword)), "\n") }
+
+// CredentialsForBox returns the credentials with which a box can read a backup target. They come from a file, which
+// may be "", and from the environment. The user's own SSH keys are never among them.
+func CredentialsForBox(url, file string) (map[string][]byte, error) {
+	location, err := Parse(url)
+	if err != nil {
+		return nil, err
+	}
+	if location.Kind == Node {
+		return nil, errors.New("a node:// target is lost with its node; for a disk that you have moved to the box, " +
+			"name the directory in which it is mounted there")
+	}
+	all, err := LocalCredentials(location, file)
+	if err != nil {
+		return nil, err
+	}
+	named, err := LocalCredentials(Location{}, file)
+	if named[KeyIdentity] == nil {
+		delete(all, KeyIdentity)
+	}
+	return all, err
+}

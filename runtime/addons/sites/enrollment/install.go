@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/addons/backups"
 	"warren.io/warren/runtime/addons/backups/restore"
 	"warren.io/warren/runtime/addons/sites/fleet"
 	"warren.io/warren/runtime/addons/sites/relay"
@@ -40,9 +41,9 @@ func (b *Box) join(ctx context.Context, a fleet.Approval) error {
 	return errors.Join(all...)
 }
 
-func (b *Box) recovery(a fleet.Approval) membership.SiteRecovery {
+func (b *Box) recovery(a fleet.Approval) backups.SiteRecovery {
 	from := a.Restore
-	r := membership.SiteRecovery{
+	r := backups.SiteRecovery{
 		// Force only overlooks File: a box with a node waits for no approval.
 		Recovery: membership.Recovery{DataDir: b.DataDir, RunDir: b.RunDir, From: from.From, Force: true, Progress: b.progress},
 		Options:  from.Options(), DryRun: from.DryRun,

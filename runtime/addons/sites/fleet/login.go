@@ -160,3 +160,12 @@ func updateUser(old *v1.User, spec v1.UserSpec) (store.Op, error) {
 	}
 	return store.UpdateOp(u), nil
 }
+
+// ParseSiteToken parses the token with which a cluster enrolls at a relay.
+func ParseSiteToken(text string) (relay.Token, error) {
+	t, err := relay.ParseToken(relay.SiteToken, text)
+	if err == nil {
+		_, err = ParseSiteLogin(t.Login)
+	}
+	return t, err
+}

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"time"
 
-	"warren.io/warren/runtime/addons/sites/batches"
 	"warren.io/warren/runtime/addons/sites/relay"
+	"warren.io/warren/runtime/policy/batches"
 )
 
 // SightingOf returns what a site says about its reboots. Of its managers, one may lag.

@@ -10,8 +10,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/addons/sites/batches"
 	"warren.io/warren/runtime/addons/sites/relay"
+	"warren.io/warren/runtime/policy/batches"
 )
 
 // Summary is what a manager tells the relay about its site. Fields are only ever added.

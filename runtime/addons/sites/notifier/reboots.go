@@ -11,10 +11,10 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	notifications "warren.io/warren/controllers/addons/alerts"
-	"warren.io/warren/runtime/addons/sites/batches"
 	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/osfile"
+	"warren.io/warren/runtime/policy/batches"
 	"warren.io/warren/runtime/store/durable"
 )
 

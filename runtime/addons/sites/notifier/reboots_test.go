@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"warren.io/warren/runtime/addons/sites/batches"
 	"warren.io/warren/runtime/addons/sites/fleet"
+	"warren.io/warren/runtime/policy/batches"
 )
 
 func TestPostsOfReboots(t *testing.T) {

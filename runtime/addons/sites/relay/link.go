@@ -15,10 +15,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"warren.io/warren/runtime/addons/sites/batches"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/dial"
 	"warren.io/warren/runtime/pki/succession"
+	"warren.io/warren/runtime/policy/batches"
 )
 
 // Link keeps a manager connected to a relay.

@@ -11,8 +11,8 @@ import (
 	"fmt"
 	"time"
 
-	"warren.io/warren/runtime/addons/sites/batches"
 	"warren.io/warren/runtime/pki/succession"
+	"warren.io/warren/runtime/policy/batches"
 )
 
 // The protocols to which a connection is upgraded.
@@ -29,9 +29,6 @@ const (
 
 	RevocationPath = "/v1/revocation" // POST: a Revocation; the status 503 asks for it again
 )
-
-// LockOutHeader marks a call of a site's API whose user accepts losing the way in. The relay never sees it.
-const LockOutHeader = "warren-allow-lock-out"
 
 // Limits and times of a link.
 const (
@@ -242,3 +239,12 @@ func ReasonOf(err error) Reason {
 	}
 	return ""
 }
+
+// IsRevoked reports whether a relay no longer knows the user or the site, so that waiting does not help.
+func IsRevoked(err error) bool {
+	e, ok := errors.AsType[*Error](err)
+	return ok && e.IsRevoked()
+}
+
+// IsRevoked is like the function of that name. Package client asks for it.
+func (e *Error) IsRevoked() bool { return e.Reason == Unauthenticated || e.Reason == NotFound }

@@ -6,7 +6,7 @@ import (
 	"io"
 	"net/http"
 
-	"warren.io/warren/runtime/addons/sites/batches"
+	"warren.io/warren/runtime/policy/batches"
 )
 
 // What a relay sends over a link about reboots. The requests of a site are in its summary.

@@ -123,3 +123,21 @@ func (t Token) Object() *v1.Relay {
 	r.Spec.Token.Values = map[string]string{"enrollment": t.Secret, "login": t.Login}
 	return r
 }
+
+// IsEnrollmentToken reports whether a text begins like such a token.
+func IsEnrollmentToken(text string) bool {
+	return strings.HasPrefix(strings.TrimLeft(text, "\ufeff \t\r\n"), string(BoxToken))
+}
+
+// ParseUserToken parses the token with which a user logs in to a relay.
+func ParseUserToken(text string) (Token, error) {
+	if strings.Contains(text, string(SignOnToken)+".") {
+		return ParseToken(SignOnToken, text)
+	}
+	return ParseToken(UserToken, text)
+}
+
+// NewSignOnToken returns the token that names a relay and the key of its fleet. It is not secret.
+func NewSignOnToken(address, fingerprint, keyFingerprint string) Token {
+	return Token{Kind: SignOnToken, Address: address, Fingerprint: fingerprint, Secret: keyFingerprint}
+}

@@ -13,10 +13,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"warren.io/warren/runtime/addons/sites/batches"
 	"warren.io/warren/runtime/addons/sites/fleet"
 	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/policy/batches"
 	"warren.io/warren/runtime/store/durable"
 )
 

@@ -16,10 +16,10 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/addons/sites/batches"
 	"warren.io/warren/runtime/addons/sites/fleet"
 	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/addons/sites/relay/relaytest"
+	"warren.io/warren/runtime/policy/batches"
 )
 
 // rebooter is a site that asks for one turn.

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/addons/upgrades/release"
-	"warren.io/warren/runtime/addons/upgrades/release/releasetest"
 	"warren.io/warren/runtime/addons/upgrades/upgrade"
+	"warren.io/warren/runtime/bundle/release"
+	"warren.io/warren/runtime/bundle/release/releasetest"
 )
 
 func TestBadProgramsAreReplaced(t *testing.T) {

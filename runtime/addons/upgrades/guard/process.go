@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"time"
 
-	"warren.io/warren/runtime/addons/upgrades/release"
 	"warren.io/warren/runtime/addons/upgrades/upgrade"
+	"warren.io/warren/runtime/bundle/release"
 	"warren.io/warren/runtime/internal/stall"
 )
 

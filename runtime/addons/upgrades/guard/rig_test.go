@@ -14,9 +14,9 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/addons/upgrades/release"
-	"warren.io/warren/runtime/addons/upgrades/release/releasetest"
 	"warren.io/warren/runtime/addons/upgrades/upgrade"
+	"warren.io/warren/runtime/bundle/release"
+	"warren.io/warren/runtime/bundle/release/releasetest"
 )
 
 // prelude spells the protocol out for the programs of the tests, as a later release speaks it.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/addons/upgrades/release"
 	"warren.io/warren/runtime/addons/upgrades/upgrade"
+	"warren.io/warren/runtime/bundle/release"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 )

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/addons/upgrades/release"
-	"warren.io/warren/runtime/addons/upgrades/release/releasetest"
+	"warren.io/warren/runtime/bundle/release"
+	"warren.io/warren/runtime/bundle/release/releasetest"
 )
 
 // site is what surrounds an Upgrader.

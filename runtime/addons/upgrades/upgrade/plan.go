@@ -2,7 +2,7 @@ package upgrade
 
 import (
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/addons/upgrades/release"
+	"warren.io/warren/runtime/bundle/release"
 )
 
 // Node is the situation of a running node.

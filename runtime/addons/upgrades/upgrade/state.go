@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/addons/upgrades/release"
+	"warren.io/warren/runtime/bundle/release"
 )
 
 // State is what a node keeps on disk. Programs of all releases read and write it, so no field may ever change.

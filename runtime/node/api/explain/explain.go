@@ -36,7 +36,7 @@ type Explainer struct {
 	Logs   logs.Finder
 	Store  store.Store // as people see it
 	Checks func(context.Context) []server.Check
-	// ImportsRecovered reports whether this node is importing the images of a backup.
+	// ImportsRecovered reports whether this node is importing the images of a backup. It may be nil.
 	ImportsRecovered func() bool
 }
 
@@ -49,7 +49,7 @@ func (e Explainer) Explain(ctx context.Context, key meta.Key) ([]string, error) 
 	for _, c := range e.Checks(ctx) {
 		in.AddCheck(c.Name, c.OK, c.Message)
 	}
-	in.ImportsRecovered = e.ImportsRecovered()
+	in.ImportsRecovered = e.ImportsRecovered != nil && e.ImportsRecovered()
 	in.WithoutSecrets = e.Link.IsWorker()
 	objects, rev, err := e.Store.List(store.WithStaleHandler(ctx, func(stale store.Stale) {
 		in.Stale = true

@@ -5,7 +5,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/addons/upgrades/release"
+	"warren.io/warren/runtime/bundle/release"
 )
 
 // upgradersBefore returns the nodes that fetch a release ahead of the asker. All get their orders at once, so they

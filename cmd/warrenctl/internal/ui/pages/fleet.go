@@ -10,7 +10,8 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/relaylogin"
 	"warren.io/warren/cmd/warrenctl/internal/ui/site"
-	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/addons/sites/fleet"
+	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/policy/why"
 )
 
@@ -33,8 +34,8 @@ func (r Route) addFleet(p *page, list site.List, now time.Time) []row {
 		p.Stale = true
 		p.Notices = append(p.Notices, notice{"Cannot list the sites of the relay; retrying.", list.Err.Error()})
 	}
-	sites := slices.SortedStableFunc(slices.Values(list.Sites), client.SiteStatus.CompareUrgency)
-	rows := ctl.Collect(sites, func(s client.SiteStatus) row { return r.fleetRow(s, now) })
+	sites := slices.SortedStableFunc(slices.Values(list.Sites), fleet.Status.CompareUrgency)
+	rows := ctl.Collect(sites, func(s fleet.Status) row { return r.fleetRow(s, now) })
 	t := &table{
 		Head:   []string{"Site", "Verdict", "Serving", "State", "Release", "Commit", "Last contact", "Labels", "Why", "Waits for reboot"},
 		Filter: &r.filter,
@@ -51,14 +52,14 @@ func (r Route) addFleet(p *page, list site.List, now time.Time) []row {
 	return rows
 }
 
-func boxesSection(boxes []client.BoxStatus, now time.Time) section {
+func boxesSection(boxes []fleet.BoxStatus, now time.Time) section {
 	t := &table{Head: []string{"Box", "State", "Serial number", "MAC address", "From", "Since", "Site", "Message"}}
 	for _, b := range boxes {
 		health := why.Progressing
 		switch b.State {
-		case client.BoxWaiting:
+		case relay.BoxWaiting:
 			health = why.Paused
-		case client.BoxFailed:
+		case relay.BoxFailed:
 			health = why.Failing
 		}
 		t.Rows = append(t.Rows, row{Key: "box " + b.Code, Health: &health, Cells: []cell{
@@ -76,7 +77,7 @@ func boxesSection(boxes []client.BoxStatus, now time.Time) section {
 }
 
 // selects takes a filter like wave=1 for a selector, which wave=10 does not match, and any other for text in the row.
-func (r Route) selects(s client.SiteStatus, x row) bool {
+func (r Route) selects(s fleet.Status, x row) bool {
 	if selector, err := meta.ParseSelector(r.filter); err == nil && strings.Contains(r.filter, "=") {
 		return selector.Matches(s.Labels)
 	}
@@ -84,7 +85,7 @@ func (r Route) selects(s client.SiteStatus, x row) bool {
 	return slices.ContainsFunc(x.Cells, matches)
 }
 
-func (r Route) fleetRow(s client.SiteStatus, now time.Time) row {
+func (r Route) fleetRow(s fleet.Status, now time.Time) row {
 	context := s.Name
 	if slices.ContainsFunc(r.sites, func(x *site.Site) bool { return x.Name == s.Name }) {
 		context = relaylogin.Prefix + s.Name
@@ -93,7 +94,7 @@ func (r Route) fleetRow(s client.SiteStatus, now time.Time) row {
 	for health < why.Unknown && health.String() != s.Verdict {
 		health++
 	}
-	if s.State == client.SiteIsPending { // nothing is wrong with a shop that opens next month
+	if s.State == fleet.Pending { // nothing is wrong with a shop that opens next month
 		health = why.Paused
 	}
 	return row{Key: context, Health: &health, Cells: []cell{

@@ -6,18 +6,18 @@ import (
 	"time"
 
 	"warren.io/warren/cmd/warrenctl/internal/ui/site"
-	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/addons/sites/fleet"
 	"warren.io/warren/runtime/policy/why"
 )
 
 func TestTextOfASiteStaysText(t *testing.T) {
 	const text = "\"><b>\u202e"
-	s := client.SiteStatus{Name: "shop"}
+	s := fleet.Status{Name: "shop"}
 	s.Verdict, s.Cause = text, text
 	s.Releases, s.Commits = []string{text}, []string{text}
 	p := &page{}
 	r := Route{sites: []*site.Site{{Name: "shop"}}}
-	rows := r.addFleet(p, site.List{Sites: []client.SiteStatus{s}}, time.Now())
+	rows := r.addFleet(p, site.List{Sites: []fleet.Status{s}}, time.Now())
 	html := p.frame().HTML
 	if strings.Count(html, "&lt;b&gt;") != 4 || strings.Contains(html, "\u202e") {
 		t.Errorf("the text is not escaped:\n%s", html)
@@ -31,14 +31,14 @@ func TestTextOfASiteStaysText(t *testing.T) {
 }
 
 func TestSitesByLabelWithTheDeadFirst(t *testing.T) {
-	shop := func(name, wave string) client.SiteStatus {
-		s := client.SiteStatus{Name: name, Labels: map[string]string{"wave": wave}}
+	shop := func(name, wave string) fleet.Status {
+		s := fleet.Status{Name: name, Labels: map[string]string{"wave": wave}}
 		s.Verdict, s.Serving = "Failing", "Yes"
 		return s
 	}
 	dead := shop("dead", "1")
 	dead.Serving = "No"
-	sites := []client.SiteStatus{shop("selling", "1"), shop("silent", "1").Outdated(""), shop("other", "10"), dead}
+	sites := []fleet.Status{shop("selling", "1"), shop("silent", "1").Outdated(""), shop("other", "10"), dead}
 	p := &page{}
 	Route{filter: "wave=1"}.addFleet(p, site.List{Sites: sites}, time.Now())
 	var names []string

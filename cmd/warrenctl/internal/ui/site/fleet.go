@@ -7,7 +7,8 @@ import (
 
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/relaylogin"
-	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/addons/sites/fleet"
+	"warren.io/warren/runtime/addons/sites/relay"
 )
 
 // listInterval is how often the relay is asked while a page shows its sites. Their last contact changes all the time.
@@ -19,7 +20,7 @@ type Fleet struct {
 	program *ctl.Program
 	config  string
 	login   *relaylogin.Login
-	relay   *client.Relay
+	relay   *relay.Client
 	changed func()
 	// These are set for a published page.
 	find   func(site string) *Site
@@ -34,8 +35,8 @@ type Fleet struct {
 
 // List is the last answer of the relay.
 type List struct {
-	Sites []client.SiteStatus
-	Boxes []client.BoxStatus
+	Sites []fleet.Status
+	Boxes []fleet.BoxStatus
 	// Waiting is true while there is no recent answer, and Err is set if that was a failure. Then no site has a verdict.
 	Waiting bool
 	Err     error
@@ -98,7 +99,7 @@ func (f *Fleet) List() List {
 	list := f.list
 	list.Waiting = age > probeTimeout
 	if list.Waiting || list.Err != nil {
-		list.Sites = ctl.Collect(list.Sites, func(s client.SiteStatus) client.SiteStatus { return s.Outdated("") })
+		list.Sites = ctl.Collect(list.Sites, func(s fleet.Status) fleet.Status { return s.Outdated("") })
 		list.Boxes = nil
 	}
 	return list
@@ -108,7 +109,7 @@ func (f *Fleet) ask() {
 	ctx, cancel := context.WithTimeout(f.life, probeTimeout)
 	defer cancel()
 	sites, err := f.relay.Sites(ctx)
-	var boxes []client.RelayBox
+	var boxes []relay.Box
 	if err == nil && f.login.Signer == "" { // boxes are for those who have the fleet's secret
 		boxes, err = f.relay.Boxes(ctx)
 	}
@@ -122,7 +123,7 @@ func (f *Fleet) ask() {
 	f.answered = time.Now().Round(0) // without the monotonic clock, which stops while a laptop sleeps
 	f.list.Err = err
 	if err == nil {
-		f.list.Sites = ctl.Collect(sites, client.StatusOfSite)
+		f.list.Sites = ctl.Collect(sites, fleet.StatusOf)
 		f.list.Boxes = f.login.Secret.UnfinishedBoxes(boxes)
 	}
 }

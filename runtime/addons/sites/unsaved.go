@@ -1,4 +1,4 @@
-package membership
+package sites
 
 import (
 	"cmp"
@@ -13,37 +13,37 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/addons/sites/relay"
+	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/host/volumes/pool"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/pki"
-	"warren.io/warren/runtime/store/etcd"
 )
 
 // slowestReport is the longest wait between two attempts to report.
 const slowestReport = 15 * time.Minute
 
-// reportUnsaved tells the site's relay which volumes have changed since their last backup, until that has succeeded.
+// ReportUnsaved tells the site's relay which volumes have changed since their last backup, until that has succeeded.
 // It keeps no record: each start reads a copy of the store and reports again, and the relay ignores a repetition.
-func (m *Member) reportUnsaved(ctx context.Context) {
-	objects, revision, err := etcd.ReadOffline(ctx, etcdConfig(m.etcdDir(), m.Name), m.etcdDir()+".copy")
+func ReportUnsaved(ctx context.Context, m *membership.Member) {
+	objects, revision, err := m.ReadOffline(ctx)
 	if err != nil {
 		m.Log.Error(err, "cannot tell head office what this machine has beyond its backups")
 		return
 	}
-	relays := objectsIn[*v1.Relay](objects)
+	relays := membership.ObjectsIn[*v1.Relay](objects)
 	if len(relays) == 0 {
 		return
 	}
 	mountErr := pool.At(m.DataDir).Prepare(ctx, 0, m.Log) // only mounts one that exists
-	unsaved, err := m.findUnsaved(objects)
+	unsaved, err := findUnsaved(m, objects)
 	if err != nil && len(unsaved.Volumes) == 0 { // without a report, head office is told that it may have some
 		m.Log.Error(errors.Join(err, mountErr), "cannot tell whether this machine has anything beyond its backups")
 		return
 	}
 	report := relay.UnsavedReport{Hello: relay.Hello{Site: relays[0].Spec.Site, Revision: revision}, Unsaved: unsaved}
 	for failures := 1; ctx.Err() == nil; failures++ {
-		err := m.sendUnsaved(ctx, relays[0], report)
+		err := sendUnsaved(ctx, m, relays[0], report)
 		if err == nil {
 			m.Log.Info("head office knows what this machine has beyond its backups", "volumes", len(report.Volumes))
 			return
@@ -55,7 +55,7 @@ func (m *Member) reportUnsaved(ctx context.Context) {
 	}
 }
 
-func (m *Member) sendUnsaved(ctx context.Context, to *v1.Relay, report relay.UnsavedReport) error {
+func sendUnsaved(ctx context.Context, m *membership.Member, to *v1.Relay, report relay.UnsavedReport) error {
 	keys, err := pki.OpenServerTLS(m.KeysDir(), m.Name)
 	if err != nil {
 		return fmt.Errorf("open the certificate for the relay: %w", err)
@@ -71,20 +71,10 @@ func (m *Member) sendUnsaved(ctx context.Context, to *v1.Relay, report relay.Uns
 	return errors.Join(failures...)
 }
 
-func objectsIn[P meta.Object](all []meta.Object) (found []P) {
-	for _, o := range all {
-		if x, ok := o.(P); ok {
-			found = append(found, x)
-		}
-	}
-	return found
-}
-
 // findUnsaved compares the volumes of this machine with the backups in its store.
-func (m *Member) findUnsaved(objects []meta.Object) (u relay.Unsaved, unread error) {
-	id := m.Identity()
-	lastUsed := cmp.Or(id.SuccessorRestored, id.ReplacedAt/maxCommitRate) // or else when the successor began
-	for _, v := range objectsIn[*v1.Volume](objects) {
+func findUnsaved(m *membership.Member, objects []meta.Object) (u relay.Unsaved, unread error) {
+	lastUsed := m.Identity().LastUsedBySuccessor()
+	for _, v := range membership.ObjectsIn[*v1.Volume](objects) {
 		if v.Status.Node != m.Name {
 			continue
 		}
@@ -94,7 +84,7 @@ func (m *Member) findUnsaved(objects []meta.Object) (u relay.Unsaved, unread err
 			unread = cmp.Or(unread, err)
 		}
 		one := relay.UnsavedVolume{Name: v.Metadata.Name, Path: path, Changed: changed}
-		for _, s := range objectsIn[*v1.BackupSeries](objects) {
+		for _, s := range membership.ObjectsIn[*v1.BackupSeries](objects) {
 			made := s.Status.Found.Time
 			mayBeOnSuccessor := s.Spec.VolumeUID == v.Metadata.UID && made.Unix() <= lastUsed
 			if mayBeOnSuccessor && made.After(one.BackedUp) {

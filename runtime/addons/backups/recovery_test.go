@@ -1,4 +1,4 @@
-package membership
+package backups
 
 import (
 	"encoding/json"
@@ -16,6 +16,7 @@ import (
 	"warren.io/warren/runtime/addons/backups/restore"
 	"warren.io/warren/runtime/addons/backups/target"
 	"warren.io/warren/runtime/backup"
+	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/store"
 )
@@ -38,7 +39,7 @@ func newLostSite(t *testing.T) lostSite {
 		t.Skip("needs root")
 	}
 	s := lostSite{T: t}
-	s.Recovery = Recovery{DataDir: t.TempDir(), RunDir: t.TempDir(), From: t.TempDir(), Passphrases: []string{"correct horse"}}
+	s.Recovery = membership.Recovery{DataDir: t.TempDir(), RunDir: t.TempDir(), From: t.TempDir(), Passphrases: []string{"correct horse"}}
 	s.LostNodes = []string{"n2"}
 	key, err := repository.DeriveKey(s.Passphrases[0], "X")
 	s.must(err)
@@ -124,7 +125,7 @@ func TestSiteRecoveryContinues(t *testing.T) {
 		t.Fatalf("with a damaged volume: %v, want a way out", err)
 	}
 	s.expectRows("")
-	if CheckNode(s.DataDir) == nil {
+	if membership.CheckNode(s.DataDir) == nil {
 		t.Error("a failed transfer has made a node")
 	}
 	s.toggleDamage("b")
@@ -134,7 +135,7 @@ func TestSiteRecoveryContinues(t *testing.T) {
 	keys := filepath.Join(s.DataDir, "keys")
 	s.must(os.WriteFile(keys, nil, 0o600))
 	s.Force = true
-	if err := s.recover(); err == nil || CheckNode(s.DataDir) != nil {
+	if err := s.recover(); err == nil || membership.CheckNode(s.DataDir) != nil {
 		t.Fatalf("recover = %v, want a failure that leaves a node without a store", err)
 	}
 	s.expectRows("a b")
@@ -142,7 +143,7 @@ func TestSiteRecoveryContinues(t *testing.T) {
 	s.Force = false
 	s.must(s.recover())
 	s.expectRows("a b")
-	s.must(s.check(t.Context()))
+	s.must(s.Check(t.Context()))
 	if err := s.recover(); err == nil {
 		t.Error("a finished recovery was repeated without --force")
 	}

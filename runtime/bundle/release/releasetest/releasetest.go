@@ -12,7 +12,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	"golang.org/x/crypto/ssh"
 
-	"warren.io/warren/runtime/addons/upgrades/release"
+	"warren.io/warren/runtime/bundle/release"
 	"warren.io/warren/runtime/pki/signature"
 )
 

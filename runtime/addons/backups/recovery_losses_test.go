@@ -1,4 +1,4 @@
-package membership
+package backups
 
 import (
 	"errors"
@@ -10,7 +10,7 @@ import (
 	"warren.io/warren/runtime/addons/backups/repository"
 	"warren.io/warren/runtime/addons/backups/restore"
 	"warren.io/warren/runtime/addons/backups/target"
-	"warren.io/warren/runtime/backup"
+	"warren.io/warren/runtime/cluster/membership"
 )
 
 // rotate backs the site up with another passphrase, and with the rows "new" in the volumes.
@@ -18,7 +18,7 @@ func (s lostSite) rotate(passphrase string) {
 	source, err := s.open()
 	s.must(err)
 	defer source.Close()
-	plan, err := backup.PlanRecovery(s.Context(), source, s.From, s.Options, false)
+	plan, err := restore.PlanRecovery(s.Context(), source, s.From, s.Options, false)
 	s.must(err)
 	key, err := repository.DeriveKey(passphrase, "X")
 	s.must(err)
@@ -44,7 +44,7 @@ func TestRecoveryAfterANewPassphrase(t *testing.T) {
 	said := new(strings.Builder)
 	s.Progress = said
 	for _, s.DryRun = range []bool{true, false} {
-		if err := s.recover(); !errors.Is(err, restore.ErrLoss) || CheckNode(s.DataDir) == nil {
+		if err := s.recover(); !errors.Is(err, restore.ErrLoss) || membership.CheckNode(s.DataDir) == nil {
 			t.Fatalf("with the old passphrase: %v, want a stop:\n%s", err, said)
 		}
 		s.expectRows("")

@@ -1,4 +1,4 @@
-package backupseries
+package schedule
 
 import (
 	"maps"

@@ -1,4 +1,5 @@
-package backupseries
+// Package schedule decides when snapshots and backups are due, and which volumes get theirs together.
+package schedule
 
 import (
 	"cmp"
@@ -90,6 +91,12 @@ func (s *Schedule) Checked(now time.Time, available bool) {
 		s.checkFailures = 0
 	}
 }
+
+// WasChecked reports whether the destination has ever been checked.
+func (s *Schedule) WasChecked() bool { return !s.checked.IsZero() }
+
+// HasFailed reports whether the last backup has failed.
+func (s *Schedule) HasFailed() bool { return s.failures > 0 }
 
 // Attempted records the outcome of a backup.
 func (s *Schedule) Attempted(began, now time.Time, succeeded bool) {

@@ -1,4 +1,4 @@
-package membership
+package backups
 
 import (
 	"context"
@@ -20,6 +20,7 @@ import (
 	"warren.io/warren/runtime/addons/backups/restore"
 	"warren.io/warren/runtime/addons/backups/target"
 	"warren.io/warren/runtime/backup"
+	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/pki/succession"
@@ -38,10 +39,10 @@ type replacedSite struct {
 
 func newReplacedSite(t *testing.T) replacedSite {
 	s := replacedSite{lostSite{T: t}, t.TempDir(), new(strings.Builder)}
-	s.Recovery = Recovery{DataDir: t.TempDir(), RunDir: t.TempDir(), From: t.TempDir(), Passphrases: []string{"correct horse"},
+	s.Recovery = membership.Recovery{DataDir: t.TempDir(), RunDir: t.TempDir(), From: t.TempDir(), Passphrases: []string{"correct horse"},
 		Force: true, Progress: s.progress}
 	s.Succeed, s.Credentials = true, target.Credentials{}
-	s.must(Identity{Name: "n1", Cluster: "X"}.Save(s.old))
+	s.must(membership.Identity{Name: "n1", Cluster: "X"}.Save(s.old))
 	s.must(pki.CheckAuthority(filepath.Join(s.old, "keys")))
 	return s
 }
@@ -75,18 +76,18 @@ func (s replacedSite) backUp(epoch int64, fenced bool, objects ...meta.Object) {
 	}
 }
 
-func (s replacedSite) identity(dir string) Identity {
-	id, err := ReadIdentity(dir)
+func (s replacedSite) identity(dir string) membership.Identity {
+	id, err := membership.ReadIdentity(dir)
 	s.must(err)
 	return id
 }
 
 // member returns the manager in a data directory, with its store open, and why it has asked for a restart.
-func (s replacedSite) member(dir string) (*Member, *error) {
+func (s replacedSite) member(dir string) (*membership.Member, *error) {
 	restart := new(error)
-	m := &Member{Env: Env{Self: &Self{DataDir: dir}, Log: logr.Discard(), Restart: func(err error) { *restart = err }}}
+	m := &membership.Member{Env: membership.Env{Self: &membership.Self{DataDir: dir}, Log: logr.Discard(), Restart: func(err error) { *restart = err }}}
 	s.must(m.Load(""))
-	server, err := etcd.Start(s.Context(), etcdConfig(m.etcdDir(), m.Name))
+	server, err := etcd.Start(s.Context(), membership.EtcdConfig(membership.Recovery{DataDir: dir}.EtcdDir(), m.Name))
 	s.must(err)
 	s.Cleanup(func() { _ = server.Close() })
 	m.Etcd.Store(server)
@@ -103,11 +104,11 @@ func TestSuccessorTakesOverSettings(t *testing.T) {
 	task.Spec.Service, task.Spec.Slot, task.Spec.Node, task.Spec.Image = "till", 1, "n1", "till"
 	task.Spec.Mounts = []v1.Mount{{Path: "/data", HostPath: "/srv/till"}}
 	s.backUp(0, false, n, task, meta.New[v1.Set](kioskSet))
-	if IsRecovered(s.DataDir) {
+	if membership.IsRecovered(s.DataDir) {
 		t.Error("a blank machine is recovered")
 	}
 	s.must(s.recover())
-	if got, err := ReadInherited(s.DataDir); err != nil || !slices.Equal(got.Values, own) || !IsRecovered(s.DataDir) {
+	if got, err := membership.ReadInherited(s.DataDir); err != nil || !slices.Equal(got.Values, own) || !membership.IsRecovered(s.DataDir) {
 		t.Errorf("inherited settings = %v, %v, want %v", got, err, own)
 	}
 	for _, want := range []string{"setting https-proxy=", "setting registry-ca=", "kiosk directory", "is recovered"} {
@@ -154,13 +155,13 @@ func TestOnlyThePredecessorStandsDown(t *testing.T) {
 		}
 	}
 	old.StandDown(t.Context(), notice)
-	if id := s.identity(s.old); !errors.Is(*restart, ErrRestart) || !id.IsReplaced() {
+	if id := s.identity(s.old); !errors.Is(*restart, membership.ErrRestart) || !id.IsReplaced() {
 		t.Fatalf("restart = %v, and the identity is %+v", *restart, id)
 	}
 
 	ctx, stopped := context.WithCancel(t.Context())
 	var health error
-	next := &Member{Env: Env{Self: &Self{DataDir: s.old}, Log: logr.Discard(), API: store.NewDeferred(""),
+	next := &membership.Member{Env: membership.Env{Self: &membership.Self{DataDir: s.old}, Log: logr.Discard(), API: store.NewDeferred(""),
 		SetHealth: func(_ string, err error) { health = err }}}
 	next.StopEverything = func(context.Context) error {
 		stopped()
@@ -198,18 +199,18 @@ func TestSuccessorOfALockedSite(t *testing.T) {
 	s.must(pki.SetNextUnlockKey(keys, key))
 	s.must(pki.SetLock(t.Context(), keys, cluster, pki.LockSettings{Autolock: true, UnlockKey: key}))
 	s.must(pki.SyncAuthority(t.Context(), keys, cluster, new(encryption.Keyring)))
-	authority, err := cluster.Get(t.Context(), authorityKey)
+	authority, err := cluster.Get(t.Context(), meta.Key{Kind: v1.AuthorityKind.Name, Name: v1.AuthorityName})
 	s.must(err)
 	s.backUp(0, false, authority)
 	for _, s.UnlockKey = range []string{"", encryption.NewUnlockKey()} {
-		if err := s.recover(); err == nil || !strings.Contains(err.Error(), "unlock key") || CheckNode(s.DataDir) == nil {
+		if err := s.recover(); err == nil || !strings.Contains(err.Error(), "unlock key") || membership.CheckNode(s.DataDir) == nil {
 			t.Errorf("recover = %v, want it to ask for the unlock key", err)
 		}
 	}
 	s.UnlockKey = key
 	s.must(s.recover())
 	rebooted := filepath.Join(t.TempDir(), "keys") // this process knows no key for it
-	s.must(os.Rename(s.keysDir(), rebooted))
+	s.must(os.Rename(s.KeysDir(), rebooted))
 	if _, err := pki.OpenServerTLS(rebooted, "n1"); err != nil || pki.CheckAuthority(rebooted) == nil {
 		t.Errorf("after a restart the successor has to be locked, with a certificate for its link: %v", err)
 	}

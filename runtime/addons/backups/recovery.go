@@ -1,4 +1,4 @@
-package membership
+package backups
 
 import (
 	"context"
@@ -14,15 +14,17 @@ import (
 	"warren.io/warren/runtime/addons/backups/restore"
 	"warren.io/warren/runtime/addons/backups/target"
 	"warren.io/warren/runtime/backup"
+	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/host/volumes/pool"
+	"warren.io/warren/runtime/internal/dial"
 	"warren.io/warren/runtime/pki/succession"
 	"warren.io/warren/runtime/store/etcd"
 )
 
 // SiteRecovery recovers the state, the volumes and the images of a site. From is the URL of its backup target.
 type SiteRecovery struct {
-	Recovery
+	membership.Recovery
 	restore.Options
 	CredentialsFile string
 	VolumePool      meta.Bytes
@@ -38,12 +40,6 @@ type SiteRecovery struct {
 	CheckState func([]meta.Object) error
 
 	successor *successor // nil without Succeed
-}
-
-// IsRecovered reports whether a recovery has finished in a data directory that had no node before. The store comes last.
-func IsRecovered(dataDir string) bool {
-	id, err := ReadIdentity(dataDir)
-	return err == nil && id.Epoch > 0 && etcd.Exists(Recovery{DataDir: dataDir}.etcdDir())
 }
 
 func (r SiteRecovery) open() (*restore.Source, error) {
@@ -62,22 +58,22 @@ func (r SiteRecovery) Run(ctx context.Context) error {
 }
 
 func (r SiteRecovery) run(ctx context.Context) error {
-	if missing := CheckDisks(r.DataDir); missing != nil && !r.WithoutDisk {
+	if missing := membership.CheckDisks(r.DataDir); missing != nil && !r.WithoutDisk {
 		return missing
 	}
-	if r.DryRun && !backup.IsTarget(r.From) {
-		b, all, err := r.planFile()
+	if r.DryRun && !restore.IsURL(r.From) {
+		b, all, err := r.PlanFile()
 		if err != nil {
 			return err
 		}
-		return r.checkSiteOfFileLost(ctx, b, all)
+		return r.CheckSiteOfFileLost(ctx, b, all)
 	}
 	source, err := r.open()
 	if err != nil {
 		return err
 	}
 	defer source.Close()
-	plan, err := backup.PlanRecovery(ctx, source, r.From, r.Options, r.Succeed)
+	plan, err := restore.PlanRecovery(ctx, source, r.From, r.Options, r.Succeed)
 	if unread, ok := errors.AsType[*restore.StateError](err); ok {
 		unread.Err = restore.WithRemedy(unread.Err, unread.Backup)
 	}
@@ -91,17 +87,17 @@ func (r SiteRecovery) run(ctx context.Context) error {
 	if r.DryRun {
 		return r.review(ctx, plan, area)
 	}
-	return r.locked(func() error {
+	return r.Locked(func() error {
 		if err := r.prepare(ctx, area); err != nil {
 			return err
 		}
 		if err := r.review(ctx, plan, area); err != nil {
 			return err
 		}
-		if err := r.confirmLoss(ctx, plan.State); err != nil {
+		if err := r.ConfirmLoss(ctx, plan.State); err != nil {
 			return err
 		}
-		if err := area.Fetch(ctx, source, plan.Plan, r.stderr()); err != nil {
+		if err := area.Fetch(ctx, source, plan.Plan, r.Stderr()); err != nil {
 			return err
 		}
 		if err := r.commit(context.WithoutCancel(ctx), plan.Plan, plan.State, area); err != nil {
@@ -119,10 +115,10 @@ func (r SiteRecovery) prepare(ctx context.Context, area restore.Staging) error {
 		return err
 	}
 	var err error
-	if area.Committing() && !etcd.Exists(r.etcdDir()) {
+	if area.Committing() && !etcd.Exists(r.EtcdDir()) {
 		err = area.Undo()
 	} else {
-		err = r.checkEmpty()
+		err = r.CheckEmpty()
 	}
 	if err != nil {
 		return err
@@ -131,15 +127,15 @@ func (r SiteRecovery) prepare(ctx context.Context, area restore.Staging) error {
 }
 
 // identity returns who this machine is. A new one takes the place of the manager that made the backup.
-func (r SiteRecovery) identity(state *backup.Backup) Identity {
-	if id, err := ReadIdentity(r.DataDir); err == nil {
+func (r SiteRecovery) identity(state *backup.Backup) membership.Identity {
+	if id, err := membership.ReadIdentity(r.DataDir); err == nil {
 		return id
 	}
-	return Identity{Name: state.Node}
+	return membership.Identity{Name: state.Node}
 }
 
 // review completes the plan, prints it, and checks that it can be carried out.
-func (r SiteRecovery) review(ctx context.Context, plan *backup.RecoveryPlan, area restore.Staging) error {
+func (r SiteRecovery) review(ctx context.Context, plan *restore.RecoveryPlan, area restore.Staging) error {
 	if r.CheckState != nil {
 		if err := r.CheckState(plan.Objects); err != nil {
 			return err
@@ -154,12 +150,12 @@ func (r SiteRecovery) review(ctx context.Context, plan *backup.RecoveryPlan, are
 	if r.Standing == succession.Rehearsal {
 		plan.LeaveNodesAlone(plan.Objects)
 	}
-	if err := plan.Review(ctx, machine, restore.Answers); err != nil {
+	if err := plan.Review(ctx, machine, dial.Answers); err != nil {
 		return err
 	}
-	plan.Print(r.stdout(), r.stderr(), time.Now())
+	plan.Print(r.Stdout(), r.Stderr(), time.Now())
 	if !r.Succeed {
-		if err := r.checkSiteLost(ctx, plan.Objects, r.KeepNodes); err != nil {
+		if err := r.CheckSiteLost(ctx, plan.Objects, r.KeepNodes); err != nil {
 			return err
 		}
 	}
@@ -176,7 +172,7 @@ func (r SiteRecovery) commit(ctx context.Context, plan *restore.Plan, state *bac
 		id.Epoch = max(id.Epoch, r.successor.after)
 		r.successor.restored = plan.NewestFrom(id.Name)
 	}
-	id.Epoch = newEpoch(max(state.Revision, id.Epoch), state.Created, time.Now())
+	id.Epoch = membership.NewEpoch(max(state.Revision, id.Epoch), state.Created, time.Now())
 	if err := area.Begin(plan); err != nil {
 		return err
 	}
@@ -184,17 +180,17 @@ func (r SiteRecovery) commit(ctx context.Context, plan *restore.Plan, state *bac
 		return err
 	}
 	turn := id.Epoch // turns grow more slowly than revisions
-	if err := area.Install(plan, turn, r.stderr()); err != nil {
+	if err := area.Install(plan, turn, r.Stderr()); err != nil {
 		return err
 	}
 	objects := plan.Apply(turn)
 	if r.Succeed {
 		objects = expectHostData(objects, id.Name)
 	}
-	if err := r.install(ctx, state, objects, r.succeed); err != nil {
+	if err := r.Install(ctx, state, objects, r.succeed); err != nil {
 		return err
 	}
-	return errors.Join(area.Remove(), r.expectPresentDisks())
+	return errors.Join(area.Remove(), r.ExpectPresentDisks())
 }
 
 // poolVolumes gives the restored volumes that have a standby the storage of new ones. They also work without it.
@@ -211,7 +207,7 @@ func (r SiteRecovery) poolVolumes(ctx context.Context, plan *restore.Plan, state
 			continue
 		}
 		if err := volumes.MoveIntoPool(ctx, r.DataDir, id); err != nil {
-			r.warn(fmt.Sprintf("volume %s is on plain storage: %v\ntry: warrenctl volume convert %[1]s", name, err))
+			r.Warn(fmt.Sprintf("volume %s is on plain storage: %v\ntry: warrenctl volume convert %[1]s", name, err))
 		}
 	}
 }

@@ -1,47 +1,27 @@
-package membership
+package backups
 
 import (
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/encryption"
-	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/pki/succession"
 	"warren.io/warren/runtime/policy/nodesettings"
 	"warren.io/warren/runtime/store/durable"
 )
 
-// InheritedFile is in the data directory of a successor. It has the settings of the machine that was replaced.
-const InheritedFile = "inherited-settings.json"
-
-// Inherited are settings that count as the machine's own.
-type Inherited struct {
-	Values []v1.NodeSetting `json:"values,omitempty"`
-	Locked []v1.SettingName `json:"locked,omitempty"`
-}
-
-// ReadInherited returns none for a machine that has replaced no other.
-func ReadInherited(dataDir string) (all Inherited, _ error) {
-	text, err := os.ReadFile(filepath.Join(dataDir, InheritedFile))
-	if err != nil {
-		return all, osfile.IgnoreMissing(err)
-	}
-	err = json.Unmarshal(text, &all)
-	return all, err
-}
-
 // successor is what a recovery with Succeed takes over besides the data.
 type successor struct {
-	settings Inherited
+	settings membership.Inherited
 	listen   string
 	// after is the latest epoch on the target. The successor's is higher whatever its clock says.
 	after int64
@@ -66,13 +46,13 @@ func (r SiteRecovery) planSuccession(objects []meta.Object, self string) error {
 			}
 		case *v1.Set:
 			if o.Metadata.Name == kioskSet {
-				r.warn("the kiosk directory is in no backup; its services keep running, but if this machine has " +
+				r.Warn("the kiosk directory is in no backup; its services keep running, but if this machine has " +
 					"such a directory, it is applied in its place")
 			}
 		}
 	}
 	if len(others) > 0 {
-		r.warn("the site has more nodes: " + strings.Join(others, ", ") + "; remove those that are lost with warrenctl " +
+		r.Warn("the site has more nodes: " + strings.Join(others, ", ") + "; remove those that are lost with warrenctl " +
 			"node rm")
 	}
 	return nil
@@ -96,18 +76,18 @@ func (r SiteRecovery) unlock(a *v1.Authority) error {
 	if err != nil {
 		return fmt.Errorf("%w; use the unlock key that was valid when the backup was made", err)
 	}
-	return pki.SetUnlockKey(r.keysDir(), key)
+	return pki.SetUnlockKey(r.KeysDir(), key)
 }
 
 // settingsOf returns the settings that a machine had of its own. Those of the cluster are in the store.
-func (r SiteRecovery) settingsOf(n *v1.Node) Inherited {
-	own := Inherited{Locked: n.Status.Settings.Locked}
+func (r SiteRecovery) settingsOf(n *v1.Node) membership.Inherited {
+	own := membership.Inherited{Locked: n.Status.Settings.Locked}
 	for _, v := range n.Status.Settings.Values {
 		isProxy := v.Name == nodesettings.HTTPProxy || v.Name == nodesettings.HTTPSProxy
 		switch {
 		case v.Source != nodesettings.Machine:
 		case v.Name == nodesettings.RegistryCA, isProxy && strings.Contains(v.Value, "***@"):
-			r.warn(fmt.Sprintf("the setting %s=%s is not carried over, since the backup lacks its certificate or login; "+
+			r.Warn(fmt.Sprintf("the setting %s=%s is not carried over, since the backup lacks its certificate or login; "+
 				"unless this machine has it, too: %s", v.Name, v.Value, nodesettings.Command))
 		default:
 			own.Values = append(own.Values, v)
@@ -140,17 +120,17 @@ func expectHostData(all []meta.Object, node string) []meta.Object {
 }
 
 // succeed completes the data directory of a successor, which has its keys but no store yet.
-func (r SiteRecovery) succeed(id Identity) (err error) {
+func (r SiteRecovery) succeed(id membership.Identity) (err error) {
 	s := r.successor
 	if s == nil {
 		return nil
 	}
 	n := succession.Notice{Cluster: id.Cluster, Node: id.Name, Epoch: id.Epoch, Restored: s.restored}
-	if n.Signature, err = pki.SignDigest(r.keysDir(), n.Digest()); err != nil {
+	if n.Signature, err = pki.SignDigest(r.KeysDir(), n.Digest()); err != nil {
 		return fmt.Errorf("sign the notice for the machine that is replaced: %w", err)
 	}
-	if pki.Autolock(r.keysDir()) { // a manager that starts locked reaches the relay with its last certificate
-		if _, err := pki.OpenServerTLS(r.keysDir(), id.Name); err != nil {
+	if pki.Autolock(r.KeysDir()) { // a manager that starts locked reaches the relay with its last certificate
+		if _, err := pki.OpenServerTLS(r.KeysDir(), id.Name); err != nil {
 			return err
 		}
 	}
@@ -158,10 +138,10 @@ func (r SiteRecovery) succeed(id Identity) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := durable.Write(filepath.Join(r.DataDir, InheritedFile), append(text, '\n')); err != nil {
+	if err := durable.Write(filepath.Join(r.DataDir, membership.InheritedFile), append(text, '\n')); err != nil {
 		return err
 	}
 	id.Succession, id.Listen = &n, s.listen
-	id.Origin = Origin{Standing: succession.TakesOver, Epoch: id.Epoch}
+	id.Origin = membership.Origin{Standing: succession.TakesOver, Epoch: id.Epoch}
 	return id.Save(r.DataDir)
 }
