@@ -66,13 +66,13 @@ func TestCopiesSurvivePowerCuts(t *testing.T) {
 	}
 }
 
-// newTestMachine returns a small machine with the tests of some packages below runtime/internal/volume.
+// newTestMachine returns a small machine with the tests of some packages below runtime/host/volumes.
 func newTestMachine(t *testing.T, packages ...string) *Machine {
 	const build = `cd ../.. && . hack/env && hack/vm/busybox || exit
 		for name; do
 			tags=${GOFLAGS##*-tags=}
 			[ $name != blocks ] || tags=e2e,$tags # with it, the tests of pool would hide their mounts
-			go test -c -ldflags='-s -w' -o "$0" -tags $tags ./runtime/internal/volume/$name || exit
+			go test -c -ldflags='-s -w' -o "$0" -tags $tags ./runtime/host/volumes/$name || exit
 		done
 		cd "$0" && tar -cf payload.tar *.test`
 	dir := t.TempDir()

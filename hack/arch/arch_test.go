@@ -104,7 +104,7 @@ var violations = []violation{
 	{rule: "gofmt", path: "runtime/a/a.go", bad: "var  x int", want: "gofmt", ok: "var x int"},
 	{rule: "package comment", path: "runtime/a/a.go", bad: "-package a", want: "no package comment", ok: "var x int"},
 	{rule: "package comment", path: "e2e/a_test.go", bad: "-package a", want: "no package comment", ok: "var x int"},
-	{rule: "layers", path: "controllers/a/a.go", bad: `import "warren.io/warren/runtime/why"`, want: "only words",
+	{rule: "layers", path: "controllers/a/a.go", bad: `import "warren.io/warren/runtime/policy/why"`, want: "only words",
 		ok: `import "warren.io/warren/runtime/policy/health"`},
 	{rule: "controllers touch only resources", path: "runtime/policy/health/a.go", bad: `var x = time.Now()`, want: "tx.Now()",
 		okPath: "runtime/policy/rollouts/a.go"},

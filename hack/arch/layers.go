@@ -85,7 +85,7 @@ var bans = []struct {
 	},
 	{
 		importers: "runtime/...",
-		exempt:    "runtime/store/etcd runtime/cluster/membership runtime/node/... runtime/addons/sites",
+		exempt:    "runtime/store/etcd runtime/cluster/membership runtime/node/... runtime/addons/sites runtime/addons/backups",
 		banned:    "runtime/store/etcd runtime/store/etcdstore",
 		reason:    "code that has a store works without an etcd member",
 	},

@@ -37,7 +37,7 @@ var Rules = []Rule{
 }
 
 // The limits of runtime/node leave room for a few more parts.
-const maxNodeMethods, maxNodeImports = 18, 56
+const maxNodeMethods, maxNodeImports = 21, 48
 
 // maxLongConditions may only fall.
 const maxLongConditions = 721

@@ -25,7 +25,7 @@ var (
 // reportsState reports whether a file prints nothing itself. Its printers write events and the node's log, but what it
 // puts into holders can reach a command through a status.
 func reportsState(f *File) bool {
-	return below(f.Dir(), "controllers") || below(f.Dir(), "runtime/host")
+	return below(f.Dir(), "controllers") || below(f.Dir(), "runtime/host") || below(f.Dir(), "runtime/addons/ingress/proxy")
 }
 
 // scope is a function, or without one a package.

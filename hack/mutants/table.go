@@ -93,7 +93,7 @@ var mutants = []mutant{
 	{"cronjobs: a time that was decided starts again", "controllers/internal/jobplan/timetable.go", "return v1.MissClockWasAhead", `return ""`, "CronYear$"},
 	{"cronjobs: a clock that was ahead silences the job", "controllers/internal/jobplan/timetable.go", "d.rewind()", "_ = d.rewind", "CronYear$"},
 	{"cronjobs: an outage leaves no record", "controllers/internal/jobplan/timetable.go", "if jumped {", "if jumped && false {", "CronYear$"},
-	{"cronjobs: a restore repeats the last run", "controllers/jobs/cronjobs.go", "timetable.Lost(p.cronJob, st.RunRecord, st.Recovered)", "st.RunRecord", "CronYear$"},
+	{"cronjobs: a restore repeats the last run", "controllers/jobs/cronjobs.go", "jobplan.LostRuns(p.cronJob, st.RunRecord, st.Recovered)", "st.RunRecord", "CronYear$"},
 	{"cronjobs: the leader does not wait for the node to hand over", "controllers/jobs/binding.go", "case current && report.Released:",
 		"case p.cronJob.Spec.Node != b.Node:", "BoundCronJobHandsOver$"},
 

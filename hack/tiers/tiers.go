@@ -35,7 +35,7 @@ var racePackages = []string{
 	"./runtime/host/machine/eviction", "./runtime/host/containers/shims", "./runtime/host/volumes/shares",
 	"./runtime/node/agent", "./runtime/addons/gitops/bundles", "./runtime/addons/backups", "./runtime/node/logs",
 	"./runtime/node/hosts", "./runtime/node/images/imagecopies", "./runtime/node/images", "./runtime/node/images/imagepeers",
-	"./runtime/addons/gitops", "./runtime/node/metrics", "./runtime/host/network/netif",
+	"./runtime/node/controlplane", "./runtime/node/metrics", "./runtime/host/network/netif",
 	"./runtime/node/part", "./runtime/node/cluster/...", "./runtime/node/volumes",
 }
 

@@ -120,6 +120,7 @@ func (r Recovery) EtcdDir() string { return filepath.Join(r.DataDir, "etcd") }
 // KeysDir returns the directory of the keys.
 func (r Recovery) KeysDir() string { return filepath.Join(r.DataDir, "keys") }
 
+// EtcdConfig returns the configuration of the member with a name whose store is in dir.
 func EtcdConfig(dir, name string) etcd.Config {
 	return etcd.Config{DataDir: dir, Name: name, Kinds: v1.Kinds, Log: logr.Discard(), Skippable: []string{v1.EventKind.Name}}
 }

@@ -71,7 +71,7 @@ func TestWaysOut(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := r.check(t.Context()); err != nil {
+	if err := r.Check(t.Context()); err != nil {
 		t.Errorf("recovered: %v", err)
 	}
 
