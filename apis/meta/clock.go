@@ -11,6 +11,6 @@ func EarliestTime() time.Time { return time.Date(2026, 1, 1, 0, 0, 0, 0, time.UT
 // IsClockSet reports whether a time may be the true one.
 func IsClockSet(t time.Time) bool { return !t.Before(EarliestTime()) }
 
-// IsClockSetForCronJobs is IsSet with one more year of tolerance, which warrenctl help cronjobs promises. A board that never
+// IsClockSetForCronJobs is IsClockSet with one more year of tolerance, which warrenctl help cronjobs promises. A board that never
 // hears the time may boot with the date of its system image, and an upgrade must not end its runs.
 func IsClockSetForCronJobs(t time.Time) bool { return !t.Before(EarliestTime().AddDate(-1, 0, 0)) }

@@ -130,6 +130,9 @@ func (c *comparison) resolveConflicts(step day.Step) (flags []string) {
 	if len(conflicts) == 0 {
 		return nil
 	}
+	for file := range conflicts { // an empty directory has only that way on
+		step.KeepsTheirs = step.KeepsTheirs || theirs[file] != c.delivered[file] && c.isEmptiedVolume(filepath.Dir(file))
+	}
 	refusal := c.warren.runCompose(step.Args()...)
 	c.tell(refusal.Text())
 	for file, mine := range conflicts {

@@ -124,7 +124,8 @@ func (v Volume) Update(r Request) (left []string, _ error) {
 
 // advance carries out a merge, and makes its files the base.
 func (v Volume) advance(m *merge, s *state, r Request) (left []string, err error) {
-	history := append([]digest{s.Version}, s.Earlier...)
+	isOfNoArchive := func(version digest) bool { return version == digest{} }
+	history := slices.DeleteFunc(append([]digest{s.Version}, s.Earlier...), isOfNoArchive)
 	back := slices.Index(history, r.Archive.version)
 	rules := rules{isRollback: back >= 0}
 	if slices.Equal(s.Decision.Summary, m.next.Summary()) {
@@ -249,6 +250,8 @@ func (v Volume) Compare(q Question) (Answer, error) {
 	switch {
 	case err != nil || q.Resolution == Refuse:
 		return a, err
+	case m.next.IsEmpty() && a.Count > 0 && q.Resolution == Overwrite:
+		return a, ConflictError{p.conflicts} // tasks work on this data, and a checkout may just lack it
 	case s == nil && q.Resolution == Keep: // what it has now counts as the changes of tasks
 		s = &state{Base: m.next}
 	case s == nil:

@@ -292,6 +292,22 @@ func TestTheLastFileIsRemovedOnceTheUserSaysSo(t *testing.T) {
 	}
 }
 
+func TestAnEmptyDirectoryRemovesNoDataInUse(t *testing.T) {
+	s := &site{T: t, Dir: t.TempDir(), StateFile: filepath.Join(t.TempDir(), "state")}
+	must(t, s.StartsEmpty())
+	uploaded, inUse := files{"version": "1", "db": "old"}, files{"version": "1", "db": "new"}
+	s.deploy(uploaded)
+	s.write(files{"db": "new"})
+	if _, err := EmptyIndex().Compare(Overwrite, s.Compare); !errors.As(err, new(ConflictError)) {
+		t.Errorf("got %v, want a conflict", err)
+	}
+	s.ask(files{}, Keep)
+	if _, err := s.Update(s.request(uploaded)); err != nil {
+		t.Errorf("a rollback: %v", err)
+	}
+	s.expect(inUse)
+}
+
 func TestRollbackStartsAndKeepsWhatWasWritten(t *testing.T) {
 	first := files{"a": "1", "b": "1"}
 	s := newSite(t, first)

@@ -46,7 +46,7 @@ func IsProxyAt(address string) bool {
 	})
 }
 
-// ProxyVariables returns what to append to the environment of a child process, so that it follows Set.
+// ProxyVariables returns what to append to the environment of a child process, so that it follows SetProxy.
 func ProxyVariables() []string {
 	c := CurrentProxy()
 	if c == ProxyEnvironment() {

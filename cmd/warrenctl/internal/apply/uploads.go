@@ -63,6 +63,9 @@ func (x *change) findConflicts(c *cli.Context) (contested []followed, _ error) {
 		if a.Count+a.Removals == 0 {
 			continue
 		}
+		if f.files.IsEmpty() && a.Count > 0 && r != upload.Keep {
+			return nil, x.refuse(f.inUse(a))
+		}
 		contested, conflicts = append(contested, f), append(conflicts, f.describe(a)...)
 		if verb := map[upload.Resolution]string{upload.Keep: "keeps", upload.Overwrite: "loses"}[r]; verb != "" {
 			x.p.Note("volume %s %s its own version of %s", f.volume.Metadata.Name, verb,
@@ -81,7 +84,7 @@ func (f followed) describe(a upload.Answer) (lines []string) {
 	switch {
 	case f.files.IsEmpty():
 		return []string{fmt.Sprintf("%s is empty or missing, so volume %s would lose %s that came from there",
-			f.source, name, ctl.Plural(a.Count+a.Removals, "file"))}
+			f.source, name, ctl.Plural(a.Removals, "file"))}
 	case a.HasNoBase:
 		lines = append(lines, fmt.Sprintf("volume %s differs from %s, and has no record of who has changed what: %s", name, f.source, files))
 	case a.Count > 0:
@@ -91,6 +94,14 @@ func (f followed) describe(a upload.Answer) (lines []string) {
 		lines = append(lines, fmt.Sprintf("%s lacks most of what was uploaded, so volume %s would lose %s", f.source, name, ctl.Plural(a.Removals, "file")))
 	}
 	return lines
+}
+
+// inUse is the refusal of an empty directory whose files tasks have changed. No flag removes those: it is more likely a
+// checkout without a database.
+func (f followed) inUse(a upload.Answer) error {
+	err := fmt.Errorf("%s is empty or missing, but tasks have changed files of volume %s that came from there: %s\nnothing was changed",
+		f.source, f.volume.Metadata.Name, upload.Abbreviate(a.Conflicts, a.Count))
+	return ctl.WithHint(err, "--%s keep; to be rid of them, remove them in a task", resource.OnConflict)
 }
 
 // resolveConflicts tells the nodes what the user has decided.

@@ -31,7 +31,7 @@ type relayLogins struct {
 func newRelayLogins(ctx context.Context, publicToken string) (*relayLogins, error) {
 	token, err := relay.ParseUserToken(publicToken)
 	if err != nil || token.Kind != relay.SignOnToken {
-		return nil, errors.New("the token of the page is damaged; repeat warrenctl ui --publish HOST --sites")
+		return nil, errors.New("the relay of the page is damaged; repeat warrenctl ui --publish HOST --sites")
 	}
 	return &relayLogins{relay: token, shares: newShares(ctx)}, nil
 }
