@@ -47,7 +47,7 @@ var committers = struct {
 		"unapplied-files":    {"runtime/addons/sites/enrollment/unapplied.go"},
 		"manager-conditions": {"runtime/node/controlplane/conditions.go"},
 	},
-	others: []string{"runtime/host/images", "runtime/api/server/distribution", "runtime/api/server/blobs.go", "runtime/api/access/project_registry.go",
+	others: []string{"runtime/host/images", "runtime/host/containers", "runtime/api/server/distribution", "runtime/api/server/blobs.go", "runtime/api/access/project_registry.go",
 		"runtime/cluster/uplink/recovered.go", // its commit is empty
 		"runtime/sim", "cmd/warrenctl", "e2e", "hack"},
 }
