@@ -113,7 +113,8 @@ func TestReferenceMethods(t *testing.T) {
 
 // A ServeMux cannot list its patterns, and some routes come before it, so this reads the paths from the source.
 func TestReferenceRoutes(t *testing.T) {
-	paths := append(captures(`"(/[a-z][\w/{}.]*)"`, textOf(t, "*.go")), rpc.FetchPath, rpc.PushPath)
+	serving := strings.Replace(textOf(t, "*.go"), textOf(t, "openapi.go"), "", 1) // that one describes routes, from pieces
+	paths := append(captures(`"(/[a-z][\w/{}.]*)"`, serving), rpc.FetchPath, rpc.PushPath)
 	paths = slices.DeleteFunc(paths, func(p string) bool { return p == "/v2" }) // the same as /v2/
 	paths[slices.Index(paths, "/hooks/git/")] += "{name}"
 	for _, first := range captures(`"(\w+)"`, captures(`(?s)func IsPeerRequest.*?\[\]string\{(.*?)\}`, textOf(t, "../../store/etcd/*.go"))[0]) {
