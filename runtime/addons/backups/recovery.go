@@ -12,6 +12,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/addons/backups/restore"
+	"warren.io/warren/runtime/addons/backups/restore/staging"
 	"warren.io/warren/runtime/addons/backups/target"
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/cluster/membership"
@@ -75,7 +76,7 @@ func (r SiteRecovery) run(ctx context.Context) error {
 	defer source.Close()
 	plan, err := restore.PlanRecovery(ctx, source, r.From, r.Options, r.Succeed)
 	if unread, ok := errors.AsType[*restore.StateError](err); ok {
-		unread.Err = restore.WithRemedy(unread.Err, unread.Backup)
+		unread.Err = staging.WithRemedy(unread.Err, unread.Backup)
 	}
 	if err != nil {
 		return err
@@ -83,7 +84,7 @@ func (r SiteRecovery) run(ctx context.Context) error {
 	if r.Succeed {
 		r.successor = &successor{after: plan.LatestEpoch()}
 	}
-	area := restore.StagingIn(r.DataDir)
+	area := staging.In(r.DataDir)
 	if r.DryRun {
 		return r.review(ctx, plan, area)
 	}
@@ -109,7 +110,7 @@ func (r SiteRecovery) run(ctx context.Context) error {
 }
 
 // prepare checks the data directory, and takes back what a recovery has done that was killed before it had a store.
-func (r SiteRecovery) prepare(ctx context.Context, area restore.Staging) error {
+func (r SiteRecovery) prepare(ctx context.Context, area staging.Area) error {
 	p := pool.At(r.DataDir)
 	if err := p.Prepare(ctx, 0, logr.Discard()); err != nil { // only mounts one that exists
 		return err
@@ -135,7 +136,7 @@ func (r SiteRecovery) identity(state *backup.Backup) membership.Identity {
 }
 
 // review completes the plan, prints it, and checks that it can be carried out.
-func (r SiteRecovery) review(ctx context.Context, plan *restore.RecoveryPlan, area restore.Staging) error {
+func (r SiteRecovery) review(ctx context.Context, plan *restore.RecoveryPlan, area staging.Area) error {
 	if r.CheckState != nil {
 		if err := r.CheckState(plan.Objects); err != nil {
 			return err
@@ -164,7 +165,7 @@ func (r SiteRecovery) review(ctx context.Context, plan *restore.RecoveryPlan, ar
 
 // commit puts everything in place. It begins with the new epoch, so that warren refuses to run until the store, which
 // comes last, is there.
-func (r SiteRecovery) commit(ctx context.Context, plan *restore.Plan, state *backup.Backup, area restore.Staging) error {
+func (r SiteRecovery) commit(ctx context.Context, plan *restore.Plan, state *backup.Backup, area staging.Area) error {
 	id := r.identity(state)
 	id.Cluster = state.Cluster
 	id.Role, id.Managers = "", nil

@@ -14,6 +14,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/addons/backups/repository"
 	"warren.io/warren/runtime/addons/backups/restore"
+	"warren.io/warren/runtime/addons/backups/restore/staging"
 	"warren.io/warren/runtime/addons/backups/target"
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/cluster/membership"
@@ -165,7 +166,7 @@ func TestSiteRecoveryKeepsDataInItsWay(t *testing.T) {
 func TestSiteRecoveryChecksSpace(t *testing.T) {
 	huge := restore.Part{Of: "volume/a", Backup: restore.Backup{ID: "1"}}
 	huge.Backup.Bytes = 1 << 55
-	err := restore.StagingIn(t.TempDir() + "/new").CheckSpace(&restore.Plan{Parts: []restore.Part{{Of: restore.State}, huge}})
+	err := staging.In(t.TempDir() + "/new").CheckSpace(&restore.Plan{Parts: []restore.Part{{Of: restore.State}, huge}})
 	if !errors.Is(err, host.ErrNoSpace) || !strings.Contains(err.Error(), "--skip") {
 		t.Errorf("CheckSpace = %v, want no space, and a way out", err)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/addons/backups/restore"
+	"warren.io/warren/runtime/addons/backups/restore/staging"
 	"warren.io/warren/runtime/addons/backups/sitebackups"
 	"warren.io/warren/runtime/addons/backups/volumefiles"
 	"warren.io/warren/runtime/api/server"
@@ -151,14 +152,14 @@ func (l localRestores) StageRestore(ctx context.Context, r *rpc.StageRestoreRequ
 		return source.Rehearse(ctx, b)
 	}
 	return l.store.Stage(r.GetStaged(), append(b.Ancestors, b.About().Source()), func(dir string) error {
-		return restore.Unpack(ctx, source, b, dir, time.Second, progress)
+		return staging.Unpack(ctx, source, b, dir, time.Second, progress)
 	})
 }
 
 // FinishRecovery imports the images of a recovered site, which warren recover cannot do without containerd.
 // The state has their ImageCopies already.
 func (x Restores) FinishRecovery(ctx context.Context) {
-	area := restore.StagingIn(x.Link.DataDir)
+	area := staging.In(x.Link.DataDir)
 	if area.Committing() { // tasks are about to use the volumes, which another attempt must not take back
 		if err := area.Remove(); err != nil {
 			x.Log.Error(err, "cannot clean up after the recovery")
@@ -182,7 +183,7 @@ func (x Restores) FinishRecovery(ctx context.Context) {
 
 // ImportsRecovered reports whether the first attempt to import the images of a recovered site is still to end.
 func (x Restores) ImportsRecovered() bool {
-	_, err := os.Stat(restore.StagingIn(x.Link.DataDir).ImageArchive())
+	_, err := os.Stat(staging.In(x.Link.DataDir).ImageArchive())
 	return err == nil && !chans.IsClosed(x.Targets.Recovered)
 }
 

@@ -16,7 +16,7 @@ import (
 	"github.com/go-logr/logr"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/addons/backups/restore"
+	"warren.io/warren/runtime/addons/backups/restore/staging"
 	"warren.io/warren/runtime/addons/sites/fleet"
 	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/cluster/membership"
@@ -275,7 +275,7 @@ func (b *Box) accept(a *fleet.Approval, sealed []byte) error {
 		return nil
 	}
 	if !continues { // the box may go to another site
-		if err := restore.StagingIn(b.DataDir).Remove(); err != nil {
+		if err := staging.In(b.DataDir).Remove(); err != nil {
 			return fmt.Errorf("enrollment: %w", err)
 		}
 	}

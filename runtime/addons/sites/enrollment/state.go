@@ -13,7 +13,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"warren.io/warren/runtime/addons/backups/restore"
+	"warren.io/warren/runtime/addons/backups/restore/staging"
 	"warren.io/warren/runtime/addons/sites/fleet"
 	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/cluster/membership"
@@ -58,7 +58,7 @@ func Reset(dataDir, runDir string) error {
 		return fmt.Errorf("reset: %w", err)
 	}
 	defer func() { _ = lock.Close() }()
-	if err := restore.StagingIn(dataDir).Remove(); err != nil {
+	if err := staging.In(dataDir).Remove(); err != nil {
 		return fmt.Errorf("reset: %w", err)
 	}
 	if err := osfile.IgnoreMissing(os.Remove(filepath.Join(dataDir, tokenFile))); err != nil {

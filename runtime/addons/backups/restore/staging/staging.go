@@ -1,4 +1,10 @@
-package restore
+// Package staging holds the data of a site on its new machine until all of it has arrived.
+//
+//	DATA_DIR/volumes/.restore-site/ID/data       a backup that has arrived completely
+//	DATA_DIR/volumes/.restore-site/arriving-ID   one that is being fetched
+//	DATA_DIR/volumes/.restore-site/commit.json   where each goes, from the moment that they are put in place
+//	DATA_DIR/volumes/.recovered-images.tar       imported and removed when the node runs
+package staging
 
 import (
 	"context"
@@ -16,6 +22,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/addons/backups/restore"
 	"warren.io/warren/runtime/addons/backups/restore/partial"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/host"
@@ -25,13 +32,6 @@ import (
 	"warren.io/warren/runtime/store/durable"
 	"warren.io/warren/runtime/volumebackup"
 )
-
-// This file holds the data of a site on its new machine until all of it has arrived.
-//
-//	DATA_DIR/volumes/.restore-site/ID/data       a backup that has arrived completely
-//	DATA_DIR/volumes/.restore-site/arriving-ID   one that is being fetched
-//	DATA_DIR/volumes/.restore-site/commit.json   where each goes, from the moment that they are put in place
-//	DATA_DIR/volumes/.recovered-images.tar       imported and removed when the node runs
 
 const (
 	commitFile     = "commit.json"
@@ -44,24 +44,24 @@ const (
 	reportInterval = 10 * time.Second
 )
 
-// Staging is the staging area in a data directory.
-type Staging struct{ dataDir, volumes, dir string }
+// Area is the staging area in a data directory.
+type Area struct{ dataDir, volumes, dir string }
 
-// StagingIn returns the area of a data directory.
-func StagingIn(dataDir string) Staging {
+// In returns the area of a data directory.
+func In(dataDir string) Area {
 	dir := filepath.Join(dataDir, volumes.Folder)
-	return Staging{dataDir, dir, filepath.Join(dir, unfinished.Prefix+"site")}
+	return Area{dataDir, dir, filepath.Join(dir, unfinished.Prefix+"site")}
 }
 
 // ImageArchive returns the file with the images that the node has yet to import.
-func (a Staging) ImageArchive() string { return filepath.Join(a.volumes, ".recovered-images.tar") }
+func (a Area) ImageArchive() string { return filepath.Join(a.volumes, ".recovered-images.tar") }
 
 // HasData reports whether the machine has the data of a volume.
-func (a Staging) HasData(id string) bool { return osfile.Exists(volumes.DataPath(a.dataDir, id)) }
+func (a Area) HasData(id string) bool { return osfile.Exists(volumes.DataPath(a.dataDir, id)) }
 
 // needed returns the parts that take room. The state is held in memory.
-func needed(plan *Plan) []Part {
-	return slices.DeleteFunc(slices.Clone(plan.Parts[1:]), func(p Part) bool { return p.Backup.ID == "" })
+func needed(plan *restore.Plan) []restore.Part {
+	return slices.DeleteFunc(slices.Clone(plan.Parts[1:]), func(p restore.Part) bool { return p.Backup.ID == "" })
 }
 
 // diskOf returns the nearest directory of a path that exists, and its device.
@@ -74,12 +74,12 @@ func diskOf(path string) (string, uint64) {
 }
 
 // CheckSpace returns an error if the plan does not fit on this machine.
-func (a Staging) CheckSpace(plan *Plan) error {
+func (a Area) CheckSpace(plan *restore.Plan) error {
 	forVolumes := -volumes.DiskUsage(a.dir) // what is here is either used or removed
 	forNode := int64(storeBytes)
 	for _, part := range needed(plan) {
 		forVolumes += part.Backup.DiskSpace()
-		if part.Of == Images {
+		if part.Of == restore.Images {
 			forNode += imageFactor * part.Backup.Bytes
 		}
 	}
@@ -101,9 +101,9 @@ func noSpace(dir string, err error) error {
 }
 
 // WithRemedy adds the way out to an error in fetching a backup.
-func WithRemedy(err error, b Backup) error {
+func WithRemedy(err error, b restore.Backup) error {
 	skip := ""
-	if b.Of != State {
+	if b.Of != restore.State {
 		skip = ", or --skip " + string(b.Of)
 	}
 	switch {
@@ -121,12 +121,12 @@ func WithRemedy(err error, b Backup) error {
 }
 
 // Fetch fetches the parts of a plan that have not arrived yet.
-func (a Staging) Fetch(ctx context.Context, source *Source, plan *Plan, report io.Writer) error {
+func (a Area) Fetch(ctx context.Context, source *restore.Source, plan *restore.Plan, report io.Writer) error {
 	parts := needed(plan)
 	if err := a.keepOnly(parts); err != nil {
 		return err
 	}
-	var missing []Backup
+	var missing []restore.Backup
 	for _, part := range parts {
 		if !osfile.Exists(filepath.Join(a.dir, part.Backup.ID)) {
 			missing = append(missing, part.Backup)
@@ -143,14 +143,14 @@ func (a Staging) Fetch(ctx context.Context, source *Source, plan *Plan, report i
 	return nil
 }
 
-func (a Staging) keepOnly(parts []Part) error {
+func (a Area) keepOnly(parts []restore.Part) error {
 	if err := os.MkdirAll(a.dir, 0o700); err != nil {
 		return err
 	}
 	entries, err := os.ReadDir(a.dir)
 	for _, e := range entries {
 		id := strings.TrimPrefix(e.Name(), arrivingPrefix)
-		isNeeded := slices.ContainsFunc(parts, func(p Part) bool { return p.Backup.ID == id })
+		isNeeded := slices.ContainsFunc(parts, func(p restore.Part) bool { return p.Backup.ID == id })
 		if !isNeeded && e.IsDir() {
 			err = errors.Join(err, unfinished.Remove(filepath.Join(a.dir, e.Name())))
 		}
@@ -158,7 +158,7 @@ func (a Staging) keepOnly(parts []Part) error {
 	return err
 }
 
-func (a Staging) fetch(ctx context.Context, source *Source, b Backup, report io.Writer) error {
+func (a Area) fetch(ctx context.Context, source *restore.Source, b restore.Backup, report io.Writer) error {
 	dir := filepath.Join(a.dir, arrivingPrefix+b.ID)
 	err := Unpack(ctx, source, b, dir, reportInterval, func(written int64) error {
 		_, _ = fmt.Fprintf(report, "fetching %s: %s of %s\n", b.Of, v1.Size(meta.Bytes(written)), v1.Size(meta.Bytes(b.Bytes)))
@@ -172,7 +172,7 @@ func (a Staging) fetch(ctx context.Context, source *Source, b Backup, report io.
 
 // Unpack restores a backup as the folder "data" of a directory, and syncs it. It resumes an earlier attempt, leaves the
 // disk its reserve, and reports its progress at an interval.
-func Unpack(ctx context.Context, source *Source, b Backup, dir string, every time.Duration,
+func Unpack(ctx context.Context, source *restore.Source, b restore.Backup, dir string, every time.Duration,
 	progress func(written int64) error) error {
 	var reported time.Time
 	walk := func(to volumebackup.Sink) error { return source.Walk(ctx, b, to) }
@@ -186,17 +186,17 @@ func Unpack(ctx context.Context, source *Source, b Backup, dir string, every tim
 }
 
 // Begin records where the volumes of a plan will go, for Undo.
-func (a Staging) Begin(plan *Plan) error {
+func (a Area) Begin(plan *restore.Plan) error {
 	places := map[string]string{}
 	for _, part := range needed(plan) {
-		if part.Of != Images && !part.Kept {
+		if part.Of != restore.Images && !part.Kept {
 			places[part.Backup.ID] = part.Backup.About().VolumeID()
 		}
 	}
 	return a.record(places)
 }
 
-func (a Staging) record(places map[string]string) error {
+func (a Area) record(places map[string]string) error {
 	text, err := json.Marshal(places)
 	if err != nil {
 		return err
@@ -205,10 +205,10 @@ func (a Staging) record(places map[string]string) error {
 }
 
 // Committing reports whether Begin was called, and Remove was not.
-func (a Staging) Committing() bool { return osfile.Exists(filepath.Join(a.dir, commitFile)) }
+func (a Area) Committing() bool { return osfile.Exists(filepath.Join(a.dir, commitFile)) }
 
 // Install puts the volumes and the images in place.
-func (a Staging) Install(plan *Plan, turn int64, report io.Writer) error {
+func (a Area) Install(plan *restore.Plan, turn int64, report io.Writer) error {
 	if err := os.RemoveAll(a.ImageArchive()); err != nil {
 		return err
 	}
@@ -218,8 +218,8 @@ func (a Staging) Install(plan *Plan, turn int64, report io.Writer) error {
 		var kept string
 		var err error
 		switch {
-		case part.Of == Images:
-			err = a.linkImages(filepath.Join(dir, "data", ImagesFile))
+		case part.Of == restore.Images:
+			err = a.linkImages(filepath.Join(dir, "data", restore.ImagesFile))
 		case !part.Kept:
 			kept, err = volumes.AddRecovered(a.dataDir, id, dir, turn, b.Ancestors)
 		case !osfile.Exists(volumes.KeptDataPath(a.dataDir, id)):
@@ -236,7 +236,7 @@ func (a Staging) Install(plan *Plan, turn int64, report io.Writer) error {
 }
 
 // linkImages leaves the archive in the area too, for another attempt.
-func (a Staging) linkImages(file string) error {
+func (a Area) linkImages(file string) error {
 	if err := os.Link(file, a.ImageArchive()); err != nil {
 		return err
 	}
@@ -244,7 +244,7 @@ func (a Staging) linkImages(file string) error {
 }
 
 // Undo takes back the volumes that Install has put in place. No task may have used them.
-func (a Staging) Undo() error {
+func (a Area) Undo() error {
 	text, err := os.ReadFile(filepath.Join(a.dir, commitFile))
 	if err != nil {
 		return err
@@ -264,4 +264,4 @@ func (a Staging) Undo() error {
 }
 
 // Remove removes the area, if there is one.
-func (a Staging) Remove() error { return unfinished.Remove(a.dir) }
+func (a Area) Remove() error { return unfinished.Remove(a.dir) }
