@@ -278,6 +278,12 @@ func (j *limitsJudge) judgeDelivery(d *v1.Delivery) {
 			j.readers[teamNode{teamOf(t.Metadata.Name), t.Spec.Node}] = j.s.now
 		}
 	}
+	for _, c := range stored[*v1.CronJob](j) { // the node of a bound one gets the values before any task exists
+		isDelivered := func(m v1.Mount) bool { return m.Secret != "" && m.Secret == d.Spec.Source.Name }
+		if c.Spec.Node != "" && slices.ContainsFunc(c.Spec.JobTemplate.Mounts, isDelivered) {
+			j.readers[teamNode{teamOf(c.Metadata.Name), c.Spec.Node}] = j.s.now
+		}
+	}
 	var readers []string
 	for _, team := range append([]string{""}, teams...) {
 		if at, ok := j.readers[teamNode{team, d.Spec.Node}]; ok && j.s.now.Sub(at) < time.Minute {
