@@ -137,9 +137,9 @@ const file_audit_proto_rawDesc = "" +
 	"\x04tail\x18\x02 \x01(\x03R\x04tail\x12\x16\n" +
 	"\x06follow\x18\x03 \x01(\bR\x06follow\"#\n" +
 	"\rAuditResponse\x12\x12\n" +
-	"\x04json\x18\x01 \x01(\fR\x04json2D\n" +
-	"\x05Audit\x12;\n" +
-	"\x04Read\x12\x17.warren.v1.AuditRequest\x1a\x18.warren.v1.AuditResponse0\x01B\x1fZ\x1dwarren.io/warren/apis/rpc;rpcb\x06proto3"
+	"\x04json\x18\x01 \x01(\fR\x04json2I\n" +
+	"\x05Audit\x12@\n" +
+	"\x04Read\x12\x17.warren.v1.AuditRequest\x1a\x18.warren.v1.AuditResponse\"\x03\x90\x02\x010\x01B\x1fZ\x1dwarren.io/warren/apis/rpc;rpcb\x06proto3"
 
 var (
 	file_audit_proto_rawDescOnce sync.Once

@@ -1962,26 +1962,26 @@ const file_cluster_proto_rawDesc = "" +
 	"\fLockResponse\x12\x1a\n" +
 	"\bautolock\x18\x01 \x01(\bR\bautolock\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x122\n" +
-	"\x06missed\x18\x03 \x03(\v2\x1a.warren.v1.UnlockedManagerR\x06missed2\xc2\x06\n" +
+	"\x06missed\x18\x03 \x03(\v2\x1a.warren.v1.UnlockedManagerR\x06missed2\xcc\x06\n" +
 	"\n" +
 	"Membership\x12L\n" +
 	"\vCreateToken\x12\x1d.warren.v1.CreateTokenRequest\x1a\x1e.warren.v1.CreateTokenResponse\x127\n" +
 	"\x04Join\x12\x16.warren.v1.JoinRequest\x1a\x17.warren.v1.JoinResponse\x12:\n" +
-	"\x05Login\x12\x17.warren.v1.LoginRequest\x1a\x18.warren.v1.LoginResponse\x12=\n" +
-	"\x06Whoami\x12\x18.warren.v1.WhoamiRequest\x1a\x19.warren.v1.WhoamiResponse\x12:\n" +
+	"\x05Login\x12\x17.warren.v1.LoginRequest\x1a\x18.warren.v1.LoginResponse\x12B\n" +
+	"\x06Whoami\x12\x18.warren.v1.WhoamiRequest\x1a\x19.warren.v1.WhoamiResponse\"\x03\x90\x02\x01\x12:\n" +
 	"\x05Renew\x12\x17.warren.v1.RenewRequest\x1a\x18.warren.v1.RenewResponse\x12J\n" +
 	"\tHeartbeat\x12\x1b.warren.v1.HeartbeatRequest\x1a\x1c.warren.v1.HeartbeatResponse(\x010\x01\x129\n" +
 	"\x05Reach\x12\x15.warren.v1.ReachPiece\x1a\x15.warren.v1.ReachPiece(\x010\x01\x12:\n" +
 	"\x05Place\x12\x17.warren.v1.PlaceRequest\x1a\x18.warren.v1.PlaceResponse\x12:\n" +
 	"\x05Relay\x12\x17.warren.v1.RelayRequest\x1a\x18.warren.v1.RelayResponse\x12:\n" +
-	"\x05Yield\x12\x17.warren.v1.YieldRequest\x1a\x18.warren.v1.YieldResponse\x12C\n" +
-	"\bManagers\x12\x1a.warren.v1.ManagersRequest\x1a\x1b.warren.v1.ManagersResponse\x12=\n" +
+	"\x05Yield\x12\x17.warren.v1.YieldRequest\x1a\x18.warren.v1.YieldResponse\x12H\n" +
+	"\bManagers\x12\x1a.warren.v1.ManagersRequest\x1a\x1b.warren.v1.ManagersResponse\"\x03\x90\x02\x01\x12=\n" +
 	"\x06Unlock\x12\x18.warren.v1.UnlockRequest\x1a\x19.warren.v1.UnlockResponse\x127\n" +
-	"\x04Lock\x12\x16.warren.v1.LockRequest\x1a\x17.warren.v1.LockResponse2\xab\x02\n" +
+	"\x04Lock\x12\x16.warren.v1.LockRequest\x1a\x17.warren.v1.LockResponse2\xb0\x02\n" +
 	"\x06SignOn\x12[\n" +
 	"\x10IdentityProvider\x12\".warren.v1.IdentityProviderRequest\x1a#.warren.v1.IdentityProviderResponse\x12A\n" +
-	"\fBrowserLogin\x12\x17.warren.v1.LoginRequest\x1a\x18.warren.v1.LoginResponse\x12B\n" +
-	"\aSession\x12\x19.warren.v1.SessionRequest\x1a\x1a.warren.v1.SessionResponse0\x01\x12=\n" +
+	"\fBrowserLogin\x12\x17.warren.v1.LoginRequest\x1a\x18.warren.v1.LoginResponse\x12G\n" +
+	"\aSession\x12\x19.warren.v1.SessionRequest\x1a\x1a.warren.v1.SessionResponse\"\x03\x90\x02\x010\x01\x12=\n" +
 	"\x06Logout\x12\x18.warren.v1.LogoutRequest\x1a\x19.warren.v1.LogoutResponseB\x1fZ\x1dwarren.io/warren/apis/rpc;rpcb\x06proto3"
 
 var (

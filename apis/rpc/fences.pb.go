@@ -221,9 +221,9 @@ const file_fences_proto_rawDesc = "" +
 	"\apackets\x18\x05 \x01(\x04R\apackets\x12\x1b\n" +
 	"\tage_nanos\x18\x06 \x01(\x03R\bageNanos\x12\x1f\n" +
 	"\vother_names\x18\a \x03(\tR\n" +
-	"otherNames2M\n" +
-	"\x06Fences\x12C\n" +
-	"\bRefusals\x12\x1a.warren.v1.RefusalsRequest\x1a\x1b.warren.v1.RefusalsResponseB\x1fZ\x1dwarren.io/warren/apis/rpc;rpcb\x06proto3"
+	"otherNames2R\n" +
+	"\x06Fences\x12H\n" +
+	"\bRefusals\x12\x1a.warren.v1.RefusalsRequest\x1a\x1b.warren.v1.RefusalsResponse\"\x03\x90\x02\x01B\x1fZ\x1dwarren.io/warren/apis/rpc;rpcb\x06proto3"
 
 var (
 	file_fences_proto_rawDescOnce sync.Once

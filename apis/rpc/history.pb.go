@@ -543,9 +543,9 @@ const file_history_proto_rawDesc = "" +
 	"\bat_limit\x18\x05 \x01(\bR\aatLimit\x12!\n" +
 	"\fmemory_limit\x18\x06 \x01(\x03R\vmemoryLimit\x12\x14\n" +
 	"\x05times\x18\a \x03(\rR\x05times\x12\x16\n" +
-	"\x06memory\x18\b \x03(\x03R\x06memory2P\n" +
-	"\fUsageHistory\x12@\n" +
-	"\aHistory\x12\x19.warren.v1.HistoryRequest\x1a\x1a.warren.v1.HistoryResponseB\x1fZ\x1dwarren.io/warren/apis/rpc;rpcb\x06proto3"
+	"\x06memory\x18\b \x03(\x03R\x06memory2U\n" +
+	"\fUsageHistory\x12E\n" +
+	"\aHistory\x12\x19.warren.v1.HistoryRequest\x1a\x1a.warren.v1.HistoryResponse\"\x03\x90\x02\x01B\x1fZ\x1dwarren.io/warren/apis/rpc;rpcb\x06proto3"
 
 var (
 	file_history_proto_rawDescOnce sync.Once

@@ -317,15 +317,15 @@ const file_images_proto_rawDesc = "" +
 	"\x05image\x18\x01 \x01(\tR\x05image\"_\n" +
 	"\x13LocateImageResponse\x12\x16\n" +
 	"\x06permit\x18\x02 \x01(\tR\x06permit\x12*\n" +
-	"\x05peers\x18\x03 \x03(\v2\x14.warren.v1.ImagePeerR\x05peersJ\x04\b\x01\x10\x022Q\n" +
-	"\x06Images\x12G\n" +
-	"\x06Locate\x12\x1d.warren.v1.LocateImageRequest\x1a\x1e.warren.v1.LocateImageResponse2I\n" +
+	"\x05peers\x18\x03 \x03(\v2\x14.warren.v1.ImagePeerR\x05peersJ\x04\b\x01\x10\x022V\n" +
+	"\x06Images\x12L\n" +
+	"\x06Locate\x12\x1d.warren.v1.LocateImageRequest\x1a\x1e.warren.v1.LocateImageResponse\"\x03\x90\x02\x012I\n" +
 	"\n" +
 	"ImageRelay\x12;\n" +
-	"\aConnect\x12\x15.warren.v1.ReachPiece\x1a\x15.warren.v1.ReachPiece(\x010\x012\xb4\x01\n" +
-	"\x04Tags\x12O\n" +
-	"\fResolveImage\x12\x1e.warren.v1.ResolveImageRequest\x1a\x1f.warren.v1.ResolveImageResponse\x12[\n" +
-	"\x10ResolveElsewhere\x12\".warren.v1.ResolveElsewhereRequest\x1a#.warren.v1.ResolveElsewhereResponseB\x1fZ\x1dwarren.io/warren/apis/rpc;rpcb\x06proto3"
+	"\aConnect\x12\x15.warren.v1.ReachPiece\x1a\x15.warren.v1.ReachPiece(\x010\x012\xbe\x01\n" +
+	"\x04Tags\x12T\n" +
+	"\fResolveImage\x12\x1e.warren.v1.ResolveImageRequest\x1a\x1f.warren.v1.ResolveImageResponse\"\x03\x90\x02\x01\x12`\n" +
+	"\x10ResolveElsewhere\x12\".warren.v1.ResolveElsewhereRequest\x1a#.warren.v1.ResolveElsewhereResponse\"\x03\x90\x02\x01B\x1fZ\x1dwarren.io/warren/apis/rpc;rpcb\x06proto3"
 
 var (
 	file_images_proto_rawDescOnce sync.Once

@@ -325,10 +325,10 @@ const file_logs_proto_rawDesc = "" +
 	"\x11LastLinesResponse\x12$\n" +
 	"\x03log\x18\x01 \x01(\v2\x12.warren.v1.TaskLogR\x03log\x12\x14\n" +
 	"\x05lines\x18\x02 \x03(\tR\x05lines\x12\x12\n" +
-	"\x04gaps\x18\x03 \x03(\tR\x04gaps2\x88\x01\n" +
-	"\bTaskLogs\x12<\n" +
-	"\bListLogs\x12\x13.warren.v1.LogQuery\x1a\x1b.warren.v1.ListLogsResponse\x12>\n" +
-	"\tLastLines\x12\x13.warren.v1.LogQuery\x1a\x1c.warren.v1.LastLinesResponseB\x1fZ\x1dwarren.io/warren/apis/rpc;rpcb\x06proto3"
+	"\x04gaps\x18\x03 \x03(\tR\x04gaps2\x92\x01\n" +
+	"\bTaskLogs\x12A\n" +
+	"\bListLogs\x12\x13.warren.v1.LogQuery\x1a\x1b.warren.v1.ListLogsResponse\"\x03\x90\x02\x01\x12C\n" +
+	"\tLastLines\x12\x13.warren.v1.LogQuery\x1a\x1c.warren.v1.LastLinesResponse\"\x03\x90\x02\x01B\x1fZ\x1dwarren.io/warren/apis/rpc;rpcb\x06proto3"
 
 var (
 	file_logs_proto_rawDescOnce sync.Once

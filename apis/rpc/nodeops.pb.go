@@ -638,11 +638,11 @@ const file_nodeops_proto_rawDesc = "" +
 	"\fignore_locks\x18\x06 \x01(\bR\vignoreLocks\"A\n" +
 	"\x13NodeRestartResponse\x12\x14\n" +
 	"\x05begun\x18\x01 \x01(\bR\x05begun\x12\x14\n" +
-	"\x05risks\x18\x02 \x03(\tR\x05risks2\xe9\x02\n" +
-	"\x0eNodeOperations\x12@\n" +
-	"\aProcess\x12\x1d.warren.v1.NodeProcessRequest\x1a\x16.warren.v1.NodeProcess\x12>\n" +
-	"\x03Log\x12\x19.warren.v1.NodeLogRequest\x1a\x1a.warren.v1.NodeLogResponse0\x01\x12B\n" +
-	"\x05Check\x12\x1b.warren.v1.NodeCheckRequest\x1a\x1c.warren.v1.NodeCheckResponse\x12H\n" +
+	"\x05risks\x18\x02 \x03(\tR\x05risks2\xf8\x02\n" +
+	"\x0eNodeOperations\x12E\n" +
+	"\aProcess\x12\x1d.warren.v1.NodeProcessRequest\x1a\x16.warren.v1.NodeProcess\"\x03\x90\x02\x01\x12C\n" +
+	"\x03Log\x12\x19.warren.v1.NodeLogRequest\x1a\x1a.warren.v1.NodeLogResponse\"\x03\x90\x02\x010\x01\x12G\n" +
+	"\x05Check\x12\x1b.warren.v1.NodeCheckRequest\x1a\x1c.warren.v1.NodeCheckResponse\"\x03\x90\x02\x01\x12H\n" +
 	"\aRestart\x12\x1d.warren.v1.NodeRestartRequest\x1a\x1e.warren.v1.NodeRestartResponse\x12G\n" +
 	"\x06Reboot\x12\x1d.warren.v1.NodeRestartRequest\x1a\x1e.warren.v1.NodeRestartResponseB\x1fZ\x1dwarren.io/warren/apis/rpc;rpcb\x06proto3"
 

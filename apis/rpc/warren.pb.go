@@ -4346,32 +4346,32 @@ const file_warren_proto_rawDesc = "" +
 	"\x03PUT\x10\x00\x12\n" +
 	"\n" +
 	"\x06DELETE\x10\x01\x12\t\n" +
-	"\x05CHECK\x10\x022\xf8\v\n" +
-	"\x06Warren\x124\n" +
-	"\x03Get\x12\x15.warren.v1.GetRequest\x1a\x16.warren.v1.GetResponse\x129\n" +
-	"\x04List\x12\x16.warren.v1.ListRequest\x1a\x17.warren.v1.ListResponse0\x01\x12<\n" +
-	"\x05Watch\x12\x17.warren.v1.WatchRequest\x1a\x18.warren.v1.WatchResponse0\x01\x12=\n" +
+	"\x05CHECK\x10\x022\xaa\f\n" +
+	"\x06Warren\x129\n" +
+	"\x03Get\x12\x15.warren.v1.GetRequest\x1a\x16.warren.v1.GetResponse\"\x03\x90\x02\x01\x12>\n" +
+	"\x04List\x12\x16.warren.v1.ListRequest\x1a\x17.warren.v1.ListResponse\"\x03\x90\x02\x010\x01\x12A\n" +
+	"\x05Watch\x12\x17.warren.v1.WatchRequest\x1a\x18.warren.v1.WatchResponse\"\x03\x90\x02\x010\x01\x12=\n" +
 	"\x06Commit\x12\x18.warren.v1.CommitRequest\x1a\x19.warren.v1.CommitResponse\x12@\n" +
-	"\aPreview\x12\x19.warren.v1.PreviewRequest\x1a\x1a.warren.v1.PreviewResponse\x129\n" +
-	"\x04Logs\x12\x16.warren.v1.LogsRequest\x1a\x17.warren.v1.LogsResponse0\x01\x12N\n" +
-	"\vImportImage\x12\x1d.warren.v1.ImportImageRequest\x1a\x1e.warren.v1.ImportImageResponse(\x01\x12I\n" +
+	"\aPreview\x12\x19.warren.v1.PreviewRequest\x1a\x1a.warren.v1.PreviewResponse\x12>\n" +
+	"\x04Logs\x12\x16.warren.v1.LogsRequest\x1a\x17.warren.v1.LogsResponse\"\x03\x90\x02\x010\x01\x12N\n" +
+	"\vImportImage\x12\x1d.warren.v1.ImportImageRequest\x1a\x1e.warren.v1.ImportImageResponse(\x01\x12N\n" +
 	"\n" +
-	"ListImages\x12\x1c.warren.v1.ListImagesRequest\x1a\x1d.warren.v1.ListImagesResponse\x12L\n" +
+	"ListImages\x12\x1c.warren.v1.ListImagesRequest\x1a\x1d.warren.v1.ListImagesResponse\"\x03\x90\x02\x01\x12L\n" +
 	"\vRemoveImage\x12\x1d.warren.v1.RemoveImageRequest\x1a\x1e.warren.v1.RemoveImageResponse\x12C\n" +
 	"\bPinImage\x12\x1a.warren.v1.PinImageRequest\x1a\x1b.warren.v1.PinImageResponse\x12C\n" +
 	"\bTagImage\x12\x1a.warren.v1.TagImageRequest\x1a\x1b.warren.v1.TagImageResponse\x12H\n" +
-	"\tPullImage\x12\x1b.warren.v1.PullImageRequest\x1a\x1c.warren.v1.PullImageResponse0\x01\x12K\n" +
+	"\tPullImage\x12\x1b.warren.v1.PullImageRequest\x1a\x1c.warren.v1.PullImageResponse0\x01\x12P\n" +
 	"\n" +
-	"WatchPulls\x12\x1c.warren.v1.WatchPullsRequest\x1a\x1d.warren.v1.WatchPullsResponse0\x01\x12;\n" +
+	"WatchPulls\x12\x1c.warren.v1.WatchPullsRequest\x1a\x1d.warren.v1.WatchPullsResponse\"\x03\x90\x02\x010\x01\x12;\n" +
 	"\x04Exec\x12\x16.warren.v1.ExecRequest\x1a\x17.warren.v1.ExecResponse(\x010\x01\x12D\n" +
 	"\aForward\x12\x19.warren.v1.ForwardRequest\x1a\x1a.warren.v1.ForwardResponse(\x010\x01\x12H\n" +
 	"\tReadFiles\x12\x1b.warren.v1.ReadFilesRequest\x1a\x1c.warren.v1.ReadFilesResponse0\x01\x12K\n" +
 	"\n" +
-	"WriteFiles\x12\x1c.warren.v1.WriteFilesRequest\x1a\x1d.warren.v1.WriteFilesResponse(\x01\x12:\n" +
-	"\x05Usage\x12\x17.warren.v1.UsageRequest\x1a\x18.warren.v1.UsageResponse\x127\n" +
-	"\x04Info\x12\x16.warren.v1.InfoRequest\x1a\x17.warren.v1.InfoResponse\x12:\n" +
-	"\x05Graph\x12\x17.warren.v1.GraphRequest\x1a\x18.warren.v1.GraphResponse\x124\n" +
-	"\x03Why\x12\x15.warren.v1.WhyRequest\x1a\x16.warren.v1.WhyResponse\x127\n" +
+	"WriteFiles\x12\x1c.warren.v1.WriteFilesRequest\x1a\x1d.warren.v1.WriteFilesResponse(\x01\x12?\n" +
+	"\x05Usage\x12\x17.warren.v1.UsageRequest\x1a\x18.warren.v1.UsageResponse\"\x03\x90\x02\x01\x12<\n" +
+	"\x04Info\x12\x16.warren.v1.InfoRequest\x1a\x17.warren.v1.InfoResponse\"\x03\x90\x02\x01\x12?\n" +
+	"\x05Graph\x12\x17.warren.v1.GraphRequest\x1a\x18.warren.v1.GraphResponse\"\x03\x90\x02\x01\x129\n" +
+	"\x03Why\x12\x15.warren.v1.WhyRequest\x1a\x16.warren.v1.WhyResponse\"\x03\x90\x02\x01\x127\n" +
 	"\x04Stop\x12\x16.warren.v1.StopRequest\x1a\x17.warren.v1.StopResponse\x12?\n" +
 	"\x06Backup\x12\x18.warren.v1.BackupRequest\x1a\x19.warren.v1.BackupResponse0\x01B\x1fZ\x1dwarren.io/warren/apis/rpc;rpcb\x06proto3"
 

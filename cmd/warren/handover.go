@@ -11,8 +11,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"warren.io/warren/runtime/addons/upgrades"
+	"warren.io/warren/runtime/addons/upgrades/guard"
 	"warren.io/warren/runtime/cluster/membership"
-	"warren.io/warren/runtime/node"
 )
 
 // handOver passes a command line to the program to which this machine's node has upgraded itself, if there is one.
@@ -29,20 +30,20 @@ func handOver(args []string) error {
 	}
 	data, run := findDirs(flags)
 	if !opensData(command, run) {
-		data = node.UpgradedDataDir(run)
+		data = guard.UpgradedDataDir(run)
 	}
 	if data == "" {
 		return nil
 	}
 	if args[1] == "--version" || args[1] == "-v" { // a question about this file
-		if running := node.UpgradedTo(data); running != "" {
+		if running := upgrades.UpgradedTo(data); running != "" {
 			fmt.Fprintf(os.Stderr, "note: the node on this machine has upgraded itself to %s\n", running)
 		}
 		return nil
 	}
-	switch err := node.HandOver(data); {
+	switch err := upgrades.HandOver(data); {
 	case err == nil, command == "run", command == "join": // a node tries again, and has a log
-	case command == "recover" && errors.Is(err, node.ErrProgramTooOld):
+	case command == "recover" && errors.Is(err, guard.ErrTooOld):
 		return err
 	default:
 		fmt.Fprintf(os.Stderr, "warning: %v\n", err)

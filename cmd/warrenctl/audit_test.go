@@ -4,13 +4,13 @@ import (
 	"context"
 	"time"
 
+	"warren.io/warren/apis/rpc"
 	"warren.io/warren/cmd/warrenctl/internal/ctltest"
-	"warren.io/warren/runtime/api/server"
 )
 
 // someAudit is what three people did.
-func someAudit(ctx context.Context, q server.AuditQuery, emit func(server.Change) error) error {
-	all := []server.Change{
+func someAudit(ctx context.Context, q rpc.AuditQuery, emit func(rpc.Change) error) error {
+	all := []rpc.Change{
 		{Time: ctltest.Noon.Add(-time.Hour), Author: "user root", Revision: 7, Verb: "created", Key: "Service/web"},
 		{Time: ctltest.Noon.Add(-time.Minute), Author: "key anna", Revision: 9, Verb: "changed", Key: "Service/web",
 			Fields: []string{"spec.env[PASSWORD]", "spec.replicas"}},

@@ -20,10 +20,10 @@ import (
 	"golang.org/x/crypto/ssh/agent"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	bundleverb "warren.io/warren/cmd/warrenctl/internal/bundle"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/pki"
@@ -97,7 +97,7 @@ func (s *someBundles) ExportImages(_ context.Context, w io.Writer, images, _ []s
 	return err
 }
 
-func (s *someBundles) ApplyBundle(ctx context.Context, from io.Reader) (out server.AppliedBundle, err error) {
+func (s *someBundles) ApplyBundle(ctx context.Context, from io.Reader) (out rpc.AppliedBundle, err error) {
 	b, err := bundle.Open(from, func(name string) ([]signature.Key, error) {
 		o, err := s.Get(ctx, meta.Key{Kind: v1.BundleKind.Name, Name: name})
 		if err != nil {
@@ -108,7 +108,7 @@ func (s *someBundles) ApplyBundle(ctx context.Context, from io.Reader) (out serv
 	if err != nil {
 		return out, err
 	}
-	out = server.AppliedBundle{Name: b.Name, Number: b.Number, Signer: b.Signer.String(), Again: s.last == b.Digest}
+	out = rpc.AppliedBundle{Name: b.Name, Number: b.Number, Signer: b.Signer.String(), Again: s.last == b.Digest}
 	r := bundle.Receipt{Cluster: "abc", Node: "n1", Time: pki.Now(), Bundle: b.Name, Number: b.Number, Images: []bundle.Image{{Name: "warren.io/hello:1"}}}
 	for {
 		f, in, err := b.Next()

@@ -7,17 +7,18 @@ import (
 	"strings"
 	"testing"
 
+	"warren.io/warren/apis/rpc"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/ctltest"
 	"warren.io/warren/runtime/api/server"
 )
 
 // someReports are those of a node whose disk is gone.
-func someReports(_ context.Context, emit func(server.Report) error) error {
+func someReports(_ context.Context, emit func(rpc.Report) error) error {
 	return errors.Join(
-		emit(server.Report{Name: "log.txt", Data: []byte("level=INFO msg=\"node is up\" mirror=https://me:pass@mirror.example.org\n")}),
-		emit(server.Report{Name: "disk.txt", Err: "disk is\n gone"}),
-		emit(server.Report{Name: "../../escape.txt", Data: []byte("x")}))
+		emit(rpc.Report{Name: "log.txt", Data: []byte("level=INFO msg=\"node is up\" mirror=https://me:pass@mirror.example.org\n")}),
+		emit(rpc.Report{Name: "disk.txt", Err: "disk is\n gone"}),
+		emit(rpc.Report{Name: "../../escape.txt", Data: []byte("x")}))
 }
 
 // Without a name it lies where one is, called after node and time; what a node cannot tell costs only its parts.

@@ -6,8 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/urfave/cli/v2"
-
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 )
 
@@ -29,15 +27,6 @@ func TestHelpFitsOneScreen(t *testing.T) {
 		if len(line) > 80 {
 			t.Errorf("%q has %d columns, want at most 80", line, len(line))
 		}
-	}
-	var got []string
-	for _, g := range verbGroups {
-		got = append(got, strings.Fields(g.names)...)
-	}
-	want := ctl.Collect(app.Commands, func(c *cli.Command) string { return c.Name })
-	slices.Sort(got)
-	if slices.Sort(want); !slices.Equal(got, want) {
-		t.Errorf("verbGroups has %q, want %q", got, want)
 	}
 }
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"warren.io/warren/runtime/api/server"
+	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/store"
 )
@@ -27,29 +27,29 @@ var testUnlockKey = strings.Repeat("A", 52)
 
 // someLock is that of two managers; one cannot be reached any more when the key is replaced.
 type someLock struct {
-	now  server.LockStatus
+	now  rpc.LockStatus
 	keys int
 }
 
-func (l *someLock) others() []server.UnlockResult {
+func (l *someLock) others() []rpc.UnlockResult {
 	if l.keys > 1 {
-		return []server.UnlockResult{{Manager: "n2", Problem: "it cannot be reached"}}
+		return []rpc.UnlockResult{{Manager: "n2", Problem: "it cannot be reached"}}
 	}
 	return nil
 }
 
-func (l *someLock) Unlock(_ context.Context, key server.UnlockParams) ([]server.UnlockResult, error) {
+func (l *someLock) Unlock(_ context.Context, key rpc.UnlockParams) ([]rpc.UnlockResult, error) {
 	if key.Text != l.now.Key && key.Text != testUnlockKey {
 		return nil, fmt.Errorf("%w: %w", store.ErrForbidden, encryption.ErrWrongUnlockKey)
 	}
-	return append([]server.UnlockResult{{Manager: "n1"}}, l.others()...), nil
+	return append([]rpc.UnlockResult{{Manager: "n1"}}, l.others()...), nil
 }
 
-func (l *someLock) Lock(_ context.Context, w *server.LockParams) (server.LockStatus, error) {
+func (l *someLock) Lock(_ context.Context, w *rpc.LockParams) (rpc.LockStatus, error) {
 	if w == nil || w.Auto && w.Key == "" {
 		return l.now, nil
 	}
 	l.keys++
-	l.now = server.LockStatus{Auto: w.Auto, Key: cmp.Or(w.Key, l.now.Key)}
-	return server.LockStatus{Auto: w.Auto, Key: w.Key, Missed: l.others()}, nil
+	l.now = rpc.LockStatus{Auto: w.Auto, Key: cmp.Or(w.Key, l.now.Key)}
+	return rpc.LockStatus{Auto: w.Auto, Key: w.Key, Missed: l.others()}, nil
 }

@@ -14,28 +14,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/cmd/warrenctl/internal/alerts"
-	"warren.io/warren/cmd/warrenctl/internal/apply"
-	"warren.io/warren/cmd/warrenctl/internal/auth"
-	"warren.io/warren/cmd/warrenctl/internal/bundle"
-	"warren.io/warren/cmd/warrenctl/internal/cluster"
-	"warren.io/warren/cmd/warrenctl/internal/compose"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/cmd/warrenctl/internal/debug"
-	"warren.io/warren/cmd/warrenctl/internal/dockerapi"
-	"warren.io/warren/cmd/warrenctl/internal/edit"
-	"warren.io/warren/cmd/warrenctl/internal/get"
-	"warren.io/warren/cmd/warrenctl/internal/gitops"
-	"warren.io/warren/cmd/warrenctl/internal/images"
-	"warren.io/warren/cmd/warrenctl/internal/ingress"
-	"warren.io/warren/cmd/warrenctl/internal/network"
-	"warren.io/warren/cmd/warrenctl/internal/oneoff"
-	"warren.io/warren/cmd/warrenctl/internal/rollout"
-	"warren.io/warren/cmd/warrenctl/internal/service"
-	"warren.io/warren/cmd/warrenctl/internal/sites"
-	"warren.io/warren/cmd/warrenctl/internal/tasks"
-	"warren.io/warren/cmd/warrenctl/internal/ui"
-	"warren.io/warren/cmd/warrenctl/internal/volumes"
 	"warren.io/warren/runtime/store"
 )
 
@@ -91,7 +70,7 @@ func runLine(p *ctl.Program, ctx context.Context, args []string) error {
 	return run()
 }
 
-// newApp returns all commands in the order of the help.
+// newApp returns the command line.
 func newApp(p *ctl.Program) *cli.App {
 	app := &cli.App{
 		Name:            "warrenctl",
@@ -105,22 +84,8 @@ func newApp(p *ctl.Program) *cli.App {
 		Writer:                    p.Out,
 		ErrWriter:                 p.Err,
 		Flags:                     ctl.GlobalFlags(),
-		Commands: []*cli.Command{
-			apply.Command(p), apply.DiffCommand(p), apply.ValidateCommand(p), apply.ConvertCommand(p), compose.Command(p, runLine),
-			get.Command(p), get.DescribeCommand(p), get.WhyCommand(p), ui.Command(p, execute),
-			edit.CreateCommand(p), edit.DeleteCommand(p), edit.Command(p), edit.LabelCommand(p), edit.AnnotateCommand(p), edit.ScaleCommand(p),
-			service.Command(p), oneoff.Command(p), edit.SetCommand(p), edit.PatchCommand(p), edit.ExposeCommand(p), edit.SecretCommand(p),
-			rollout.RestartCommand(p), rollout.Command(p), rollout.ConfirmCommand(p), gitops.Command(p), rollout.WaitCommand(p),
-			tasks.LogsCommand(p), tasks.ExecCommand(p), tasks.CopyCommand(p), tasks.PortForwardCommand(p), get.TopCommand(p),
-			auth.TokenCommand(p), auth.UserCommand(p), auth.LoginCommand(p), auth.WhoamiCommand(p), auth.ConfigCommand(p), dockerapi.Command(p),
-			sites.Command(p, execute),
-			cluster.Command(p), get.EventsCommand(p), get.AuditCommand(p), get.GraphCommand(p), cluster.NodeCommand(p),
-			images.Command(p), volumes.Command(p), cluster.BackupCommand(p), bundle.Command(p), alerts.Command(p), debug.Command(p),
-			bundle.ReleaseCommand(p),
-			ingress.CertificateCommand(p), network.Command(p),
-			get.ExplainCommand(p), get.SchemaCommand(p), completionCommand(p), versionCommand(p), helpCommand(p),
-		},
-		OnUsageError: flagValueError,
+		Commands:                  allVerbs(p),
+		OnUsageError:              flagValueError,
 	}
 	disableHelp(app.Commands)
 	return app

@@ -10,9 +10,9 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctltest"
-	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
@@ -27,52 +27,52 @@ type someMembers struct {
 
 func (*someMembers) Addresses() ([]string, error) { return nil, nil }
 
-func (m *someMembers) CreateToken(ctx context.Context, w server.TokenParams) (server.IssuedToken, error) {
+func (m *someMembers) CreateToken(ctx context.Context, w rpc.TokenParams) (rpc.IssuedToken, error) {
 	if w.Program != "" {
 		spec := v1.TokenSpec{Role: v1.Role(w.Role), Project: w.Project}
 		text, t, err := m.desk.CreateProgramToken(ctx, pki.Author{}, w.Program, spec, w.TTL)
 		if err != nil {
-			return server.IssuedToken{}, err
+			return rpc.IssuedToken{}, err
 		}
-		return server.IssuedToken{Text: text, ID: w.Program, Expires: t.Spec.Expires, Address: "192.0.2.1:7070"}, nil
+		return rpc.IssuedToken{Text: text, ID: w.Program, Expires: t.Spec.Expires, Address: "192.0.2.1:7070"}, nil
 	}
 	t := meta.New[v1.Token]("abcd2345")
 	t.Spec = v1.TokenSpec{Role: v1.Role(w.Role), User: w.User, Hash: "00", Expires: ctltest.Noon.Add(w.TTL), Uses: w.Uses}
 	t.Metadata.Created = ctltest.Noon
 	_, err := m.mem.Commit(ctx, store.Op{Verb: store.Put, Key: t.Key(), Object: t, Guard: store.Any})
-	return server.IssuedToken{Text: "warren1.PIN.abcd2345.SECRET", ID: "abcd2345", Expires: t.Spec.Expires, Address: "192.0.2.1:7070"}, err
+	return rpc.IssuedToken{Text: "warren1.PIN.abcd2345.SECRET", ID: "abcd2345", Expires: t.Spec.Expires, Address: "192.0.2.1:7070"}, err
 }
 
-func (*someMembers) Join(context.Context, server.JoinParams) (server.JoinResult, error) {
-	return server.JoinResult{}, store.ErrForbidden
+func (*someMembers) Join(context.Context, rpc.JoinParams) (rpc.JoinResult, error) {
+	return rpc.JoinResult{}, store.ErrForbidden
 }
 
-func (m *someMembers) Login(ctx context.Context, l server.LoginParams) (server.LoginResult, error) {
+func (m *someMembers) Login(ctx context.Context, l rpc.LoginParams) (rpc.LoginResult, error) {
 	if m.desk == nil {
-		return server.LoginResult{}, store.ErrForbidden
+		return rpc.LoginResult{}, store.ErrForbidden
 	}
 	cert, u, err := m.desk.Login(ctx, l.Token, l.User, l.CSR)
 	if err != nil {
-		return server.LoginResult{}, err
+		return rpc.LoginResult{}, err
 	}
-	return server.LoginResult{Certificate: cert, Cluster: "c", Role: string(u.Spec.Role), User: u.Metadata.Name}, nil
+	return rpc.LoginResult{Certificate: cert, Cluster: "c", Role: string(u.Spec.Role), User: u.Metadata.Name}, nil
 }
 
-func (*someMembers) Renew(context.Context, string, []byte) (server.RenewResult, error) {
-	return server.RenewResult{}, store.ErrForbidden
+func (*someMembers) Renew(context.Context, string, []byte) (rpc.RenewResult, error) {
+	return rpc.RenewResult{}, store.ErrForbidden
 }
 
 func (*someMembers) RecordRelayed(map[string]int64) error { return nil }
 
-func (*someMembers) AddMember(context.Context, string, server.AddMemberParams) (server.AddMemberResult, error) {
-	return server.AddMemberResult{}, nil
+func (*someMembers) AddMember(context.Context, string, rpc.AddMemberParams) (rpc.AddMemberResult, error) {
+	return rpc.AddMemberResult{}, nil
 }
 
-func (*someMembers) Yield(string, server.StoreID) error { return nil }
+func (*someMembers) Yield(string, rpc.StoreID) error { return nil }
 
-func (*someMembers) Managers(context.Context, bool) ([]server.MemberStatus, server.StoreID, error) {
-	return []server.MemberStatus{{Name: "n1", Address: "192.0.2.1:7070", Leader: true, Voter: true, Reachable: true},
-		{Name: "n2", Address: "192.0.2.2:7070", Voter: true, Detail: "the disk is nearly full"}}, server.StoreID{}, nil
+func (*someMembers) Managers(context.Context, bool) ([]rpc.MemberStatus, rpc.StoreID, error) {
+	return []rpc.MemberStatus{{Name: "n1", Address: "192.0.2.1:7070", Leader: true, Voter: true, Reachable: true},
+		{Name: "n2", Address: "192.0.2.2:7070", Voter: true, Detail: "the disk is nearly full"}}, rpc.StoreID{}, nil
 }
 
 func (m *someMembers) RenewUser(ctx context.Context, user string, csr []byte) ([]byte, error) {
@@ -81,7 +81,7 @@ func (m *someMembers) RenewUser(ctx context.Context, user string, csr []byte) ([
 
 func (*someMembers) RecordHeartbeat(string, int64) {}
 
-func (*someMembers) AcceptTunnel(context.Context, string, *server.StreamConn) error { return nil }
+func (*someMembers) AcceptTunnel(context.Context, string, *rpc.StreamConn) error { return nil }
 
 // open makes the desk of the keys in a folder.
 func (m *someMembers) open(ts *testscript.TestScript, dir string) {

@@ -24,9 +24,8 @@ func TestCommandReference(t *testing.T) {
 			return names, strings.TrimSpace(strings.TrimPrefix(line, names))
 		},
 	}
-	for _, g := range verbGroups {
-		verbs := ctl.Collect(strings.Fields(g.names), app.Command)
-		reference.Groups = append(reference.Groups, commandref.Group{Title: g.title, Commands: verbs})
+	for _, g := range groupsOf(app) {
+		reference.Groups = append(reference.Groups, commandref.Group{Title: g.title, Commands: g.verbs})
 	}
 	if err := reference.Check("help/commands", *update); err != nil {
 		t.Error(err)

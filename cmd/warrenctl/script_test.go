@@ -21,6 +21,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/auth"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
@@ -126,7 +127,7 @@ func setup(env *testscript.Env) error {
 		Graph: func() []string {
 			return []string{"reconciler\tleader\tService\tTask Node\tTask Service.status", "agent/vips\tevery node\tVIP\tNode\t-"}
 		},
-		Info:       func(context.Context) (server.Info, error) { return server.Info{Version: "0.1.0", Node: "n1"}, nil },
+		Info:       func(context.Context) (rpc.Info, error) { return rpc.Info{Version: "0.1.0", Node: "n1"}, nil },
 		Membership: n.members, Debug: someReports, Why: reasonsIn(n.mem), Backup: backupOf(n.mem), Audit: someAudit,
 		NodeOperations: &someMachine{}, Logs: noKeptLogs{someLogs{}},
 		Restores: func(context.Context, string) (server.Restores, error) { return roomyNode{}, nil },

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/addons/upgrades"
 	"warren.io/warren/controllers/agent/checkpoints"
 	agentimages "warren.io/warren/controllers/agent/images"
 	"warren.io/warren/controllers/agent/network"
@@ -84,7 +83,6 @@ func (l Leader) Controllers() []control.Controller {
 		nodes.Managers{Members: l.Members},
 		authority.Controller{Keys: l.Keys, Self: l.Node},
 		secrets.DataKey{Keys: l.DataKeys, Kinds: v1.Kinds},
-		upgrades.Controller{Self: l.Node, Memory: &upgrades.Memory{}},
 		nodes.Reboots{Self: l.Node, Memory: &nodes.RebootMemory{}},
 	}
 }
@@ -119,8 +117,6 @@ type Agent struct {
 	Wake         func(controller string) // has a controller run; needed with a Ledger or Checkpoints
 	// Prefetcher downloads images ahead of their tasks. It may be nil.
 	Prefetcher host.Prefetcher
-	// Upgrader replaces the program of the node. It may be nil.
-	Upgrader host.Upgrader
 	// Rebooter reboots the machine in its window. It may be nil.
 	Rebooter host.Rebooter
 	// Overlaps, HeldPorts and Names are those of network.Blockages.
@@ -162,7 +158,6 @@ func (a Agent) Controllers() []control.Controller {
 		&agentvolumes.Snapshots{Node: node, Host: a.Snapshots},
 		saver,
 		checkpoints.Reports{Controller: saver},
-		upgrades.Orders{Node: node, Machine: a.Node.Machine, Host: a.Upgrader},
 		agentnode.Reboot{Node: node, Host: a.Rebooter, Disconnected: a.Disconnected, Local: bound.Local().Tasks},
 	}
 	if a.Node.Role != v1.RoleWorker {

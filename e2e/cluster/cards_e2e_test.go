@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/cluster/membership"
 )
 
@@ -136,7 +136,7 @@ func TestManagersOnTheSecondCard(t *testing.T) {
 	first, second := addSecondCard(c, m1), addSecondCard(c, m2)
 	awaitAt := func(m *harness.Node, address string) {
 		c.Await(m.Name+" is at "+address, func() bool {
-			return slices.ContainsFunc(m1.Managers(), func(s client.MemberStatus) bool { return s.Name == m.Name && s.Address == address })
+			return slices.ContainsFunc(m1.Managers(), func(s rpc.MemberStatus) bool { return s.Name == m.Name && s.Address == address })
 		})
 	}
 	m1.Start("run", "--node-name", "m1", "--listen", ":7070")

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/testbed"
-	"warren.io/warren/runtime/client"
 )
 
 // copyDisk copies the disk of another machine, whose warren does not run.
@@ -97,7 +97,7 @@ func TestClonedManager(t *testing.T) {
 	m3.KillWarren()
 	x.Start("run")
 	c.Await("the copy is the manager", func() bool {
-		return slices.ContainsFunc(m1.Managers(), func(s client.MemberStatus) bool { return s.Name == "m3" && s.Reachable && s.Address == x.APIAddress() })
+		return slices.ContainsFunc(m1.Managers(), func(s rpc.MemberStatus) bool { return s.Name == "m3" && s.Reachable && s.Address == x.APIAddress() })
 	})
 	m3.Start("run")
 	c.Await("the other one yields", func() bool { return m3.HasLogged("another machine claims to be this manager") && countTasks(m3) == 0 })

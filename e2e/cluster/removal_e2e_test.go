@@ -7,17 +7,17 @@ import (
 	"strings"
 	"testing"
 
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/runtime/client"
 )
 
 // removeForGood removes the node x, and checks that it is no member once the command has ended.
 func removeForGood(m, at *harness.Node) {
 	m.T.Helper()
 	at.Ctl("node", "rm", "x", "--force", "--timeout", "1s")
-	if at.Name == m.Name && slices.ContainsFunc(m.Managers(), func(s client.MemberStatus) bool { return s.Name == "x" }) {
+	if at.Name == m.Name && slices.ContainsFunc(m.Managers(), func(s rpc.MemberStatus) bool { return s.Name == "x" }) {
 		m.T.Error("x is still a manager after node rm")
 	}
 }

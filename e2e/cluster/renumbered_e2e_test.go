@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/runtime/client"
 )
 
 // shippable starts three managers and a worker. The first manager is the relay of the mesh.
@@ -167,7 +167,7 @@ func awaitFound(c *harness.Cluster, m *harness.Node) {
 	c.T.Helper()
 	for _, at := range c.Nodes {
 		c.Await(at.Name+" knows the address of "+m.Name, func() bool {
-			return slices.ContainsFunc(at.Managers(), func(s client.MemberStatus) bool { return s.Name == m.Name && s.Address == m.APIAddress() })
+			return slices.ContainsFunc(at.Managers(), func(s rpc.MemberStatus) bool { return s.Name == m.Name && s.Address == m.APIAddress() })
 		})
 		at.AwaitQuorum(c.Nodes...)
 	}

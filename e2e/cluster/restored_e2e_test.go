@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/testbed"
@@ -120,7 +121,7 @@ func TestRestoredBesideTheSite(t *testing.T) {
 	}
 	defer api.Close()
 	c.Await("m2 declines to give way", func() bool {
-		err := api.Membership.Yield(t.Context(), x.APIAddress(), client.StoreID{ID: "copy", Revision: math.MaxInt64})
+		err := api.Membership.Yield(t.Context(), x.APIAddress(), rpc.StoreID{ID: "copy", Revision: math.MaxInt64})
 		return err != nil && strings.Contains(err.Error(), "while the site works")
 	})
 
@@ -215,7 +216,7 @@ func TestRestoredAndMoved(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.Await("the other one knows the new address", func() bool {
-			return slices.ContainsFunc(at.Managers(), func(s client.MemberStatus) bool {
+			return slices.ContainsFunc(at.Managers(), func(s rpc.MemberStatus) bool {
 				return s.Name == m.Name && s.Reachable && s.Address == m.APIAddress()
 			})
 		})

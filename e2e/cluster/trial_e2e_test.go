@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/runtime/client"
 )
 
 // guard is a service in the network of every node. With -unplug it takes the network down.
@@ -53,7 +53,7 @@ func TestTrial(t *testing.T) {
 	}
 	a.Ctl("apply", "-f", file, "--confirm", "30s")
 	c.Await("nobody leads", func() bool {
-		return !slices.ContainsFunc(a.Managers(), func(s client.MemberStatus) bool { return s.Leader })
+		return !slices.ContainsFunc(a.Managers(), func(s rpc.MemberStatus) bool { return s.Leader })
 	})
 	w.CutPower()
 	w.Start("run")

@@ -10,6 +10,7 @@ import (
 	"github.com/go-logr/logr"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/agent/images"
 	"warren.io/warren/controllers/agent/network"
@@ -48,7 +49,7 @@ func (a *agent) join(ctx context.Context, text string) error {
 		return err
 	}
 	defer s.Close()
-	joined, err := s.Membership.Join(ctx, client.JoinParams{Token: text, Name: a.name, CSR: csr})
+	joined, err := s.Membership.Join(ctx, rpc.JoinParams{Token: text, Name: a.name, CSR: csr})
 	if err != nil {
 		return err
 	}

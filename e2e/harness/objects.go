@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/client"
 )
@@ -125,7 +126,7 @@ func (n *Node) Revision() int64 {
 }
 
 // Managers returns what the node knows of the managers, or nil if it cannot say.
-func (n *Node) Managers() []client.MemberStatus {
+func (n *Node) Managers() []rpc.MemberStatus {
 	n.T.Helper()
 	s := n.Store()
 	defer s.Close()

@@ -28,9 +28,6 @@ var layers = []struct {
 // addonFolders are the packages that the core does not import.
 const addonFolders packages = "runtime/addons/... controllers/addons/..."
 
-// attachedAddons are the add-ons that the core still imports. The list may only shrink.
-const attachedAddons packages = `runtime/addons/upgrades/... controllers/addons/upgrades runtime/addons/signon runtime/addons/deltas`
-
 // policyForPeople works on the store and on answers of nodes, unlike the rest of runtime/policy.
 const policyForPeople packages = "runtime/policy/why runtime/policy/rollouts runtime/policy/usage"
 
@@ -44,7 +41,6 @@ var bans = []struct {
 		importers: "runtime/... controllers/...",
 		exempt:    addonFolders + " runtime/sim/...",
 		banned:    addonFolders,
-		allowed:   attachedAddons,
 		reason:    "the core imports no add-on; let it declare what it needs",
 	},
 	{
@@ -117,7 +113,7 @@ func checkLayers(f *File) []string {
 
 // whyNot returns why one of our packages may not import another, or "" if it may.
 func whyNot(dir, imported string) string {
-	if from, to := layerOf(dir), layerOf(imported); to > from && !attachedAddons.has(imported) {
+	if from, to := layerOf(dir), layerOf(imported); to > from {
 		return fmt.Sprintf("that runs upward, from layer %q to %q", layers[from].name, layers[to].name)
 	}
 	for _, ban := range bans {

@@ -57,7 +57,7 @@ func TestImports(t *testing.T) {
 
 // A ban that names a folder which has moved would silently ban nothing.
 func TestPatternsNameFolders(t *testing.T) {
-	lists := []packages{mayNameDates, attachedAddons, policyForPeople}
+	lists := []packages{mayNameDates, policyForPeople}
 	for _, layer := range layers {
 		lists = append(lists, layer.members)
 	}

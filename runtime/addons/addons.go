@@ -7,12 +7,14 @@ import "warren.io/warren/runtime/node"
 // All returns the add-ons that Warren ships with.
 func All() []node.NewAddon {
 	return []node.NewAddon{
+		newUpgrades, // first, since others use the node's Program
 		newAlerts,
 		newBackups,
 		newDockerAPI,
 		newGitOps,
 		newIngress,
 		newLogShip,
+		newSignOn,
 		newSites,
 		newTrials,
 	}

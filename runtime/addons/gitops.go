@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	controllers "warren.io/warren/controllers/addons/gitops"
 	setcontroller "warren.io/warren/controllers/addons/gitops/sets"
@@ -173,9 +174,9 @@ func (g gitOps) bundleApplier() bundles.Applier {
 }
 
 // ApplyBundle implements server.Bundles.
-func (g gitOps) ApplyBundle(ctx context.Context, from io.Reader) (server.AppliedBundle, error) {
+func (g gitOps) ApplyBundle(ctx context.Context, from io.Reader) (rpc.AppliedBundle, error) {
 	if err := g.Link.CheckManager(); err != nil {
-		return server.AppliedBundle{}, err
+		return rpc.AppliedBundle{}, err
 	}
 	a := g.bundleApplier()
 	return a.Apply(ctx, from)

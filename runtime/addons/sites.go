@@ -65,7 +65,7 @@ func newBox(n *node.Node) retirableBox {
 		},
 	}
 	return retirableBox{&enrollment.Retiree{
-		Box: box, Wipe: n.LeftTasks.Wipe, Installed: node.Installed(),
+		Box: box, Wipe: n.LeftTasks.Wipe, Installed: n.Program.Installed(),
 		NamesItsSite: n.RelayToken != "" || n.NodeName != "" || n.Join != nil,
 	}}
 }

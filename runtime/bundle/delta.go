@@ -12,7 +12,7 @@ import (
 
 	"github.com/opencontainers/go-digest"
 
-	"warren.io/warren/runtime/addons/deltas"
+	"warren.io/warren/runtime/host/images/deltas"
 )
 
 // Delta says that a file of a bundle is not a layer, but gives one.

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"archive/tar"
 	"context"
 	"errors"
 	"io"
@@ -11,7 +10,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"warren.io/warren/apis/rpc"
-	"warren.io/warren/runtime/addons/deltas"
+	"warren.io/warren/runtime/host/images/deltas"
+	"warren.io/warren/runtime/host/images/imagetar"
 )
 
 // Resumable is an archive that can be read more than once. ImportImage and ApplyBundle send of its layers only what the
@@ -37,9 +37,9 @@ const minBlob = 256 << 10
 
 // largeBlobs returns the large layers of a plain tar archive.
 func largeBlobs(archive *io.SectionReader) []deltas.File {
-	return deltas.Files(archive, func(h *tar.Header) bool {
+	return deltas.Files(archive, func(f imagetar.File) bool {
 		// Other files, like the manifests of a bundle, do not belong into the registry, which viewers can read.
-		return path.Dir(path.Clean(h.Name)) == "blobs/sha256" && h.Size >= minBlob
+		return path.Dir(f.Name) == "blobs/sha256" && f.Size >= minBlob
 	})
 }
 

@@ -16,7 +16,7 @@ import (
 func (m Membership) Claim(ctx context.Context) (c succession.Claim, _ error) {
 	var trailer metadata.MD
 	if _, err := m.api.Whoami(ctx, &rpc.WhoamiRequest{}, grpc.Trailer(&trailer)); err != nil {
-		return c, m.conn.explain(ctx, err)
+		return c, err
 	}
 	for _, text := range trailer.Get(succession.ClaimTrailer) {
 		if err := json.Unmarshal([]byte(text), &c); err != nil {

@@ -69,9 +69,9 @@ type Conn struct {
 	target       string
 	kinds        meta.Kinds
 	transport    transport
-	isService    bool // see InCluster
-	alternatives int  // to which calls may fail over
-	api          rpc.WarrenClient
+	isService    bool             // see InCluster
+	alternatives int              // to which calls may fail over
+	api          rpc.WarrenClient // with the errors of gRPC, by which the store decides what to repeat
 	// dialError is why the last attempt to connect failed, nil if it did not.
 	dialError atomic.Pointer[error]
 	// handshakeResult is that of the last TLS handshake, nil before the first.
@@ -87,7 +87,7 @@ type Conn struct {
 // over returns the store whose calls a transport carries.
 func (c *Conn) over(t transport) *Store {
 	c.transport, c.api = t, rpc.NewWarrenClient(t)
-	c.Host, c.Membership = Host{c, c.api}, Membership{c, rpc.NewMembershipClient(t)}
+	c.Host, c.Membership = Host{c, rpc.NewWarrenClient(c)}, Membership{c, rpc.NewMembershipClient(c)}
 	c.Volumes.conn, c.Volumes.api = c, rpc.NewMovesClient(t)
 	c.hurry = make(chan struct{}, 1)
 	return &Store{Conn: c}

@@ -12,8 +12,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"warren.io/warren/apis/rpc"
-	"warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/images/deltas"
 )
 
 // DeltaImport is an archive to import, with any earlier versions of its images that the node may have. Both of its

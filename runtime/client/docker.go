@@ -11,7 +11,7 @@ import (
 // connection ends with ctx.
 func (c *Conn) DialDocker(ctx context.Context) (net.Conn, error) {
 	call, cancel := context.WithCancel(ctx)
-	stream, err := rpc.NewDockerClient(c.transport).Connect(call)
+	stream, err := rpc.NewDockerClient(c).Connect(call)
 	if err == nil {
 		if header, _ := stream.Header(); header == nil { // the call was refused, and Recv says why
 			_, err = stream.Recv()

@@ -26,13 +26,20 @@ type unreachable struct {
 	cause error
 }
 
-func (e *unreachable) Error() string   { return e.text }
-func (e *unreachable) Unwrap() []error { return []error{ErrUnavailable, e.cause} }
+func (e *unreachable) Error() string { return e.text }
+
+func (e *unreachable) Unwrap() []error {
+	if errors.Is(e.cause, io.EOF) { // which would pass for the end of an answer
+		return []error{ErrUnavailable, io.ErrUnexpectedEOF}
+	}
+	return []error{ErrUnavailable, e.cause}
+}
 
 // IsUnreachable reports whether a call was not answered at all, as opposed to the answer of a node that another one does not answer.
 func IsUnreachable(err error) bool { return errors.As(err, new(*unreachable)) }
 
 // explain turns the error of a call into one that says what happened: the error of the other side, or what is wrong with the connection.
+// It leaves its own results as they are.
 func (c *Conn) explain(ctx context.Context, err error) error {
 	if err == nil || errors.Is(err, ErrTooOld) {
 		return err
@@ -61,7 +68,10 @@ func (c *Conn) explain(ctx context.Context, err error) error {
 	if errors.Is(err, io.EOF) {
 		return c.unreachable(err)
 	}
-	return fmt.Errorf("call warren at %s: %w", c.target, err)
+	if s, ok := status.FromError(err); ok {
+		return fmt.Errorf("call warren at %s: %s: %s", c.target, s.Code(), s.Message())
+	}
+	return err
 }
 
 func (c *Conn) unreachable(err error) error {

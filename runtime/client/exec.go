@@ -22,7 +22,7 @@ func (h Host) Exec(ctx context.Context, task string, cmd host.Command) (int, err
 	defer cancel()
 	stream, err := h.api.Exec(ctx)
 	if err != nil {
-		return 0, h.conn.explain(ctx, err)
+		return 0, err
 	}
 	e := &execSession{stream: stream, window: newWindow(rpc.ExecWindow)}
 	defer e.window.close()
@@ -293,5 +293,5 @@ func (h Host) WriteFiles(ctx context.Context, task, path, name string, from io.R
 // Usage implements host.Meter.
 func (h Host) Usage(ctx context.Context) (host.Usage, error) {
 	r, err := h.api.Usage(ctx, &rpc.UsageRequest{})
-	return r.Usage(), h.conn.explain(ctx, err)
+	return r.Usage(), err
 }

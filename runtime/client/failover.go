@@ -44,17 +44,6 @@ func DialAny(targets []string, o Options) (*Store, error) {
 // tryNextAfter is the wait for one manager before the next is tried in parallel. Managers on the same continent answer sooner.
 const tryNextAfter = 300 * time.Millisecond
 
-// readMethods may be repeated at another manager, whatever became of the first call.
-var readMethods = []string{
-	rpc.Warren_Get_FullMethodName, rpc.Warren_List_FullMethodName, rpc.Warren_Watch_FullMethodName, rpc.Warren_Info_FullMethodName,
-	rpc.Warren_Why_FullMethodName, rpc.Warren_Graph_FullMethodName, rpc.Warren_ListImages_FullMethodName, rpc.Warren_Usage_FullMethodName,
-	rpc.Warren_Logs_FullMethodName, rpc.Warren_WatchPulls_FullMethodName, rpc.Membership_Whoami_FullMethodName, rpc.Membership_Managers_FullMethodName, rpc.Audit_Read_FullMethodName,
-	rpc.TaskLogs_ListLogs_FullMethodName, rpc.TaskLogs_LastLines_FullMethodName, rpc.UsageHistory_History_FullMethodName,
-	rpc.NodeOperations_Process_FullMethodName, rpc.NodeOperations_Log_FullMethodName,
-	rpc.NodeOperations_Check_FullMethodName, rpc.Fences_Refusals_FullMethodName, rpc.SignOn_Session_FullMethodName,
-	rpc.Images_Locate_FullMethodName, rpc.Tags_ResolveElsewhere_FullMethodName, rpc.Tags_ResolveImage_FullMethodName,
-}
-
 // failover carries calls over connections to several managers.
 type failover struct {
 	members []*Conn
@@ -181,7 +170,7 @@ func canRetry(method string, err error, sent bool) bool {
 	if theirs, answered := rpc.FromStatus(err); answered {
 		return errors.Is(theirs, store.ErrUnavailable) && !errors.Is(theirs, store.ErrUnknown)
 	}
-	return status.Code(err) == codes.Unavailable && (!sent || slices.Contains(readMethods, method))
+	return status.Code(err) == codes.Unavailable && (!sent || rpc.OnlyReads(method))
 }
 
 // Invoke implements grpc.ClientConnInterface.
@@ -209,7 +198,7 @@ func (s *failover) Invoke(ctx context.Context, method string, args, reply any, o
 
 // NewStream implements grpc.ClientConnInterface.
 func (s *failover) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
-	r := &retryStream{failover: s, ctx: ctx, desc: desc, method: method, opts: opts, retryable: slices.Contains(readMethods, method)}
+	r := &retryStream{failover: s, ctx: ctx, desc: desc, method: method, opts: opts, retryable: rpc.OnlyReads(method)}
 	return r, r.open()
 }
 

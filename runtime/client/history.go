@@ -11,6 +11,5 @@ func (h Host) History(ctx context.Context, node string, r *rpc.HistoryRequest) (
 	if node != "" {
 		ctx = WithNode(ctx, node)
 	}
-	answer, err := rpc.NewUsageHistoryClient(h.conn.transport).History(ctx, r)
-	return answer, h.conn.explain(ctx, err)
+	return rpc.NewUsageHistoryClient(h.conn).History(ctx, r)
 }

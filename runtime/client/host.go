@@ -16,6 +16,9 @@ type Host struct {
 
 var _ host.API = Host{}
 
+// Conn returns the connection to the node.
+func (h Host) Conn() *Conn { return h.conn }
+
 // ReadLogs implements host.Logs.
 func (h Host) ReadLogs(ctx context.Context, task string, o host.LogOptions, emit func(host.LogLine) error) error {
 	return receive(ctx, h.conn, h.api.Logs, rpc.ToLogOptions(task, o), func(m *rpc.LogsResponse) error {
@@ -32,7 +35,7 @@ func (h Host) ReadLogs(ctx context.Context, task string, o host.LogOptions, emit
 func (h Host) ListImages(ctx context.Context) ([]host.Image, error) {
 	r, err := h.api.ListImages(ctx, &rpc.ListImagesRequest{})
 	if err != nil {
-		return nil, h.conn.explain(ctx, err)
+		return nil, err
 	}
 	return rpc.FromImages(r.GetImages()), nil
 }
@@ -40,25 +43,25 @@ func (h Host) ListImages(ctx context.Context) ([]host.Image, error) {
 // RemoveImage implements host.Images.
 func (h Host) RemoveImage(ctx context.Context, image string) error {
 	_, err := h.api.RemoveImage(ctx, &rpc.RemoveImageRequest{Image: image})
-	return h.conn.explain(ctx, err)
+	return err
 }
 
 // PinImage implements host.Images.
 func (h Host) PinImage(ctx context.Context, image string, pinned bool) error {
 	_, err := h.api.PinImage(ctx, &rpc.PinImageRequest{Image: image, Pinned: pinned})
-	return h.conn.explain(ctx, err)
+	return err
 }
 
 // TagImage implements host.Images.
 func (h Host) TagImage(ctx context.Context, image, name string) (string, error) {
 	r, err := h.api.TagImage(ctx, &rpc.TagImageRequest{Image: image, Name: name})
-	return r.GetName(), h.conn.explain(ctx, err)
+	return r.GetName(), err
 }
 
 // ResolveImage implements host.Images.
 func (h Host) ResolveImage(ctx context.Context, image string) (string, error) {
-	r, err := rpc.NewTagsClient(h.conn.transport).ResolveImage(ctx, &rpc.ResolveImageRequest{Image: image})
-	return r.GetDigest(), h.conn.explain(ctx, err)
+	r, err := rpc.NewTagsClient(h.conn).ResolveImage(ctx, &rpc.ResolveImageRequest{Image: image})
+	return r.GetDigest(), err
 }
 
 // PullImage implements host.Images.
@@ -106,5 +109,5 @@ func (h Host) Pulls(ctx context.Context) (all []host.Pull, err error) {
 
 // ExportImages writes images of the node as an OCI archive, without the layers of these digests.
 func (h Host) ExportImages(ctx context.Context, w io.Writer, images, without []string) error {
-	return receive(ctx, h.conn, rpc.NewBundlesClient(h.conn.transport).Export, &rpc.ExportImagesRequest{Images: images, Without: without}, writeData[*rpc.ExportImagesResponse](w))
+	return receive(ctx, h.conn, rpc.NewBundlesClient(h.conn).Export, &rpc.ExportImagesRequest{Images: images, Without: without}, writeData[*rpc.ExportImagesResponse](w))
 }

@@ -9,14 +9,13 @@ import (
 
 // LocateImage returns other nodes that have an image, given by its full name or digest.
 func (c *Conn) LocateImage(ctx context.Context, image string) (*rpc.LocateImageResponse, error) {
-	r, err := rpc.NewImagesClient(c.transport).Locate(ctx, &rpc.LocateImageRequest{Image: image})
-	return r, c.explain(ctx, err)
+	return rpc.NewImagesClient(c).Locate(ctx, &rpc.LocateImageRequest{Image: image})
 }
 
 // ResolveElsewhere returns what other nodes hear from the registry about a tag, given by its full name, or "".
 func (c *Conn) ResolveElsewhere(ctx context.Context, image string) (string, error) {
-	r, err := rpc.NewTagsClient(c.transport).ResolveElsewhere(ctx, &rpc.ResolveElsewhereRequest{Image: image})
-	return r.GetDigest(), c.explain(ctx, err)
+	r, err := rpc.NewTagsClient(c).ResolveElsewhere(ctx, &rpc.ResolveElsewhereRequest{Image: image})
+	return r.GetDigest(), err
 }
 
 // DialImages connects to the image server of a node, "" for the one that is asked. ctx limits only the wait for the connection, which has no
@@ -27,7 +26,7 @@ func (c *Conn) DialImages(ctx context.Context, node string) (net.Conn, error) {
 	if node != "" {
 		call = WithNode(call, node)
 	}
-	stream, err := rpc.NewImageRelayClient(c.transport).Connect(call)
+	stream, err := rpc.NewImageRelayClient(c).Connect(call)
 	if err == nil {
 		_, err = stream.Recv()
 	}
@@ -39,4 +38,4 @@ func (c *Conn) DialImages(ctx context.Context, node string) (net.Conn, error) {
 }
 
 // Layers returns the service with which a manager passes on the questions of an import.
-func (h Host) Layers() rpc.LayersClient { return rpc.NewLayersClient(h.conn.transport) }
+func (h Host) Layers() rpc.LayersClient { return rpc.NewLayersClient(h.conn) }

@@ -6,9 +6,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
-	"path"
 	"slices"
 
 	"github.com/distribution/reference"
@@ -16,7 +14,8 @@ import (
 	"github.com/opencontainers/image-spec/specs-go"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"warren.io/warren/runtime/addons/deltas"
+	"warren.io/warren/runtime/host/images/deltas"
+	"warren.io/warren/runtime/host/images/imagetar"
 )
 
 // This file reads an image archive in place, and writes it as an OCI archive that may lack layers.
@@ -32,59 +31,45 @@ type imageArchive struct {
 	// Blobs are the files that images refer to by their digests, each once.
 	Blobs []tarEntry
 
-	files  map[string]tarEntry
-	images []dockerImage // only in Docker's old format
+	tar    *imagetar.Archive
+	files  map[string]tarEntry // by the names in the archive
+	images []dockerImage       // only in Docker's old format
 }
 
-// dockerImage is an entry of manifest.json.
 type dockerImage struct {
-	Config           string
-	RepoTags, Layers []string
+	imagetar.DockerImage
 
 	platform ocispec.Platform
 }
 
-const dockerManifests = "manifest.json"
-
 // readImageArchive reads an archive without compression. It fails for all that it does not understand, which a node may yet accept.
 func readImageArchive(plain *io.SectionReader) (*imageArchive, error) {
-	a, links := &imageArchive{files: map[string]tarEntry{}}, map[string]string{}
-	in := io.NewSectionReader(plain, 0, plain.Size())
-	for files := tar.NewReader(in); ; {
-		h, err := files.Next()
-		if errors.Is(err, io.EOF) {
-			break
-		} else if err != nil {
+	archive, err := imagetar.Read(plain)
+	if err != nil {
+		return nil, err
+	}
+	a := &imageArchive{tar: archive, files: map[string]tarEntry{}}
+	for _, f := range archive.Files {
+		blob, err := deltas.FileOf(f)
+		if err != nil {
 			return nil, err
 		}
-		f := tarEntry{Name: path.Clean(h.Name)}
-		if h.Typeflag == tar.TypeSymlink { // a layer that an image has twice
-			links[f.Name] = path.Join(path.Dir(f.Name), h.Linkname)
-		}
-		f.Start, _ = in.Seek(0, io.SeekCurrent)
-		f.Size, f.Data = h.Size, io.NewSectionReader(plain, f.Start, h.Size)
-		f.Digest, err = digest.FromReader(files)
-		if end, _ := in.Seek(0, io.SeekCurrent); err != nil || end != f.Start+f.Size {
-			return nil, fmt.Errorf("%s is truncated or sparse", f.Name)
-		}
-		if h.Typeflag == tar.TypeReg {
-			a.files[f.Name] = f
-		}
+		a.files[f.Name] = tarEntry{blob, f.Name}
 	}
 	if _, isOCI := a.files[ocispec.ImageLayoutFile]; !isOCI {
-		return a, a.readDocker(links)
+		return a, a.readDocker()
 	}
 	for name, f := range a.files {
-		if !slices.Contains([]string{ocispec.ImageLayoutFile, ocispec.ImageIndexFile, dockerManifests}, name) {
+		if !slices.Contains([]string{ocispec.ImageLayoutFile, ocispec.ImageIndexFile, imagetar.DockerManifest}, name) {
 			a.addBlob(f)
 		}
 	}
 	slices.SortFunc(a.Blobs, func(x, y tarEntry) int { return cmp.Compare(x.Start, y.Start) })
 	var layout ocispec.ImageLayout
-	if err := a.decode(ocispec.ImageLayoutFile, &layout); err != nil || layout.Version != ocispec.ImageLayoutVersion {
+	if err := a.tar.Decode(ocispec.ImageLayoutFile, &layout); err != nil || layout.Version != ocispec.ImageLayoutVersion {
 		return nil, errors.New("unknown version of the OCI layout")
 	}
-	return a, a.decode(ocispec.ImageIndexFile, new(ocispec.Index))
+	return a, a.tar.Decode(ocispec.ImageIndexFile, new(ocispec.Index))
 }
 
 func (a *imageArchive) addBlob(f tarEntry) {
@@ -96,32 +81,21 @@ func (a *imageArchive) addBlob(f tarEntry) {
 
 func blobName(sum digest.Digest) string { return "blobs/sha256/" + sum.Encoded() }
 
-func (a *imageArchive) decode(name string, into any) error {
-	f, ok := a.files[name]
-	if !ok {
-		return fmt.Errorf("the archive lacks %s", name)
-	}
-	return json.NewDecoder(io.NewSectionReader(f.Data, 0, f.Size)).Decode(into)
-}
-
-func (a *imageArchive) readDocker(links map[string]string) error {
-	for name, target := range links {
-		if f, ok := a.files[target]; ok {
-			a.files[name] = f
-		}
-	}
-	if err := a.decode(dockerManifests, &a.images); err != nil || len(a.images) == 0 {
+func (a *imageArchive) readDocker() error {
+	if err := a.tar.Decode(imagetar.DockerManifest, &a.images); err != nil || len(a.images) == 0 {
 		return errors.New("the archive has no list of images")
 	}
 	for i := range a.images {
 		image := &a.images[i]
-		if err := a.decode(image.Config, &image.platform); err != nil {
+		if err := a.tar.Decode(image.Config, &image.platform); err != nil {
 			return err
 		}
 		for _, name := range append([]string{image.Config}, image.Layers...) {
-			if _, ok := a.files[name]; !ok {
-				return fmt.Errorf("the archive lacks %s", name)
+			f, err := a.tar.Find(name)
+			if err != nil {
+				return err
 			}
+			a.files[name] = a.files[f.Name]
 			a.addBlob(a.files[name])
 		}
 		for j, tag := range image.RepoTags {

@@ -15,8 +15,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
-	"warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/images/deltas"
 )
 
 // layerImport sends an archive without the layers that the node has, or gets in calls of their own.

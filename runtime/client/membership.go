@@ -16,32 +16,6 @@ import (
 	"warren.io/warren/runtime/policy/projects"
 )
 
-// Messages about nodes and users.
-type (
-	TokenParams     = rpc.TokenParams
-	IssuedToken     = rpc.IssuedToken
-	JoinParams      = rpc.JoinParams
-	JoinResult      = rpc.JoinResult
-	LoginParams     = rpc.LoginParams
-	LoginResult     = rpc.LoginResult
-	Identity        = rpc.Identity
-	RenewResult     = rpc.RenewResult
-	AddMemberResult = rpc.AddMemberResult
-	AddMemberParams = rpc.AddMemberParams
-	// MemberStatus is what a manager knows of another one.
-	MemberStatus = rpc.MemberStatus
-	// StoreID identifies the store that the managers keep.
-	StoreID = rpc.StoreID
-	// UnlockParams are an unlock key and what to do with it.
-	UnlockParams = rpc.UnlockParams
-	// UnlockResult is how one manager took an unlock key.
-	UnlockResult = rpc.UnlockResult
-	// LockStatus is whether managers start locked.
-	LockStatus = rpc.LockStatus
-	// LockParams change that.
-	LockParams = rpc.LockParams
-)
-
 // Membership admits nodes and users, and is what managers do for other nodes.
 type Membership struct {
 	conn *Conn
@@ -58,41 +32,41 @@ func WithNode(ctx context.Context, node string) context.Context {
 }
 
 // CreateToken creates a token with which machines join or people log in.
-func (m Membership) CreateToken(ctx context.Context, w TokenParams) (IssuedToken, error) {
+func (m Membership) CreateToken(ctx context.Context, w rpc.TokenParams) (rpc.IssuedToken, error) {
 	r, err := m.api.CreateToken(ctx, rpc.FromTokenParams(w))
 	if err != nil {
-		return IssuedToken{}, m.conn.explain(ctx, err)
+		return rpc.IssuedToken{}, err
 	}
 	return r.Issued(), nil
 }
 
 // Join makes this machine a node.
-func (m Membership) Join(ctx context.Context, j JoinParams) (JoinResult, error) {
+func (m Membership) Join(ctx context.Context, j rpc.JoinParams) (rpc.JoinResult, error) {
 	r, err := m.api.Join(ctx, rpc.FromJoinParams(j))
 	if err != nil {
-		return JoinResult{}, m.conn.explain(ctx, err)
+		return rpc.JoinResult{}, err
 	}
 	return r.Result(), nil
 }
 
 // Login makes the caller a user.
-func (m Membership) Login(ctx context.Context, l LoginParams) (LoginResult, error) {
+func (m Membership) Login(ctx context.Context, l rpc.LoginParams) (rpc.LoginResult, error) {
 	login := m.api.Login
 	if l.Browser {
-		login = rpc.NewSignOnClient(m.conn.transport).BrowserLogin
+		login = rpc.NewSignOnClient(m.conn).BrowserLogin
 	}
 	r, err := login(ctx, rpc.FromLoginParams(l))
 	if err != nil {
-		return LoginResult{}, m.conn.explain(ctx, err)
+		return rpc.LoginResult{}, err
 	}
 	return r.Result(), nil
 }
 
 // Whoami returns what the cluster knows of the caller.
-func (m Membership) Whoami(ctx context.Context) (Identity, error) {
+func (m Membership) Whoami(ctx context.Context) (rpc.Identity, error) {
 	r, err := m.api.Whoami(ctx, &rpc.WhoamiRequest{})
 	if err != nil {
-		return Identity{}, m.conn.explain(ctx, err)
+		return rpc.Identity{}, err
 	}
 	return r.Identity(), nil
 }
@@ -101,57 +75,57 @@ func (m Membership) Whoami(ctx context.Context) (Identity, error) {
 func (m Membership) Projects(ctx context.Context) ([]string, error) {
 	var trailer metadata.MD
 	if _, err := m.api.Whoami(ctx, &rpc.WhoamiRequest{}, grpc.Trailer(&trailer)); err != nil {
-		return nil, m.conn.explain(ctx, err)
+		return nil, err
 	}
 	return v1.SplitProjects(strings.Join(trailer.Get(projects.Trailer), ",")), nil
 }
 
 // Renew returns a new certificate for the key of the node or the user.
-func (m Membership) Renew(ctx context.Context, csr []byte) (RenewResult, error) {
+func (m Membership) Renew(ctx context.Context, csr []byte) (rpc.RenewResult, error) {
 	r, err := m.api.Renew(ctx, &rpc.RenewRequest{Csr: csr})
-	return RenewResult{Certificate: r.GetCertificate(), Role: r.GetRole(), Authority: r.GetAuthority()}, m.conn.explain(ctx, err)
+	return rpc.RenewResult{Certificate: r.GetCertificate(), Role: r.GetRole(), Authority: r.GetAuthority()}, err
 }
 
 // AddMember makes this node a member of the store, or reports that it has moved.
-func (m Membership) AddMember(ctx context.Context, w AddMemberParams) (AddMemberResult, error) {
+func (m Membership) AddMember(ctx context.Context, w rpc.AddMemberParams) (rpc.AddMemberResult, error) {
 	r, err := m.api.Place(ctx, &rpc.PlaceRequest{Address: w.Address, Replace: w.Replace, Moved: w.Moved})
-	return AddMemberResult{ID: r.GetId(), Peers: r.GetPeers()}, m.conn.explain(ctx, err)
+	return rpc.AddMemberResult{ID: r.GetId(), Peers: r.GetPeers()}, err
 }
 
 // Yield tells a manager to give up its store for a newer one, which the manager at an address keeps.
-func (m Membership) Yield(ctx context.Context, to string, newer StoreID) error {
+func (m Membership) Yield(ctx context.Context, to string, newer rpc.StoreID) error {
 	_, err := m.api.Yield(ctx, &rpc.YieldRequest{Address: to, Store: newer.ID, Revision: newer.Revision})
-	return m.conn.explain(ctx, err)
+	return err
 }
 
 // RelayHeartbeats passes heartbeats on to the leader: by node, the revision of VIPs that it has applied. It fails if the manager does not lead.
 func (m Membership) RelayHeartbeats(ctx context.Context, applied map[string]int64) error {
 	_, err := m.api.Relay(ctx, rpc.ToRelay(applied))
-	return m.conn.explain(ctx, err)
+	return err
 }
 
 // Managers returns the status of the managers, as the one that is asked knows it. If certain, a majority confirms who they are.
-func (m Membership) Managers(ctx context.Context, certain bool) ([]MemberStatus, error) {
+func (m Membership) Managers(ctx context.Context, certain bool) ([]rpc.MemberStatus, error) {
 	all, _, err := m.ManagersAndStore(ctx, certain)
 	return all, err
 }
 
 // ManagersAndStore returns the same, and the store that they keep.
-func (m Membership) ManagersAndStore(ctx context.Context, certain bool) ([]MemberStatus, StoreID, error) {
+func (m Membership) ManagersAndStore(ctx context.Context, certain bool) ([]rpc.MemberStatus, rpc.StoreID, error) {
 	r, err := m.api.Managers(ctx, &rpc.ManagersRequest{Certain: certain})
-	return r.Statuses(), StoreID{ID: r.GetStore(), Revision: r.GetRevision()}, m.conn.explain(ctx, err)
+	return r.Statuses(), rpc.StoreID{ID: r.GetStore(), Revision: r.GetRevision()}, err
 }
 
 // Unlock brings an unlock key to a manager, and returns the result of each manager.
-func (m Membership) Unlock(ctx context.Context, key UnlockParams) ([]UnlockResult, error) {
+func (m Membership) Unlock(ctx context.Context, key rpc.UnlockParams) ([]rpc.UnlockResult, error) {
 	r, err := m.api.Unlock(ctx, &rpc.UnlockRequest{Key: key.Text, Passed: key.Passed, Next: key.Next, OnDisk: key.OnDisk})
-	return r.Results(), m.conn.explain(ctx, err)
+	return r.Results(), err
 }
 
 // Lock returns whether managers start locked, after changing it as w says, unless that is nil.
-func (m Membership) Lock(ctx context.Context, w *LockParams) (LockStatus, error) {
+func (m Membership) Lock(ctx context.Context, w *rpc.LockParams) (rpc.LockStatus, error) {
 	r, err := m.api.Lock(ctx, rpc.ToLockRequest(w))
-	return r.Status(), m.conn.explain(ctx, err)
+	return r.Status(), err
 }
 
 // Heartbeats are what a node sends with its heartbeats, and how often.
@@ -231,7 +205,7 @@ func (m Membership) ServeTunnel(ctx context.Context, serve func(net.Listener) er
 	defer cancel()
 	stream, err := m.api.Reach(ctx)
 	if err != nil {
-		return m.conn.explain(ctx, err)
+		return err
 	}
 	p := rpc.NewStreamConn(m.conn.target, stream.Recv, stream.Send, cancel)
 	defer p.Close()

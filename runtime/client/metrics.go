@@ -8,5 +8,5 @@ import (
 
 // Scrape reads the metrics of the connected node or of one of its tasks, compressed with gzip.
 func (c *Conn) Scrape(ctx context.Context, r *rpc.ScrapeRequest, take func(*rpc.ScrapeResponse) error) error {
-	return receive(ctx, c, rpc.NewMetricsClient(c.transport).Scrape, r, take)
+	return receive(ctx, c, rpc.NewMetricsClient(c).Scrape, r, take)
 }

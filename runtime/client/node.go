@@ -12,12 +12,6 @@ import (
 	"warren.io/warren/runtime/store"
 )
 
-// Info and Check are returned by Info.
-type (
-	Info  = rpc.Info
-	Check = rpc.Check
-)
-
 // ErrNotServed means that the node does not have what a call needs.
 var ErrNotServed = rpc.ErrNotServed
 
@@ -28,7 +22,7 @@ var ErrInvalid = rpc.ErrInvalid
 func InvalidErrors(err error) []*store.InvalidError { return rpc.InvalidErrors(err) }
 
 // Info returns facts about the node.
-func (c *Conn) Info(ctx context.Context) (Info, error) {
+func (c *Conn) Info(ctx context.Context) (rpc.Info, error) {
 	r, err := c.api.Info(ctx, &rpc.InfoRequest{})
 	return r.Info(), c.explain(ctx, err)
 }
@@ -55,37 +49,28 @@ func (c *Conn) Stop(ctx context.Context, tasks bool) error {
 	return c.explain(ctx, err)
 }
 
-// AppliedBundle is the result of applying a bundle.
-type AppliedBundle = rpc.AppliedBundle
-
 // ApplyBundle applies a bundle to the cluster.
-func (c *Conn) ApplyBundle(ctx context.Context, from io.Reader) (AppliedBundle, error) {
+func (c *Conn) ApplyBundle(ctx context.Context, from io.Reader) (rpc.AppliedBundle, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	out, err := rpc.NewBundlesClient(c.transport).Apply(ctx)
+	out, err := rpc.NewBundlesClient(c).Apply(ctx)
 	if err != nil {
-		return AppliedBundle{}, c.explain(ctx, err)
+		return rpc.AppliedBundle{}, c.explain(ctx, err)
 	}
 	send := func(data []byte, blob string) error { return out.Send(&rpc.ApplyBundleRequest{Data: data, Blob: blob}) }
 	if err := c.sendArchive(ctx, from, "bundle", send); err != nil {
-		return AppliedBundle{}, err
+		return rpc.AppliedBundle{}, err
 	}
 	r, err := out.CloseAndRecv()
 	if err != nil {
-		return AppliedBundle{}, c.explain(ctx, err)
+		return rpc.AppliedBundle{}, c.explain(ctx, err)
 	}
 	return r.Result(), nil
 }
 
-// AuditQuery and Change are a query of the audit log and its answer.
-type (
-	AuditQuery = rpc.AuditQuery
-	Change     = rpc.Change
-)
-
 // Audit calls emit for each change that people made, oldest first, until emit returns an error.
-func (c *Conn) Audit(ctx context.Context, q AuditQuery, emit func(Change) error) error {
-	return receive(ctx, c, rpc.NewAuditClient(c.transport).Read, &rpc.AuditRequest{Key: q.Key, Tail: int64(q.Tail), Follow: q.Follow}, func(m *rpc.AuditResponse) error { return emit(m.Change()) })
+func (c *Conn) Audit(ctx context.Context, q rpc.AuditQuery, emit func(rpc.Change) error) error {
+	return receive(ctx, c, rpc.NewAuditClient(c).Read, &rpc.AuditRequest{Key: q.Key, Tail: int64(q.Tail), Follow: q.Follow}, func(m *rpc.AuditResponse) error { return emit(m.Change()) })
 }
 
 // Backup writes a backup of the cluster as text, including keys. It is complete only if there is no error.
@@ -93,10 +78,7 @@ func (c *Conn) Backup(ctx context.Context, w io.Writer) error {
 	return receive(ctx, c, c.api.Backup, &rpc.BackupRequest{}, writeData[*rpc.BackupResponse](w))
 }
 
-// Report is a part of what a node reports about its process.
-type Report = rpc.Report
-
 // Reports calls emit for each report, several times for a long one.
-func (c *Conn) Reports(ctx context.Context, emit func(Report) error) error {
-	return receive(ctx, c, rpc.NewDebugClient(c.transport).Reports, &rpc.ReportsRequest{}, func(m *rpc.ReportsResponse) error { return emit(m.Report()) })
+func (c *Conn) Reports(ctx context.Context, emit func(rpc.Report) error) error {
+	return receive(ctx, c, rpc.NewDebugClient(c).Reports, &rpc.ReportsRequest{}, func(m *rpc.ReportsResponse) error { return emit(m.Report()) })
 }

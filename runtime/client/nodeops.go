@@ -14,13 +14,12 @@ type NodeOperations struct {
 
 // NodeOperations returns the calls that administrators make about single nodes.
 func (c *Conn) NodeOperations() NodeOperations {
-	return NodeOperations{c, rpc.NewNodeOperationsClient(c.transport)}
+	return NodeOperations{c, rpc.NewNodeOperationsClient(c)}
 }
 
 // Process returns the IDs of a node's process and boot.
 func (n NodeOperations) Process(ctx context.Context, r *rpc.NodeProcessRequest) (*rpc.NodeProcess, error) {
-	m, err := n.api.Process(ctx, r)
-	return m, n.conn.explain(ctx, err)
+	return n.api.Process(ctx, r)
 }
 
 // Log reads the log of warren on a node.
@@ -30,24 +29,20 @@ func (n NodeOperations) Log(ctx context.Context, r *rpc.NodeLogRequest, take fun
 
 // Check runs warren check on a node.
 func (n NodeOperations) Check(ctx context.Context, r *rpc.NodeCheckRequest) (*rpc.NodeCheckResponse, error) {
-	m, err := n.api.Check(ctx, r)
-	return m, n.conn.explain(ctx, err)
+	return n.api.Check(ctx, r)
 }
 
 // Restart ends the process with the ID in the request, and starts another. It is safe to repeat.
 func (n NodeOperations) Restart(ctx context.Context, r *rpc.NodeRestartRequest) (*rpc.NodeRestartResponse, error) {
-	m, err := n.api.Restart(ctx, r)
-	return m, n.conn.explain(ctx, err)
+	return n.api.Restart(ctx, r)
 }
 
 // Reboot reboots a machine if its boot has the ID in the request. It is safe to repeat.
 func (n NodeOperations) Reboot(ctx context.Context, r *rpc.NodeRestartRequest) (*rpc.NodeRestartResponse, error) {
-	m, err := n.api.Reboot(ctx, r)
-	return m, n.conn.explain(ctx, err)
+	return n.api.Reboot(ctx, r)
 }
 
 // Retire takes one step in the retirement of some nodes. It is safe to repeat.
 func (n NodeOperations) Retire(ctx context.Context, r *rpc.RetireRequest) (*rpc.RetireResponse, error) {
-	m, err := rpc.NewRetirementClient(n.conn.transport).Retire(ctx, r)
-	return m, n.conn.explain(ctx, err)
+	return rpc.NewRetirementClient(n.conn).Retire(ctx, r)
 }

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"warren.io/warren/apis/rpc"
-	"warren.io/warren/runtime/addons/deltas"
+	"warren.io/warren/runtime/host/images/deltas"
 )
 
 // isNear reports whether the calls of ctx stay on this machine, where compressing would only cost time. A socket of

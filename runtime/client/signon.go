@@ -9,9 +9,9 @@ import (
 
 // IdentityProvider returns where people get an ID token for Login. It needs no certificate.
 func (m Membership) IdentityProvider(ctx context.Context) (*v1.SingleSignOn, error) {
-	r, err := rpc.NewSignOnClient(m.conn.transport).IdentityProvider(ctx, &rpc.IdentityProviderRequest{})
+	r, err := rpc.NewSignOnClient(m.conn).IdentityProvider(ctx, &rpc.IdentityProviderRequest{})
 	if err != nil {
-		return nil, m.conn.explain(ctx, err)
+		return nil, err
 	}
 	return &v1.SingleSignOn{
 		Issuer: r.GetIssuer(), ClientID: r.GetClientId(), CA: r.GetCa(), Scopes: r.GetScopes(), AllowCodes: r.GetAllowCodes(),
@@ -20,12 +20,12 @@ func (m Membership) IdentityProvider(ctx context.Context) (*v1.SingleSignOn, err
 
 // Session calls confirmed with the caller's name and rights, and returns when they are no longer certain.
 func (m Membership) Session(ctx context.Context, confirmed func(name, rights string) error) error {
-	return receive(ctx, m.conn, rpc.NewSignOnClient(m.conn.transport).Session, &rpc.SessionRequest{},
+	return receive(ctx, m.conn, rpc.NewSignOnClient(m.conn).Session, &rpc.SessionRequest{},
 		func(r *rpc.SessionResponse) error { return confirmed(r.GetName(), r.GetRights()) })
 }
 
 // Logout revokes the key of a browser. The manager may close the connection before it has answered.
 func (m Membership) Logout(ctx context.Context) error {
-	_, err := rpc.NewSignOnClient(m.conn.transport).Logout(ctx, &rpc.LogoutRequest{})
-	return m.conn.explain(ctx, err)
+	_, err := rpc.NewSignOnClient(m.conn).Logout(ctx, &rpc.LogoutRequest{})
+	return err
 }

@@ -16,7 +16,7 @@ import (
 func (m Membership) SuccessorEpoch(ctx context.Context) (int64, error) {
 	var trailer metadata.MD
 	if _, err := m.api.Whoami(ctx, &rpc.WhoamiRequest{}, grpc.Trailer(&trailer)); err != nil {
-		return 0, m.conn.explain(ctx, err)
+		return 0, err
 	}
 	epoch, _ := strconv.ParseInt(strings.Join(trailer.Get(succession.EpochTrailer), ""), 10, 64) // none means 0
 	return epoch, nil

@@ -9,8 +9,7 @@ import (
 // TakeOver lets a manager continue without the others. If node is "", the manager only says what would happen; the
 // answer has the name with which to confirm.
 func (m Membership) TakeOver(ctx context.Context, node string) (*rpc.TakeOverResponse, error) {
-	plan, err := rpc.NewTakeoverClient(m.conn.transport).TakeOver(ctx, &rpc.TakeOverRequest{Node: node})
-	return plan, m.conn.explain(ctx, err)
+	return rpc.NewTakeoverClient(m.conn).TakeOver(ctx, &rpc.TakeOverRequest{Node: node})
 }
 
 // HasLeaderElsewhere reports whether a client that knows several managers finds one with a majority. The others may

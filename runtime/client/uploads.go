@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"warren.io/warren/apis/rpc"
-	"warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/compose/upload"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/images/deltas"
 )
 
 // MissingParts returns the digests of those parts of a large directory that the node lacks.

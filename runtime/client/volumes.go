@@ -16,12 +16,12 @@ import (
 
 // Snapshot implements host.Snapshots.
 func (h Host) Snapshot(ctx context.Context, volume, name string, progress func(int64)) (host.Snapshot, error) {
-	return h.snapshotCall(ctx, rpc.NewVolumesClient(h.conn.transport).Snapshot, snapshotRequest(ctx, volume, name), progress)
+	return h.snapshotCall(ctx, rpc.NewVolumesClient(h.conn).Snapshot, snapshotRequest(ctx, volume, name), progress)
 }
 
 // RestoreSnapshot implements host.Snapshots.
 func (h Host) RestoreSnapshot(ctx context.Context, volume, name string, progress func(int64)) (host.Snapshot, error) {
-	return h.snapshotCall(ctx, rpc.NewVolumesClient(h.conn.transport).RestoreSnapshot, snapshotRequest(ctx, volume, name), progress)
+	return h.snapshotCall(ctx, rpc.NewVolumesClient(h.conn).RestoreSnapshot, snapshotRequest(ctx, volume, name), progress)
 }
 
 func snapshotRequest(ctx context.Context, volume, name string) *rpc.SnapshotRequest {
@@ -50,9 +50,9 @@ func (h Host) snapshotCall(ctx context.Context, call func(context.Context, *rpc.
 
 // ListSnapshots implements host.Snapshots.
 func (h Host) ListSnapshots(ctx context.Context, volume string) ([]host.Snapshot, error) {
-	m, err := rpc.NewVolumesClient(h.conn.transport).ListSnapshots(ctx, &rpc.ListSnapshotsRequest{Volume: volume})
+	m, err := rpc.NewVolumesClient(h.conn).ListSnapshots(ctx, &rpc.ListSnapshotsRequest{Volume: volume})
 	if err != nil {
-		return nil, h.conn.explain(ctx, err)
+		return nil, err
 	}
 	all := []host.Snapshot{}
 	for _, s := range m.GetSnapshots() {
@@ -63,13 +63,13 @@ func (h Host) ListSnapshots(ctx context.Context, volume string) ([]host.Snapshot
 
 // RemoveSnapshot implements host.Snapshots.
 func (h Host) RemoveSnapshot(ctx context.Context, volume, name string) error {
-	_, err := rpc.NewVolumesClient(h.conn.transport).RemoveSnapshot(ctx, snapshotRequest(ctx, volume, name))
-	return h.conn.explain(ctx, err)
+	_, err := rpc.NewVolumesClient(h.conn).RemoveSnapshot(ctx, snapshotRequest(ctx, volume, name))
+	return err
 }
 
 // HasData implements host.VolumeData.
 func (h Host) HasData(ctx context.Context, id string) (host.DataState, error) {
-	m, err := rpc.NewVolumeDataClient(h.conn.transport).HasData(ctx, &rpc.DataRequest{Data: id})
+	m, err := rpc.NewVolumeDataClient(h.conn).HasData(ctx, &rpc.DataRequest{Data: id})
 	s := host.DataState{Exists: m.GetExists(), Others: m.GetOthers()}
 	if r := m.GetRoot(); r != nil {
 		s.Root = &host.Ownership{UID: r.GetUid(), GID: r.GetGid(), Mode: r.GetMode()}
@@ -77,24 +77,24 @@ func (h Host) HasData(ctx context.Context, id string) (host.DataState, error) {
 	if at := m.GetStartedEmpty(); at != 0 {
 		s.StartedEmpty = time.Unix(at, 0)
 	}
-	return s, h.conn.explain(ctx, err)
+	return s, err
 }
 
 // RemoveKept implements host.VolumeData.
 func (h Host) RemoveKept(ctx context.Context, id string) error {
-	_, err := rpc.NewVolumeDataClient(h.conn.transport).RemoveKept(ctx, &rpc.DataRequest{Data: id})
-	return h.conn.explain(ctx, err)
+	_, err := rpc.NewVolumeDataClient(h.conn).RemoveKept(ctx, &rpc.DataRequest{Data: id})
+	return err
 }
 
 // CompareUpload implements host.VolumeData.
 func (h Host) CompareUpload(ctx context.Context, id string, q upload.Question) (upload.Answer, error) {
-	m, err := rpc.NewVolumeDataClient(h.conn.transport).CompareUpload(ctx, rpc.ToCompareUpload(id, q))
-	return m.Answer(), h.conn.explain(ctx, err)
+	m, err := rpc.NewVolumeDataClient(h.conn).CompareUpload(ctx, rpc.ToCompareUpload(id, q))
+	return m.Answer(), err
 }
 
 // SaveVolume implements host.VolumeBackups.
 func (h Host) SaveVolume(ctx context.Context, s host.SaveVolumeRequest, emit func(host.BackupChunk) error) error {
-	return receive(ctx, h.conn, rpc.NewVolumeBackupsClient(h.conn.transport).Save, &rpc.SaveVolumeRequest{
+	return receive(ctx, h.conn, rpc.NewVolumeBackupsClient(h.conn).Save, &rpc.SaveVolumeRequest{
 		Data: s.Data, Snapshot: s.Snapshot, Head: s.Head, Key: s.Key, First: s.First, Directory: s.Directory, Node: s.Node, Done: s.Done,
 	}, func(m *rpc.SaveVolumeResponse) error {
 		return emit(host.BackupChunk{Snapshot: m.GetSnapshot(), Data: m.GetData(), Written: m.GetWritten(), File: m.GetFile()})
@@ -105,7 +105,7 @@ func (h Host) SaveVolume(ctx context.Context, s host.SaveVolumeRequest, emit fun
 func (h Host) PutBackup(ctx context.Context, p host.PutBackupRequest, from func(next uint32) (io.ReadCloser, error)) (string, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stream, err := rpc.NewVolumeBackupsClient(h.conn.transport).Put(ctx)
+	stream, err := rpc.NewVolumeBackupsClient(h.conn).Put(ctx)
 	if err != nil {
 		return "", h.conn.explain(ctx, err)
 	}
@@ -146,5 +146,5 @@ func sendBackup(next uint32, from func(uint32) (io.ReadCloser, error), send func
 
 // ReadBackup implements host.VolumeBackups.
 func (h Host) ReadBackup(ctx context.Context, file string, offset int64, to io.Writer) error {
-	return receive(ctx, h.conn, rpc.NewVolumeBackupsClient(h.conn.transport).Read, &rpc.ReadBackupRequest{File: file, Offset: offset}, writeData[*rpc.ReadBackupResponse](to))
+	return receive(ctx, h.conn, rpc.NewVolumeBackupsClient(h.conn).Read, &rpc.ReadBackupRequest{File: file, Offset: offset}, writeData[*rpc.ReadBackupResponse](to))
 }

@@ -27,17 +27,18 @@ type Addon struct {
 	Leader func(leader.Term) []control.Controller
 	// Agent is what it runs beside the tasks of each node.
 	Agent agent.Addon
-	// EarlyParts start before the agent, which may wait for a disk, and Parts after all of the core. The role of the node
-	// is known by then.
-	EarlyParts, Parts func() []part.Part
+	// EarlyParts start before the agent, which may wait for a disk, AgentParts right after it, and Parts after all of the
+	// core. The role of the node is known by then.
+	EarlyParts, AgentParts, Parts func() []part.Part
 	// API adds its calls. Package access has their rules.
 	API func(*server.Config)
 	// Upstreams returns the servers that a manager has to reach through a new proxy.
 	Upstreams func(context.Context, store.Store) ([]settings.Upstream, error)
 }
 
-// Hooks are what the core asks of an add-on that sets them. Each may be nil.
+// Hooks are what the core asks of an add-on that sets them. All but Program may be nil.
 type Hooks struct {
+	Program Program
 	// AccessLog reads the requests of an Ingress.
 	AccessLog machine.LogReader
 	// Box fills an empty data directory, and empties it again.

@@ -9,7 +9,6 @@ import (
 	"syscall"
 	"time"
 
-	"warren.io/warren/runtime/addons/upgrades/guard"
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/host/network/netif"
 	"warren.io/warren/runtime/host/volumes/pool"
@@ -23,7 +22,7 @@ import (
 
 // Join makes this machine a node of a cluster.
 func Join(ctx context.Context, cfg Config, manager, text string) error {
-	if os.Getenv(guard.RestartedVariable) != "" {
+	if os.Getenv(api.RestartedVariable) != "" {
 		return nil // this process has taken the place of the one that joined
 	}
 	return JoinNow(ctx, cfg, manager, text)

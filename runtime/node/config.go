@@ -18,6 +18,9 @@ import (
 // Version is the version of this program.
 var Version = "unknown"
 
+// Built is the time of the newest change in this program. It orders the builds of one release.
+var Built time.Time
+
 // Config holds what a node is started with.
 type Config struct {
 	agent.Options

@@ -13,8 +13,6 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/addons/upgrades"
-	"warren.io/warren/runtime/addons/upgrades/guard"
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/cluster/leader"
 	"warren.io/warren/runtime/cluster/membership"
@@ -46,7 +44,7 @@ type Node struct {
 	Hooks
 	Parts   part.Supervisor
 	ctx     context.Context
-	restart context.CancelCauseFunc // ends ctx, and has another process take the place of this one
+	Restart context.CancelCauseFunc // ends ctx, and has another process take the place of this one
 
 	Self    membership.Self
 	env     membership.Env
@@ -68,7 +66,6 @@ type Node struct {
 	machine      machine.Health
 	pool         *volumes.Pool
 	leases       volumes.Leases
-	upgrades     *upgrades.Runner
 	Volumes      volumes.Data
 	Images       *images.Exchange
 	Logs         logs.Finder
@@ -92,17 +89,16 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	if !cfg.Pprof {
 		runtime.MemProfileRate = 0 // nobody could read the samples, and they are never freed
 	}
-	upgrader, err := launch(ctx, cfg)
-	if upgrader == nil {
-		return err
-	}
 	stopped, shutdown := context.WithCancel(ctx) // for good: no other process takes the place of this one
 	defer shutdown()
 	n := New(stopped, cfg)
+	if isOwn, err := n.Program.Launch(ctx); !isOwn {
+		return err
+	}
 	if err := control.CheckContracts(v1.Kinds, n.Contracts()); err != nil {
 		return err
 	}
-	n.upgrades.Upgrader, n.API.Exit = upgrader, shutdown
+	n.API.Exit = shutdown
 	n.Secrets.Start(n.ctx)
 	if err := n.API.Socket.TakeUnlockKey(cfg.UnlockKeyFile); err != nil {
 		return err
@@ -112,8 +108,8 @@ func Run(ctx context.Context, cfg Config) (err error) {
 		return fmt.Errorf("run: %w", err)
 	}
 	defer lock.Close() // last of all: warren stop waits for it
-	tellGuard := upgrader.Watch(stopped, guard.Vitals{Probe: n.upgrades.Probe, Key: n.API.Socket.UnlockKey})
-	defer func() { tellGuard(err) }()
+	end := n.Program.Watch(stopped)
+	defer func() { end(err) }()
 	ownLog := logs.Keep(cfg.RunDir, cfg.Log, cfg.LogBuffer)
 	n.API.Server = n.newServer(ownLog)
 	defer func() {
@@ -145,7 +141,7 @@ func (n *Node) runToEnd(ctx, stopped context.Context) error {
 	}
 	within, done := context.WithTimeout(context.Background(), timeout)
 	defer done()
-	n.Parts.Stop(within, func() { n.restart(nil) })
+	n.Parts.Stop(within, func() { n.Restart(nil) })
 	switch {
 	case again && stopped.Err() != nil:
 		return os.Remove(filepath.Join(n.RunDir, server.SocketName)) // kept for a process that does not come
@@ -197,7 +193,7 @@ func (n *Node) runParts(ctx context.Context) error {
 // reexec replaces this process: a broken etcd can be opened only by another one.
 func (n *Node) reexec(why error) error {
 	n.Log.Info("restarting this process; tasks keep running", "cause", why.Error())
-	err := process().Replace(n.API.Socket.UnlockKey(), n.API.Socket.Environment())
+	err := n.Program.Replace(n.API.Socket.UnlockKey(), n.API.Socket.Environment())
 	return fmt.Errorf("restart this process: %w", err)
 }
 

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"warren.io/warren/runtime/addons/upgrades"
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/node/agent"
@@ -64,7 +63,7 @@ func (n *Node) workerParts() []part.Part {
 func (n *Node) agentParts(unknown *agent.UnknownTasks) []part.Part {
 	a := &n.Agent
 	n.Hosts.Recorder = a
-	return append(n.addonParts(func(a Addon) func() []part.Part { return a.EarlyParts }), []part.Part{
+	return slices.Concat(n.addonParts(func(a Addon) func() []part.Part { return a.EarlyParts }), []part.Part{
 		{Name: "daemons", Stop: n.API.StopDaemons},
 		{Name: "agent", Run: a.Run, Checks: a.Checks, Start: func(ctx context.Context) error {
 			a.Config = n.agentConfig(unknown)
@@ -78,7 +77,7 @@ func (n *Node) agentParts(unknown *agent.UnknownTasks) []part.Part {
 			n.Hosts.ImagePeers.Close()
 			return a.Stop(ctx)
 		}},
-		n.upgrades.Part(a),
+	}, n.addonParts(func(a Addon) func() []part.Part { return a.AgentParts }), []part.Part{
 		{Name: "planned stop", Drain: part.Infallible(func(ctx context.Context) {
 			if planned := errors.Is(context.Cause(n.ctx), context.Canceled); planned && !n.API.TasksStopped() {
 				n.Link.AnnounceStop(ctx)
@@ -87,7 +86,7 @@ func (n *Node) agentParts(unknown *agent.UnknownTasks) []part.Part {
 		part.Loop("keys", n.Secrets.Trust.Follow),
 		part.Loop("events", n.Events.Run),
 		{Name: "images-dir", Run: n.Images.Dir.Run},
-	}...)
+	})
 }
 
 // storePart is the data directory with the identity of the node, and the store of a manager.
@@ -180,8 +179,8 @@ func (n *Node) findData(ctx context.Context) error {
 	if err := membership.CheckDisks(n.DataDir); err != nil {
 		return err
 	}
-	if n.upgrades.Upgrader.MissedState() {
-		return upgrades.ProgramChange{}
+	if err := n.Program.CheckData(); err != nil {
+		return err
 	}
 	if err := migrations.CheckDirectory(n.DataDir); err != nil {
 		return err

@@ -31,7 +31,7 @@ func (requestedRestart) Error() string   { return "an administrator has asked fo
 func (requestedRestart) Unwrap() []error { return []error{membership.ErrRestart, context.Canceled} }
 
 func (n *Node) restartOnRequest(context.Context) error {
-	time.AfterFunc(answerDelay, func() { n.restart(requestedRestart{}) })
+	time.AfterFunc(answerDelay, func() { n.Restart(requestedRestart{}) })
 	time.AfterFunc(stuckTimeout, func() {
 		if errors.Is(context.Cause(n.ctx), membership.ErrRestart) {
 			n.Parts.LogFailure("node", n.reexec(errors.New("its parts have not stopped in time")))
@@ -54,7 +54,7 @@ func (n *Node) checkNext(ctx context.Context) (unlockKeyFile string, _ error) {
 		current := n.Config
 		current.NodeName = id.Name
 		current.ListenFlag = id.Listen
-		return next, errors.Join(checkSuccessor(ctx, current, next), checkProgram(ctx))
+		return next, errors.Join(checkSuccessor(ctx, current, next), checkProgram(ctx, n.Program.Installed()))
 	})
 	if err != nil {
 		err = fmt.Errorf("warren would not start again: %w", err)
@@ -117,8 +117,7 @@ func checkListen(ctx context.Context, address string, own ...string) error {
 }
 
 // checkProgram runs the installed program, with which each start begins. It may have been replaced or removed.
-func checkProgram(ctx context.Context) error {
-	self := process().Installed
+func checkProgram(ctx context.Context, self string) error {
 	if err := exec.CommandContext(ctx, self, "--version").Run(); err != nil {
 		return fmt.Errorf("%s --version: %w", self, err)
 	}

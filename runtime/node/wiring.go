@@ -11,7 +11,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	agentnode "warren.io/warren/controllers/agent/node"
 	"warren.io/warren/controllers/registry"
-	"warren.io/warren/runtime/addons/upgrades"
 	"warren.io/warren/runtime/api/admission"
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/cluster/leader"
@@ -42,9 +41,10 @@ import (
 // New returns a node of which nothing has started. It runs until ctx ends at most.
 func New(ctx context.Context, cfg Config) *Node {
 	n := &Node{Config: cfg, Store: store.NewDeferred("warren is starting"), Metrics: metrics.New(), heartbeat: cluster.NewHeartbeat()}
-	n.ctx, n.restart = context.WithCancelCause(ctx)
+	n.ctx, n.Restart = context.WithCancelCause(ctx)
+	n.Program = newInstalledProgram()
 	n.Parts.Log, n.Self.DataDir, n.Self.Locate = n.Log, n.DataDir, n.address.Locate
-	n.env = membership.Env{Self: &n.Self, Log: n.Log, Go: n.Parts.Go, Restart: n.restart, SetHealth: n.Parts.Health.Set, API: n.Store}
+	n.env = membership.Env{Self: &n.Self, Log: n.Log, Go: n.Parts.Go, Restart: n.Restart, SetHealth: n.Parts.Health.Set, API: n.Store}
 	n.address = network.Address{Env: n.env, ListenFlag: n.ListenFlag, AdvertiseFlag: n.AdvertiseFlag,
 		Listen: n.Listen, Advertise: n.Advertise, Detected: n.AddressDetected}
 	n.Disk = reserve.NewMonitor(n.DataDir)
@@ -65,7 +65,6 @@ func New(ctx context.Context, cfg Config) *Node {
 		Leader: n.Leader, Hosts: &n.Hosts, Socket: api.Handover{Log: n.Log, RunDir: n.RunDir, KeysDir: n.Self.KeysDir()}}
 	n.pool = &volumes.Pool{Env: n.env, Size: n.VolumePool, Disk: n.Disk, Hosts: &n.Hosts, Events: n.Events}
 	n.leases = volumes.Leases{Env: n.env, RunDir: n.RunDir, Link: n.Link, Leader: n.Leader}
-	n.upgrades = &upgrades.Runner{RunDir: n.RunDir, Link: n.Link, Hosts: &n.Hosts, Disk: n.Disk, Health: &n.Parts.Health, Restart: n.restart}
 	n.Volumes = volumes.Data{Link: n.Link, Hosts: &n.Hosts, Store: n.Store, API: n.API}
 	n.Images = &images.Exchange{Log: n.Log, Link: n.Link, Events: n.Events, Hosts: &n.Hosts, Dir: images.NewDirImporter(n.ImagesDir)}
 	n.Images.Connect(n.Disk)
@@ -139,7 +138,7 @@ func (n *Node) newServer(ownLog *logs.NodeLog) *server.Server {
 		router := o.Router(n.Operations.Check)
 		router.Local.ResumeReboot(n.ctx)
 		if n.Box != nil {
-			c.Retirement = o.Retirement(router, n.Box, n.upgrades.Upgrader.Fallback)
+			c.Retirement = o.Retirement(router, n.Box, n.Program.Fallback)
 		}
 		c.NodeOperations, n.API.Reboots = router, o.Window(router.Local)
 	}
@@ -180,7 +179,6 @@ func (n *Node) agentConfig(unknown *agent.UnknownTasks) agent.Config {
 			Node: agentnode.Controller{Node: n.Self.Name, Role: n.Self.Role(), Address: n.address.Advertise, SetHeartbeat: n.heartbeat.SetInterval,
 				SetRole: func(role v1.Role) { n.worker.SetRole(n.ctx, role) }, Keys: n.Secrets.Trust},
 			Disconnected: n.Link.Disconnected, Applied: n.heartbeat.SetApplied, Copies: &n.Images.Copies,
-			Upgrader: n.upgrades.Upgrader,
 		},
 		Store: n.Link.Store, Log: n.Log, Metrics: n.Metrics, Disk: n.Disk, SetHealth: n.Parts.Health.Set, OnEvent: n.Images.HostEvent, NewEvent: n.Events.New,
 		OnOpen: func(h *containers.Host, mesh host.Mesh) {
@@ -194,7 +192,7 @@ func (n *Node) agentConfig(unknown *agent.UnknownTasks) agent.Config {
 		},
 		OnMesh: n.Hosts.ImagePeers.Serve, FetchVolume: n.Volumes.Fetch, Unknown: unknown,
 		DialStandby: n.Hosts.ImagePeers.DialStandby, ConfirmWriter: n.leases.ConfirmPrimary,
-		FallbackVersion: n.upgrades.Upgrader.Fallback, Installed: process().Installed,
+		FallbackVersion: n.Program.Fallback, Installed: n.Program.Installed(),
 		RollbackImages: n.Hosts.Repositories.Needed, ServeAPI: n.API.ForTasks(n.Link),
 		ServeDocker: n.API.ForDockerSockets(n.Link),
 	}

@@ -14,6 +14,7 @@ import (
 	"warren.io/warren/controllers/addons/ingress/certificates"
 	"warren.io/warren/controllers/addons/logship"
 	trialcontroller "warren.io/warren/controllers/addons/trials"
+	"warren.io/warren/controllers/addons/upgrades"
 	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/addons/trials"
 	"warren.io/warren/runtime/control"
@@ -40,6 +41,7 @@ func (l *leader) addons() []control.Controller {
 		certificates.Renewer{Keys: acme, ACME: acme},
 		logship.Targets{Seal: sealed},
 		trialcontroller.Controller{RollBack: rollBack, Ends: map[string]time.Time{}},
+		upgrades.Controller{Memory: &upgrades.Memory{}},
 	}
 }
 
@@ -50,6 +52,7 @@ type equipment struct {
 	LogShipping  logship.Host         // may be nil
 	Backups      host.BackupScheduler // may be nil
 	BackupSeries backupseries.Host    // may be nil
+	Upgrader     host.Upgrader
 }
 
 func (e equipment) controllers() []control.Controller {
@@ -57,7 +60,8 @@ func (e equipment) controllers() []control.Controller {
 	e.Ingress.Node = name
 	e.Services, e.Applied = e.Ingress.Follow(e.Services, e.Applied)
 	e.Addons = []control.Controller{e.Ingress, logship.Shippers{Node: name, Host: e.LogShipping},
-		&backups.Files{Node: name, Host: e.Backups}, &backupseries.Controller{Node: name, Host: e.BackupSeries}}
+		&backups.Files{Node: name, Host: e.Backups}, &backupseries.Controller{Node: name, Host: e.BackupSeries},
+		upgrades.Orders{Node: name, Machine: e.Node.Machine, Host: e.Upgrader}}
 	return e.Controllers()
 }
 

@@ -6,12 +6,12 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/addons/upgrades"
 	agentnode "warren.io/warren/controllers/agent/node"
-	"warren.io/warren/runtime/host/fake"
+	"warren.io/warren/runtime/addons/upgrades/upgradetest"
 )
 
 // program is the version of Warren on a node, and what replaces it.
 type program struct {
-	*fake.Upgrader
+	*upgradetest.Upgrader
 	n     *node
 	wakes time.Time
 	// restartTime is how long the node is silent for each change.
@@ -22,7 +22,7 @@ type program struct {
 }
 
 func (n *node) installProgram() {
-	n.program = program{Upgrader: fake.NewUpgrader(n.machine), n: n, restartTime: 2 * time.Second}
+	n.program = program{Upgrader: upgradetest.NewUpgrader(n.machine), n: n, restartTime: 2 * time.Second}
 	p := &n.program
 	p.CurrentOrder = func() (v1.UpgradeOrder, bool) {
 		stored := n.w.check.nodes[n.name]

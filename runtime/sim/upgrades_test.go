@@ -10,7 +10,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/host/fake"
+	"warren.io/warren/runtime/addons/upgrades/upgradetest"
 	"warren.io/warren/runtime/store"
 )
 
@@ -119,14 +119,14 @@ func TestUpgradeAndBack(t *testing.T) {
 
 func TestBadReleases(t *testing.T) {
 	for name, c := range map[string]struct {
-		release fake.Release
+		release upgradetest.Release
 		silence time.Duration
 		want    string
 	}{
-		"unsigned":       {fake.Release{Refused: true}, time.Second, "Upgrading Refused"},
-		"does not start": {fake.Release{FailsAtStart: true}, time.Second, "RolledBack"},
-		"hangs":          {fake.Release{FailsAtStart: true}, 2 * time.Minute, "RolledBack"},
-		"crashes later":  {fake.Release{FailsAfter: 2 * time.Minute}, time.Second, "RolledBack"},
+		"unsigned":       {upgradetest.Release{Refused: true}, time.Second, "Upgrading Refused"},
+		"does not start": {upgradetest.Release{FailsAtStart: true}, time.Second, "RolledBack"},
+		"hangs":          {upgradetest.Release{FailsAtStart: true}, 2 * time.Minute, "RolledBack"},
+		"crashes later":  {upgradetest.Release{FailsAfter: 2 * time.Minute}, time.Second, "RolledBack"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for seed := range uint64(3) {
@@ -200,7 +200,7 @@ func TestUpgradeInChaos(t *testing.T) {
 			want = wantedVersion
 			u.Spec.ConfirmAfter = meta.Duration(20 * time.Second)
 		case 1:
-			w.nodes[len(w.nodes)/2].program.Releases[wantedVersion] = fake.Release{FailsAfter: 15 * time.Second}
+			w.nodes[len(w.nodes)/2].program.Releases[wantedVersion] = upgradetest.Release{FailsAfter: 15 * time.Second}
 		}
 		if err := w.User(store.CreateOp(u)); err != nil {
 			return err

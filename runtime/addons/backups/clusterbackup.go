@@ -16,8 +16,8 @@ import (
 	"github.com/go-logr/logr"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/encryption"
@@ -58,19 +58,19 @@ func (s *FileScheduler) Current() time.Time {
 }
 
 // Checks reports whether the last backup failed. A node without backups is ready, too.
-func (s *FileScheduler) Checks(context.Context) []server.Check {
+func (s *FileScheduler) Checks(context.Context) []rpc.Check {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.running {
 		return nil
 	}
-	c := server.Check{Name: "backup", OK: true}
+	c := rpc.Check{Name: "backup", OK: true}
 	if s.err != nil {
 		c.Message = "warning: " + s.err.Error()
 	} else if s.current.IsZero() {
 		c.Message = "there is none yet; the first waits for a service, a job or a volume"
 	}
-	return []server.Check{c}
+	return []rpc.Check{c}
 }
 
 // report records the outcome of a look at the directory. current is when its newest backup held everything.

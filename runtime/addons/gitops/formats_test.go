@@ -115,7 +115,7 @@ func TestComposeKeepsNamesAndVolumes(t *testing.T) {
 	files := services("a", "b", "c")
 	files["compose.yaml"] = "services: {db: {image: 'db:1', volumes: ['data:/data']}}\nvolumes: {data: }\n"
 	w.repo.Commit(files)
-	byHand, err := loader.Load(t.Context(), loader.Options{}, filepath.Join(w.repo.Work, "compose.yaml"))
+	byHand, err := loader.Read(t.Context(), loader.Options{}, filepath.Join(w.repo.Work, "compose.yaml"))
 	if err == nil {
 		_, err = manifest.Apply(t.Context(), w.people, byHand.Objects(), manifest.Options{Set: byHand.Project.Name})
 	}

@@ -20,9 +20,10 @@ func (d Kiosk) read(ctx context.Context) (manifest.Contents, error) {
 	if err != nil {
 		return manifest.Contents{}, err
 	}
-	keys := sops.WithSecret(ctx, d.Sets.Store, d.Decryption, "warren run --manifests-decryption")
-	keys.KeepSubmitted(func(r *loader.Result) ([]meta.Object, error) { return d.submitted(ctx, r.Visited) })
-	read, err := keys.Load(ctx, loader.Options{FS: kioskFiles{os.DirFS(abs)}, Name: filepath.Base(abs)}, ".")
+	o := loader.Options{FS: kioskFiles{os.DirFS(abs)}, Name: filepath.Base(abs), Site: loader.SiteIn(d.Sets.Store)}
+	o.Decrypter = sops.WithSecret(ctx, d.Sets.Store, d.Decryption, "warren run --manifests-decryption")
+	o.Site.Submitted = func(r *loader.Result) ([]meta.Object, error) { return d.submitted(ctx, r.Visited) }
+	read, err := loader.Load(ctx, o, ".")
 	c := manifest.Contents{Documents: read.Documents, Listing: read.Listing}
 	for _, name := range read.Visited {
 		c.Uses = append(c.Uses, filepath.Join(abs, name))

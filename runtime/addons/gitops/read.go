@@ -15,7 +15,6 @@ import (
 	"warren.io/warren/runtime/api/boundary"
 	"warren.io/warren/runtime/manifest/loader"
 	"warren.io/warren/runtime/manifest/sops"
-	"warren.io/warren/runtime/store"
 )
 
 // submit submits a commit, unless the set has it.
@@ -103,12 +102,13 @@ func (r *Repositories) read(ctx context.Context, c *localCopy, s *v1.GitSource, 
 	o := loader.Options{FS: commit.Files, Name: cloneName(s.Spec.URL), Recursive: true, Values: values, PublicValues: true,
 		Most: v1.MaxSetObjects}
 	d := sops.WithSecret(ctx, r.Sets.Store, s.Spec.Decryption.Secret, "spec.decryption.secret")
+	o.Decrypter, o.Site = d, loader.SiteIn(r.Sets.Store)
 	if s.Spec.IsLimited() {
 		view := boundary.OfSource(r.Sets.Store, s)
 		o.Name = view.Projects[0] // it could deploy no other
-		d.CompareWith(func() (store.Store, error) { return view, nil })
+		o.Site = loader.SiteIn(view)
 	}
-	read, err := d.Load(ctx, o, cmp.Or(dirOf(s), "."))
+	read, err := loader.Load(ctx, o, cmp.Or(dirOf(s), "."))
 	if failed := cmp.Or(commit.Files.Err(), ctx.Err()); failed != nil { // says nothing about the commit
 		return nil, failed
 	}
@@ -119,7 +119,7 @@ func (r *Repositories) read(ctx context.Context, c *localCopy, s *v1.GitSource, 
 		err = sops.CheckOwnKey(ctx, r.Sets.Store, s.Key(), s.Spec.Decryption.Secret, read)
 	}
 	if err != nil {
-		if !d.UsedKeys() && !d.UsedCluster() { // which may change
+		if !d.UsedKeys() && !read.UsedSite { // which may change
 			c.refused, c.err = revision, err
 		}
 		return nil, err

@@ -13,10 +13,8 @@ import (
 	"github.com/coreos/go-oidc/v3/oidc"
 	"golang.org/x/time/rate"
 
-	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/dial"
-	"warren.io/warren/runtime/store"
 )
 
 const (
@@ -58,19 +56,4 @@ func discover(ctx context.Context, s *v1.SingleSignOn, limit *rate.Limiter) (con
 		return nil, nil, fmt.Errorf("cannot use the identity provider %s: %.300v", s.Issuer, err)
 	}
 	return ctx, provider, nil
-}
-
-// ErrNoProvider means that a cluster has no single sign-on.
-var ErrNoProvider = fmt.Errorf("%w: this cluster has no single sign-on\ntry: warrenctl help sso", store.ErrForbidden)
-
-// ProviderOf returns a copy of the provider of the cluster in a store.
-func ProviderOf(ctx context.Context, s store.Store) (*v1.SingleSignOn, error) {
-	o, err := s.Get(ctx, meta.Key{Kind: v1.ClusterKind.Name, Name: v1.ClusterName})
-	if err != nil {
-		return nil, err
-	}
-	if provider := meta.CloneOf(o.(*v1.Cluster)).Spec.SingleSignOn; provider != nil {
-		return provider, nil
-	}
-	return nil, ErrNoProvider
 }

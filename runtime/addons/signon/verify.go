@@ -89,6 +89,15 @@ func (v *Verifier) Verify(ctx context.Context, s *v1.SingleSignOn, text, key str
 	return session, nil
 }
 
+// User implements membership.IDTokens.
+func (v *Verifier) User(ctx context.Context, s *v1.SingleSignOn, text, key string, now time.Time) (*v1.User, error) {
+	session, err := v.Verify(ctx, s, text, key, now)
+	if err != nil {
+		return nil, err
+	}
+	return NewUser(s, *session)
+}
+
 // backdating returns by how much iat is too early. Entra ID, whose tokens name a tenant in tid, subtracts five minutes.
 func backdating(token *oidc.IDToken) time.Duration {
 	var claims struct {

@@ -13,58 +13,50 @@ import (
 	"warren.io/warren/runtime/addons/upgrades/guard"
 	"warren.io/warren/runtime/bundle/release"
 	"warren.io/warren/runtime/cluster/membership"
-	"warren.io/warren/runtime/host/machine/reserve"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/node/agent"
+	"warren.io/warren/runtime/node"
 	"warren.io/warren/runtime/node/api"
 	"warren.io/warren/runtime/node/cluster"
-	"warren.io/warren/runtime/node/hosts"
-	"warren.io/warren/runtime/node/part"
 )
 
-// ProgramChange is the cause of a restart with another program.
-type ProgramChange struct{}
+// programChange is the cause of a restart with another program.
+type programChange struct{}
 
-func (ProgramChange) Error() string { return "the node changes its program" }
-func (ProgramChange) Unwrap() error { return membership.ErrRestart }
+func (programChange) Error() string { return "the node changes its program" }
+func (programChange) Unwrap() error { return membership.ErrRestart }
 
 // orderTimeout is how long the managers have to confirm an order.
 const orderTimeout = 10 * time.Second
 
 // Runner carries out the orders that an Upgrade gives this node.
 type Runner struct {
-	Upgrader *guard.Upgrader
-	RunDir   string
-	Link     *cluster.Link
-	Hosts    *hosts.Hosts
-	Disk     *reserve.Monitor
-	Health   *part.Health
-	Restart  func(cause error)
+	Node     *node.Node
+	Upgrader *guard.Upgrader // set by Launch
+	// Report has the answer to the order written again.
+	Report func()
 
-	agent atomic.Pointer[agent.Agent] // once it has started
+	isRunning atomic.Bool // the agent has started
 }
 
-// Part comes after that of the agent.
-func (r *Runner) Part(a *agent.Agent) part.Part {
-	return part.Loop("upgrade", func(ctx context.Context) {
-		r.agent.Store(a)
-		r.Upgrader.Run(ctx, guard.Node{
-			CurrentOrder: r.currentOrder,
-			Fetch:        r.fetchProgram,
-			MakeRoom:     func() { r.Disk.MakeRoom() },
-			Restart:      func() { r.Restart(ProgramChange{}) },
-			OnChange: func() {
-				a.Enqueue()
-				a.EnqueueUpgrade()
-			},
-		})
+// Run comes after the start of the agent.
+func (r *Runner) Run(ctx context.Context) {
+	r.isRunning.Store(true)
+	r.Upgrader.Run(ctx, guard.Node{
+		CurrentOrder: r.currentOrder,
+		Fetch:        r.fetchProgram,
+		MakeRoom:     func() { r.Node.Disk.MakeRoom() },
+		Restart:      func() { r.Node.Restart(programChange{}) },
+		OnChange: func() {
+			r.Node.Agent.Enqueue()
+			r.Report()
+		},
 	})
 }
 
 func (r *Runner) currentOrder(ctx context.Context) (v1.UpgradeOrder, error) {
 	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
 	defer cancel()
-	o, err := cluster.GetCurrent(ctx, r.Link.Managers(), r.Link.NodeKey())
+	o, err := cluster.GetCurrent(ctx, r.Node.Link.Managers(), r.Node.Link.NodeKey())
 	if err != nil {
 		return v1.UpgradeOrder{}, err
 	}
@@ -72,22 +64,22 @@ func (r *Runner) currentOrder(ctx context.Context) (v1.UpgradeOrder, error) {
 }
 
 func (r *Runner) fetchProgram(ctx context.Context, f release.Fetcher, order v1.UpgradeOrder, dir string) (err error) {
-	if f.Images, err = r.Hosts.Local(); err != nil {
+	if f.Images, err = r.Node.Hosts.Local(); err != nil {
 		return err
 	}
 	_, err = f.Fetch(ctx, order.Version, order.Image, dir)
 	return err
 }
 
-// Probe returns why this node does not work.
-func (r *Runner) Probe(ctx context.Context) error {
-	if a := r.agent.Load(); a != nil {
-		a.EnqueueUpgrade()
+// probe returns why this node does not work.
+func (r *Runner) probe(ctx context.Context) error {
+	if r.isRunning.Load() {
+		r.Report()
 		if err := r.checkContact(ctx); err != nil { // first, since the API and the agent may be waiting for managers
 			return fmt.Errorf("%w: %w", guard.ErrCutOff, err)
 		}
 	}
-	if err := api.CheckStarted(ctx, r.RunDir); err != nil {
+	if err := api.CheckStarted(ctx, r.Node.RunDir); err != nil {
 		return fmt.Errorf("it was not ready: %w", err)
 	}
 	return nil
@@ -95,24 +87,24 @@ func (r *Runner) Probe(ctx context.Context) error {
 
 // checkContact costs a worker no traffic.
 func (r *Runner) checkContact(ctx context.Context) error {
-	if !r.Link.IsWorker() {
+	if !r.Node.Link.IsWorker() {
 		return r.checkManagerContact(ctx)
 	}
-	for _, c := range r.Health.Checks() {
+	for _, c := range r.Node.Parts.Health.Checks() {
 		if c.Name == "store" && !c.OK { // the outcome of its last heartbeat
 			return errors.New(c.Message)
 		}
 	}
-	return r.Link.CheckCache()
+	return r.Node.Link.CheckCache()
 }
 
 func (r *Runner) checkManagerContact(ctx context.Context) error {
-	own, err := cluster.GetCurrent(ctx, r.Link.Store, r.Link.NodeKey())
+	own, err := cluster.GetCurrent(ctx, r.Node.Link.Store, r.Node.Link.NodeKey())
 	if err != nil || !v1.HasUpgradeTurn(own.(*v1.Node)) {
 		return err
 	}
-	all, err := manifest.ListKinds(ctx, r.Link.Store, v1.NodeKind.Name, v1.UpgradeKind.Name)
-	if err == nil && hasLostAllNodes(r.Link.Name, all) {
+	all, err := manifest.ListKinds(ctx, r.Node.Link.Store, v1.NodeKind.Name, v1.UpgradeKind.Name)
+	if err == nil && hasLostAllNodes(r.Node.Link.Name, all) {
 		return errors.New("no other node answers")
 	}
 	return err

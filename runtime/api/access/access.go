@@ -195,14 +195,14 @@ func (a *Authorizer) authorize(ctx context.Context, c Caller, method string) err
 		return nil
 	case c.User && c.Role != "" && g.also&user != 0, c.Role.AtLeast(g.role):
 		return nil
-	case c.Role.IsLimited() && c.Role.Unlimited().AtLeast(g.role) && withinProjects[method].isAllowed:
+	case c.Role.IsLimited() && c.Role.Unlimited().AtLeast(g.role) && g.isAllowed:
 		return nil
 	}
 	return c.forbidden(describeCall(method), g.role)
 }
 
 // checkNode denies what a node's certificate is no longer good for, and a node that is too old.
-func (a *Authorizer) checkNode(ctx context.Context, c Caller, g grant) error {
+func (a *Authorizer) checkNode(ctx context.Context, c Caller, g call) error {
 	state, err := a.certState(ctx, c)
 	switch {
 	case err != nil:

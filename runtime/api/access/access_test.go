@@ -24,7 +24,8 @@ func TestEveryCallIsListed(t *testing.T) {
 				if !strings.HasPrefix(method, "/warren.") && !strings.HasPrefix(method, "/grpc.health.") && !strings.HasPrefix(method, "/grpc.reflection.") {
 					continue // of a library
 				}
-				if found++; calls[method] == (grant{}) && method != rpc.Membership_Relay_FullMethodName {
+				found++
+				if _, ok := calls[method]; !ok {
 					t.Errorf("%s is not in calls.go: say who may call it", method)
 				}
 			}

@@ -11,7 +11,7 @@ func TestCallsThatQuoteLogsAreGuardedLikeLogs(t *testing.T) {
 	for _, method := range []string{
 		rpc.Warren_Why_FullMethodName, rpc.TaskLogs_ListLogs_FullMethodName, rpc.TaskLogs_LastLines_FullMethodName,
 	} {
-		if got := calls[method]; got != want {
+		if got := calls[method]; got.role != want.role || got.also != want.also {
 			t.Errorf("%s is granted to %+v, want %+v", method, got, want)
 		}
 	}

@@ -22,9 +22,6 @@ import (
 
 func TestEveryCallAndRouteHasALimit(t *testing.T) {
 	want := map[string]bool{"/v2/": true, "/hooks/git/": true} // these come before the server's mux
-	for method := range calls {
-		want[method] = true
-	}
 	files, _ := filepath.Glob("../server/*.go")
 	for _, name := range files {
 		text, err := os.ReadFile(name)
@@ -36,22 +33,24 @@ func TestEveryCallAndRouteHasALimit(t *testing.T) {
 		}
 	}
 	for name, isServed := range want {
-		if _, ok := withinProjects[name]; isServed && !ok {
+		if _, ok := routes[name]; isServed && !ok {
 			t.Errorf("%s is not in project_calls.go: confine it to projects, or refuse it", name)
 		}
 	}
 	a := Authorizer{OnDenied: func(Caller, error) {}}
-	for name, l := range withinProjects {
-		if !want[name] {
-			t.Errorf("project_calls.go lists %s, which is not served", name)
-		}
-		err := sam.CheckRoute(name)
-		if _, isMethod := calls[name]; isMethod {
-			err = a.Authorize(t.Context(), sam, name)
-		}
+	check := func(name string, l limit, err error) {
 		if (err == nil) != l.isAllowed || err != nil && strings.Contains(err.Error(), "role") {
 			t.Errorf("%s: error = %v, want allowed = %v, and no advice of a role", name, err, l.isAllowed)
 		}
+	}
+	for name, l := range routes {
+		if !want[name] {
+			t.Errorf("project_calls.go lists %s, which is not served", name)
+		}
+		check(name, l, sam.CheckRoute(name))
+	}
+	for name, c := range calls {
+		check(name, c.limit, a.Authorize(t.Context(), sam, name))
 	}
 }
 
@@ -224,7 +223,7 @@ func TestRequestsStayWithinProjects(t *testing.T) {
 			}
 		}
 	}
-	for method, l := range withinProjects {
+	for method, l := range calls {
 		if l.request != nil && !tested[method] {
 			t.Errorf("the check of %s has no case here", method)
 		}
@@ -271,7 +270,7 @@ func TestAnswersStayWithinProjects(t *testing.T) {
 		rpc.Warren_WatchPulls_FullMethodName: &rpc.WatchPullsResponse{Pulls: []*rpc.Pull{{Name: "docker.io/shop/web:1"},
 			{Name: "private.example/blog:1"}}},
 	}
-	for method, l := range withinProjects {
+	for method, l := range calls {
 		if l.answer == nil {
 			continue
 		}

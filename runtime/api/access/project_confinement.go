@@ -45,7 +45,7 @@ type Confinement struct {
 // Confine runs a call that was authorized. do has to show its messages to the Confinement. Its context ends when the
 // caller loses the right to the call.
 func (a *Authorizer) Confine(ctx context.Context, method string, m Machines, do func(context.Context, *Confinement) error) error {
-	l := withinProjects[method]
+	l := calls[method].limit
 	if hasChecks := l.request != nil || l.answer != nil; !hasChecks || !CallerOf(ctx).Role.IsLimited() {
 		return do(ctx, nil)
 	}

@@ -11,7 +11,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/addons/signon"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 )
@@ -110,10 +109,10 @@ func readUser(ctx context.Context, s store.Store, name string) (*v1.User, error)
 	u, _ := o.(*v1.User)
 	if err == nil && u.Spec.Role == v1.RoleSignOn {
 		var provider *v1.SingleSignOn
-		provider, err = signon.ProviderOf(ctx, s)
+		provider, err = ProviderOf(ctx, s)
 		u = provider.Resolve(u, pki.Now())
 	}
-	if errors.Is(err, store.ErrNotFound) || errors.Is(err, signon.ErrNoProvider) {
+	if errors.Is(err, store.ErrNotFound) || errors.Is(err, ErrNoProvider) {
 		return nil, nil
 	}
 	return u, err
@@ -136,4 +135,19 @@ func (u *Users) sessionOf(name string) *v1.SignOnSession {
 		return user.Status.SignOn
 	}
 	return nil
+}
+
+// ErrNoProvider means that a cluster has no single sign-on.
+var ErrNoProvider = fmt.Errorf("%w: this cluster has no single sign-on\ntry: warrenctl help sso", store.ErrForbidden)
+
+// ProviderOf returns a copy of the provider of the cluster in a store.
+func ProviderOf(ctx context.Context, s store.Store) (*v1.SingleSignOn, error) {
+	o, err := s.Get(ctx, meta.Key{Kind: v1.ClusterKind.Name, Name: v1.ClusterName})
+	if err != nil {
+		return nil, err
+	}
+	if provider := meta.CloneOf(o.(*v1.Cluster)).Spec.SingleSignOn; provider != nil {
+		return provider, nil
+	}
+	return nil, ErrNoProvider
 }

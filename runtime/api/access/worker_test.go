@@ -13,6 +13,7 @@ import (
 	"warren.io/warren/controllers/addons/backups/backupseries"
 	"warren.io/warren/controllers/addons/ingress"
 	"warren.io/warren/controllers/addons/logship"
+	"warren.io/warren/controllers/addons/upgrades"
 	"warren.io/warren/controllers/agent/tasks"
 	agentvolumes "warren.io/warren/controllers/agent/volumes"
 	"warren.io/warren/controllers/registry"
@@ -59,7 +60,7 @@ func anEvent(node, kind, name string) *v1.Event {
 func testNodes(s store.Store) *Nodes {
 	return &Nodes{Store: s, IsManager: func(string) bool { return false },
 		Contracts: append(registry.AgentContracts(), control.ContractsOf(&ingress.Controller{}, logship.Shippers{},
-			&backups.Files{}, &backupseries.Controller{})...)}
+			&backups.Files{}, &backupseries.Controller{}, upgrades.Orders{})...)}
 }
 
 func asWorker() (*memstore.Store, store.Store) {

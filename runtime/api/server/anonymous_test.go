@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/client"
+	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 )
@@ -53,11 +53,11 @@ func TestGarbage(t *testing.T) {
 func TestJoiningIsBounded(t *testing.T) {
 	c := newCluster(t, nil)
 	s := c.as(t, c.nobody(t))
-	_, err := s.Membership.Join(t.Context(), client.JoinParams{Token: c.token, Name: "x", CSR: make([]byte, 1<<20)})
+	_, err := s.Membership.Join(t.Context(), rpc.JoinParams{Token: c.token, Name: "x", CSR: make([]byte, 1<<20)})
 	if !errors.Is(err, store.ErrTooLarge) {
 		t.Errorf("a request of a megabyte: %v", err)
 	}
-	if _, err := s.Membership.Join(t.Context(), client.JoinParams{Token: "x", Name: "x"}); !errors.Is(err, store.ErrForbidden) {
+	if _, err := s.Membership.Join(t.Context(), rpc.JoinParams{Token: "x", Name: "x"}); !errors.Is(err, store.ErrForbidden) {
 		t.Errorf("no token: %v", err)
 	}
 }

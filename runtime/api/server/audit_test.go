@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/fake"
@@ -17,7 +18,7 @@ func TestAuditOverHTTP(t *testing.T) {
 	images.Tags["web:1"] = "sha256:01"
 	c := newCluster(t, func(cfg *Config) {
 		cfg.Hosts = fake.API{Registry: images}
-		cfg.RecordCall = func(c Change) { entries <- c.Author + " " + c.Verb + " " + c.Key }
+		cfg.RecordCall = func(c rpc.Change) { entries <- c.Author + " " + c.Verb + " " + c.Key }
 	})
 	c.pushes(t, "GET", "/v2/", "", "")
 	c.pushes(t, "GET", "/healthz", "", "")
@@ -41,7 +42,7 @@ func TestAuditOverHTTP(t *testing.T) {
 func TestRefusedExecNamesUserAndTask(t *testing.T) {
 	entries := make(chan string, 10)
 	c := newCluster(t, func(cfg *Config) {
-		cfg.RecordCall = func(c Change) { entries <- c.Author + " " + c.Verb + " " + c.Key }
+		cfg.RecordCall = func(c rpc.Change) { entries <- c.Author + " " + c.Verb + " " + c.Key }
 	})
 	_, err := c.login(t, v1.RoleViewer, "anna").Host.Exec(t.Context(), "web-1", host.Command{Args: []string{"sh"}})
 	if !errors.Is(err, store.ErrForbidden) || len(entries) != 1 {

@@ -11,8 +11,8 @@ import (
 	"google.golang.org/grpc"
 
 	"warren.io/warren/apis/rpc"
-	"warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/images/deltas"
 )
 
 // blobsServer implements the Blobs service.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/pki"
@@ -159,7 +160,7 @@ func TestNameOfAManagerGivenToAnother(t *testing.T) {
 			t.Fatal(err)
 		}
 		csr, err := request.CSR()
-		params := client.JoinParams{Token: text, Name: "m1", Address: "m1:7070", CSR: csr}
+		params := rpc.JoinParams{Token: text, Name: "m1", Address: "m1:7070", CSR: csr}
 		joined, joinErr := c.as(t, request.TLS()).Membership.Join(t.Context(), params)
 		dir := t.TempDir()
 		saveErr := request.Save(dir, joined.Certificate, nil)

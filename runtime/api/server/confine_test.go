@@ -11,12 +11,12 @@ import (
 	"testing"
 	"time"
 
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/api/access"
-	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/fake"
+	"warren.io/warren/runtime/host/images/deltas"
 	"warren.io/warren/runtime/store"
 )
 
@@ -44,7 +44,9 @@ func withTwoProjects(t *testing.T, role v1.Role, registry *fake.Registry) (*clus
 	t.Helper()
 	c := newCluster(t, func(cfg *Config) {
 		cfg.Hosts = fake.API{Logs: namedLogs{}, Images: &fakeImages{}, Pulls: noPulls{}, Registry: registry}
-		cfg.Health = func(context.Context) []Check { return []Check{{Name: "manifests", OK: true, Message: "blog.yaml"}} }
+		cfg.Health = func(context.Context) []rpc.Check {
+			return []rpc.Check{{Name: "manifests", OK: true, Message: "blog.yaml"}}
+		}
 	})
 	for _, project := range []string{"shop", "blog"} {
 		s, task := serviceOf(project, project+"-web"), aTask(project+"-web-1-1", "")
@@ -56,7 +58,7 @@ func withTwoProjects(t *testing.T, role v1.Role, registry *fake.Registry) (*clus
 		commit(t, c.store, put(s), put(task))
 	}
 	made, err := c.dial(t).Membership.CreateToken(t.Context(),
-		client.TokenParams{Role: string(role), Project: "shop", User: "sam", TTL: time.Hour, Uses: 1})
+		rpc.TokenParams{Role: string(role), Project: "shop", User: "sam", TTL: time.Hour, Uses: 1})
 	if err != nil {
 		t.Fatal(err)
 	}

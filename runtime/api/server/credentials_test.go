@@ -97,7 +97,7 @@ func TestCredentialsCallWhatTheirRoleAllows(t *testing.T) {
 			}
 		}
 		me, err := s.Membership.Whoami(t.Context())
-		if err != nil || me != (client.Identity{Name: "token/" + token.Name, Role: string(role)}) {
+		if err != nil || me != (rpc.Identity{Name: "token/" + token.Name, Role: string(role)}) {
 			t.Errorf("%s is %+v, %v", role, me, err)
 		}
 		for request, least := range map[string]v1.Role{
@@ -217,7 +217,7 @@ func TestRefusedCredentials(t *testing.T) {
 	say := func(what any) { mu.Lock(); defer mu.Unlock(); fmt.Fprintln(&said, what) }
 	c := newCluster(t, func(cfg *Config) {
 		cfg.Hosts = fake.API{Registry: fake.NewRegistry()}
-		cfg.Log, cfg.RecordCall = funcr.New(func(_, args string) { say(args) }, funcr.Options{}), func(c Change) { say(c) }
+		cfg.Log, cfg.RecordCall = funcr.New(func(_, args string) { say(args) }, funcr.Options{}), func(c rpc.Change) { say(c) }
 	})
 	admin := v1.TokenSpec{Role: v1.RoleAdmin}
 	good, late := c.credential(t, pki.Author{}, "good", admin), c.credential(t, pki.Author{}, "late", admin)

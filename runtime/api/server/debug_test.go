@@ -11,18 +11,17 @@ import (
 	"testing"
 
 	"warren.io/warren/apis/rpc"
-	"warren.io/warren/runtime/client"
 )
 
 func TestReports(t *testing.T) {
 	long := bytes.Repeat([]byte("0123456789"), 200_000) // in several messages
 	f := serve(t, func(c *Config) {
-		c.Debug = func(_ context.Context, emit func(Report) error) error {
-			return errors.Join(emit(Report{Name: "long.txt", Data: long}), emit(Report{Name: "none.txt", Err: "disk is gone"}))
+		c.Debug = func(_ context.Context, emit func(rpc.Report) error) error {
+			return errors.Join(emit(rpc.Report{Name: "long.txt", Data: long}), emit(rpc.Report{Name: "none.txt", Err: "disk is gone"}))
 		}
 	})
 	got, why := map[string][]byte{}, map[string]string{}
-	err := f.dial(t).Reports(t.Context(), func(r client.Report) error {
+	err := f.dial(t).Reports(t.Context(), func(r rpc.Report) error {
 		got[r.Name] = append(got[r.Name], r.Data...)
 		why[r.Name] += r.Err
 		return nil
@@ -31,7 +30,7 @@ func TestReports(t *testing.T) {
 		t.Errorf("%d bytes, %v, %v", len(got["long.txt"]), why, err)
 	}
 	mine := errors.New("enough")
-	if err := f.dial(t).Reports(t.Context(), func(client.Report) error { return mine }); !errors.Is(err, mine) {
+	if err := f.dial(t).Reports(t.Context(), func(rpc.Report) error { return mine }); !errors.Is(err, mine) {
 		t.Errorf("got %v", err)
 	}
 	f = serve(t, nil)

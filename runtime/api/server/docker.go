@@ -87,9 +87,9 @@ func (s *Server) dockerCluster() DockerCluster {
 			return s.access.Authorize(ctx, access.CallerOf(ctx), rpc.Docker_Connect_FullMethodName)
 		},
 		MaySeeVariables: func(ctx context.Context) bool { return access.CallerOf(ctx).MaySeeVariables() },
-		Info: func(ctx context.Context) (Info, error) {
+		Info: func(ctx context.Context) (rpc.Info, error) {
 			if s.config.Info == nil {
-				return Info{}, notServed("info")
+				return rpc.Info{}, notServed("info")
 			}
 			return s.config.Info(ctx)
 		},

@@ -242,7 +242,7 @@ func TestExpiredUser(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, _ = b.as(t, a.TLS()).Membership.Login(t.Context(), client.LoginParams{}) // refused, but now it knows the authority
+	_, _ = b.as(t, a.TLS()).Membership.Login(t.Context(), rpc.LoginParams{}) // refused, but now it knows the authority
 	cert, _, err := past.Login(t.Context(), token, "", csr)
 	if err != nil {
 		t.Fatal(err)

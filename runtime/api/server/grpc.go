@@ -155,9 +155,9 @@ func (s interceptors) unary(ctx context.Context, r any, info *grpc.UnaryServerIn
 	denied := func(call *auditing.Call) { call.Denied(request) }
 	err = s.intercept(ctx, info.FullMethod, denied, func(m metadata.MD) { _ = grpc.SetTrailer(ctx, m) }, func(ctx context.Context, call *auditing.Call) error {
 		call.Received(request)
-		return s.confine(ctx, info.FullMethod, request, func(ctx context.Context) (_ proto.Message, err error) {
-			out, err = do(ctx, r)
-			answer, _ := out.(proto.Message)
+		return s.confine(ctx, info.FullMethod, request, func(ctx context.Context) (proto.Message, error) {
+			answer, err := s.forwardUnary(ctx, info.FullMethod, request, do)
+			out = answer
 			return answer, err
 		})
 	})
@@ -170,7 +170,8 @@ func (s interceptors) stream(srv any, stream grpc.ServerStream, info *grpc.Strea
 	denied := func(call *auditing.Call) { call.DeniedStream(func(m proto.Message) error { return stream.RecvMsg(m) }) }
 	return s.intercept(stream.Context(), info.FullMethod, denied, stream.SetTrailer, func(ctx context.Context, call *auditing.Call) error {
 		return s.callers.access.Confine(ctx, info.FullMethod, s.lookups, func(ctx context.Context, c *access.Confinement) error {
-			return do(srv, contextStream{confinedStream{auditedStream{stream, call}, c}, ctx})
+			caller := contextStream{confinedStream{auditedStream{stream, call}, c}, ctx}
+			return s.forwardStream(info.FullMethod, caller, func(stream grpc.ServerStream) error { return do(srv, stream) })
 		})
 	})
 }

@@ -110,7 +110,7 @@ func TestHTTPWritesThroughARelay(t *testing.T) {
 	var refusals []string
 	c := newCluster(t, func(c *Config) {
 		admitting(c)
-		c.RecordCall = func(x Change) {
+		c.RecordCall = func(x rpc.Change) {
 			mu.Lock()
 			defer mu.Unlock()
 			refusals = append(refusals, x.Author+" "+x.Verb)
@@ -209,10 +209,10 @@ func lastError(t *testing.T, watch io.Reader) string {
 }
 
 func TestRefusedDryRunIsAuditedAsOne(t *testing.T) {
-	entries := make(chan Change, 100)
+	entries := make(chan rpc.Change, 100)
 	c := newCluster(t, func(c *Config) {
 		admitting(c)
-		c.RecordCall = func(x Change) {
+		c.RecordCall = func(x rpc.Change) {
 			if strings.HasPrefix(x.Verb, "was refused") {
 				entries <- x
 			}

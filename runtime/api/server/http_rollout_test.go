@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host/fake"
 	"warren.io/warren/runtime/policy/rollouts"
@@ -220,7 +221,7 @@ func TestPullOverHTTP(t *testing.T) {
 	c := newCluster(t, func(c *Config) {
 		admitting(c)
 		c.Hosts = fake.API{Images: images}
-		c.RecordCall = func(x Change) {
+		c.RecordCall = func(x rpc.Change) {
 			mu.Lock()
 			defer mu.Unlock()
 			audited = append(audited, x.Author+" "+x.Verb)

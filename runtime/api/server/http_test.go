@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/host/fake"
 	"warren.io/warren/runtime/store"
 )
@@ -122,8 +123,8 @@ func TestHTTPNotServed(t *testing.T) {
 func TestHTTPReady(t *testing.T) {
 	ok := true
 	f := serve(t, func(c *Config) {
-		c.Health = func(context.Context) []Check {
-			return []Check{{Name: "store", OK: true}, {Name: "disk", OK: ok, Message: "3 GiB are free"}}
+		c.Health = func(context.Context) []rpc.Check {
+			return []rpc.Check{{Name: "store", OK: true}, {Name: "disk", OK: ok, Message: "3 GiB are free"}}
 		}
 	})
 	code, body := f.get(t, "/readyz")

@@ -14,10 +14,10 @@ import (
 
 	"github.com/opencontainers/go-digest"
 
-	"warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/fake"
+	"warren.io/warren/runtime/host/images/deltas"
 )
 
 func sectionOf(data []byte) *io.SectionReader {

@@ -4,16 +4,14 @@ import (
 	"context"
 
 	"warren.io/warren/apis/rpc"
-	"warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/images/deltas"
 )
 
 // layerHosts are Hosts that know layers by their diff IDs.
 type layerHosts interface {
 	// FindLayer returns the digest of a blob on this node that has a diff ID.
 	FindLayer(ctx context.Context, diffID string) (string, error)
-	// LayersOf returns the service of another node, or nil for this one.
-	LayersOf(ctx context.Context, node string) (rpc.LayersClient, error)
 }
 
 // layersServer implements the Layers service. It reads and writes blobs only with the rights of the caller.
@@ -22,24 +20,20 @@ type layersServer struct {
 	*Server
 }
 
-// route checks the size of a call, and returns the service of the node that it is for, or nil if that is this one.
-func (s layersServer) route(ctx context.Context, digests []string) (rpc.LayersClient, error) {
+func (s layersServer) check(digests []string) error {
 	if len(digests) > deltas.MaxDigests {
-		return nil, rpc.Invalid("the call has %d digests; send at most %d in one", len(digests), deltas.MaxDigests)
+		return rpc.Invalid("the call has %d digests; send at most %d in one", len(digests), deltas.MaxDigests)
 	}
-	hosts, ok := s.config.Hosts.(layerHosts)
-	if !ok {
-		return nil, notServed("layers")
+	if _, ok := s.config.Hosts.(layerHosts); !ok {
+		return notServed("layers")
 	}
-	return hosts.LayersOf(ctx, TargetNode(ctx))
+	return nil
 }
 
 // Find implements the API.
 func (s layersServer) Find(ctx context.Context, r *rpc.FindLayersRequest) (*rpc.FindLayersResponse, error) {
-	if other, err := s.route(ctx, r.GetDigests()); err != nil {
+	if err := s.check(r.GetDigests()); err != nil {
 		return nil, err
-	} else if other != nil {
-		return other.Find(ctx, r)
 	}
 	found := &rpc.FindLayersResponse{Layers: map[string]*rpc.StoredLayer{}}
 	for _, sum := range r.GetDigests() {
@@ -73,10 +67,8 @@ func (s layersServer) find(ctx context.Context, blobs host.ImageRegistry, sum st
 
 // Hold implements the API. It need not say why a blob is missing: the upload that follows reports a full disk.
 func (s layersServer) Hold(ctx context.Context, r *rpc.HoldLayersRequest) (*rpc.HoldLayersResponse, error) {
-	if other, err := s.route(ctx, r.GetDigests()); err != nil {
+	if err := s.check(r.GetDigests()); err != nil {
 		return nil, err
-	} else if other != nil {
-		return other.Hold(ctx, r)
 	}
 	answer := &rpc.HoldLayersResponse{}
 	for _, sum := range r.GetDigests() {

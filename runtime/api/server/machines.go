@@ -28,6 +28,10 @@ type Hosts interface {
 	OfNode(ctx context.Context, node string) (host.API, error)
 	// OfTask returns the machine that a task is on.
 	OfTask(ctx context.Context, task string) (host.API, error)
+	// Connect returns the API of another node, or nil for the one that is asked, which "" names, too.
+	Connect(ctx context.Context, node string) (grpc.ClientConnInterface, error)
+	// NodeOfTask returns the name of the node of OfTask.
+	NodeOfTask(ctx context.Context, task string) string
 	// OfVolume returns the machine that has the data of a volume, or the node if that is not "", and what the volume is called there. Calls to
 	// that machine need the context that it returns.
 	OfVolume(ctx context.Context, volume, node string) (context.Context, host.Snapshots, string, error)
@@ -199,13 +203,10 @@ func (s warrenServer) WatchPulls(_ *rpc.WatchPullsRequest, out grpc.ServerStream
 	return latest.finish(out.Context(), err)
 }
 
-// AppliedBundle is the result of applying a bundle.
-type AppliedBundle = rpc.AppliedBundle
-
 // Bundles applies signed files with manifests and images, and makes archives for them.
 type Bundles interface {
 	// ApplyBundle applies a bundle to the cluster as a whole, or not at all.
-	ApplyBundle(ctx context.Context, from io.Reader) (AppliedBundle, error)
+	ApplyBundle(ctx context.Context, from io.Reader) (rpc.AppliedBundle, error)
 	// ExportImages writes images of this node as an OCI archive, without the layers of these digests.
 	ExportImages(ctx context.Context, w io.Writer, images, without []string) error
 }

@@ -21,61 +21,35 @@ import (
 	"warren.io/warren/runtime/store"
 )
 
-// Messages about nodes and users.
-type (
-	TokenParams     = rpc.TokenParams
-	IssuedToken     = rpc.IssuedToken
-	JoinParams      = rpc.JoinParams
-	JoinResult      = rpc.JoinResult
-	LoginParams     = rpc.LoginParams
-	LoginResult     = rpc.LoginResult
-	StreamConn      = rpc.StreamConn
-	RenewResult     = rpc.RenewResult
-	AddMemberResult = rpc.AddMemberResult
-	AddMemberParams = rpc.AddMemberParams
-	// MemberStatus is what a manager knows of another one.
-	MemberStatus = rpc.MemberStatus
-	// StoreID identifies the store that the managers keep.
-	StoreID = rpc.StoreID
-	// UnlockParams are an unlock key and what to do with it.
-	UnlockParams = rpc.UnlockParams
-	// UnlockResult is how one manager took an unlock key.
-	UnlockResult = rpc.UnlockResult
-	// LockStatus is whether managers start locked.
-	LockStatus = rpc.LockStatus
-	// LockParams change that.
-	LockParams = rpc.LockParams
-)
-
 // Membership admits nodes and users, and is what managers do for other nodes.
 type Membership interface {
-	CreateToken(ctx context.Context, w TokenParams) (IssuedToken, error)
-	Join(ctx context.Context, j JoinParams) (JoinResult, error)
+	CreateToken(ctx context.Context, w rpc.TokenParams) (rpc.IssuedToken, error)
+	Join(ctx context.Context, j rpc.JoinParams) (rpc.JoinResult, error)
 	// Login makes the caller a user.
-	Login(ctx context.Context, l LoginParams) (LoginResult, error)
+	Login(ctx context.Context, l rpc.LoginParams) (rpc.LoginResult, error)
 	// RenewUser returns a new certificate for a user.
 	RenewUser(ctx context.Context, user string, csr []byte) ([]byte, error)
 	// Renew returns a new certificate for a node.
-	Renew(ctx context.Context, node string, csr []byte) (RenewResult, error)
+	Renew(ctx context.Context, node string, csr []byte) (rpc.RenewResult, error)
 	// RecordHeartbeat records a heartbeat, with the revision of VIPs that the node has applied.
 	RecordHeartbeat(node string, applied int64)
 	// Addresses returns the sorted HOST:PORT of all managers, none if they are not known. An error tells nodes to turn to another manager. It is
 	// called for each heartbeat, and answers from memory.
 	Addresses() ([]string, error)
 	// AcceptTunnel takes a connection on which the API of a node answers. The connection is not used after it returns.
-	AcceptTunnel(ctx context.Context, node string, c *StreamConn) error
+	AcceptTunnel(ctx context.Context, node string, c *rpc.StreamConn) error
 	// AddMember makes a node that may be a manager a member of the store.
-	AddMember(ctx context.Context, node string, w AddMemberParams) (AddMemberResult, error)
+	AddMember(ctx context.Context, node string, w rpc.AddMemberParams) (rpc.AddMemberResult, error)
 	// Yield gives up this manager's store for a newer one, which the manager at an address keeps.
-	Yield(to string, newer StoreID) error
+	Yield(to string, newer rpc.StoreID) error
 	// RecordRelayed records heartbeats that another manager received. It fails on a manager that does not lead.
 	RecordRelayed(applied map[string]int64) error
 	// Managers returns the status of all managers and the store that they keep. If certain, a majority confirms who they are.
-	Managers(ctx context.Context, certain bool) ([]MemberStatus, StoreID, error)
+	Managers(ctx context.Context, certain bool) ([]rpc.MemberStatus, rpc.StoreID, error)
 	// Unlock opens the secrets of the cluster with a key: here and, unless another manager passed the key on, at the other managers.
-	Unlock(ctx context.Context, key UnlockParams) ([]UnlockResult, error)
+	Unlock(ctx context.Context, key rpc.UnlockParams) ([]rpc.UnlockResult, error)
 	// Lock returns whether managers start locked, after changing it as w says, unless that is nil.
-	Lock(ctx context.Context, w *LockParams) (LockStatus, error)
+	Lock(ctx context.Context, w *rpc.LockParams) (rpc.LockStatus, error)
 }
 
 // TargetNode returns the node that a call is for, "" for the one that receives it.
@@ -154,7 +128,7 @@ func (m membershipServer) Renew(ctx context.Context, r *rpc.RenewRequest) (*rpc.
 
 // Place implements the API.
 func (m membershipServer) Place(ctx context.Context, r *rpc.PlaceRequest) (*rpc.PlaceResponse, error) {
-	p, err := m.config.Membership.AddMember(ctx, access.CallerOf(ctx).Name, AddMemberParams{Address: r.GetAddress(), Replace: r.GetReplace(), Moved: r.GetMoved()})
+	p, err := m.config.Membership.AddMember(ctx, access.CallerOf(ctx).Name, rpc.AddMemberParams{Address: r.GetAddress(), Replace: r.GetReplace(), Moved: r.GetMoved()})
 	return &rpc.PlaceResponse{Id: p.ID, Peers: p.Peers}, err
 }
 
@@ -163,7 +137,7 @@ func (m membershipServer) Yield(_ context.Context, r *rpc.YieldRequest) (*rpc.Yi
 	if _, _, err := net.SplitHostPort(r.GetAddress()); err != nil {
 		return nil, rpc.Invalid("yield: %q is not HOST:PORT", r.GetAddress())
 	}
-	return &rpc.YieldResponse{}, m.config.Membership.Yield(r.GetAddress(), StoreID{ID: r.GetStore(), Revision: r.GetRevision()})
+	return &rpc.YieldResponse{}, m.config.Membership.Yield(r.GetAddress(), rpc.StoreID{ID: r.GetStore(), Revision: r.GetRevision()})
 }
 
 // Relay implements the API.
@@ -179,7 +153,7 @@ func (m membershipServer) Managers(ctx context.Context, r *rpc.ManagersRequest) 
 
 // Unlock implements the API.
 func (m membershipServer) Unlock(ctx context.Context, r *rpc.UnlockRequest) (*rpc.UnlockResponse, error) {
-	p := UnlockParams{Text: r.GetKey(), Passed: r.GetPassed(), Next: r.GetNext(), OnDisk: r.GetOnDisk()}
+	p := rpc.UnlockParams{Text: r.GetKey(), Passed: r.GetPassed(), Next: r.GetNext(), OnDisk: r.GetOnDisk()}
 	all, err := m.config.Membership.Unlock(ctx, p)
 	return rpc.ToUnlocked(all), err
 }

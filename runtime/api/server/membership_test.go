@@ -16,6 +16,7 @@ import (
 	"github.com/go-logr/logr/funcr"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/api/access"
 	"warren.io/warren/runtime/client"
@@ -34,46 +35,50 @@ type fakeMembers struct {
 	reached chan *client.Store
 }
 
-func (m fakeMembers) CreateToken(ctx context.Context, w TokenParams) (IssuedToken, error) {
+func (m fakeMembers) CreateToken(ctx context.Context, w rpc.TokenParams) (rpc.IssuedToken, error) {
 	text, t, err := m.CreateTokenFor(ctx, v1.TokenSpec{User: w.User, Role: v1.Role(w.Role), Project: w.Project, Uses: w.Uses}, w.TTL)
 	if err != nil {
-		return IssuedToken{}, err
+		return rpc.IssuedToken{}, err
 	}
-	return IssuedToken{Text: text, ID: t.Metadata.Name, Expires: t.Spec.Expires, Address: "here:1"}, nil
+	return rpc.IssuedToken{Text: text, ID: t.Metadata.Name, Expires: t.Spec.Expires, Address: "here:1"}, nil
 }
 
-func (m fakeMembers) Join(ctx context.Context, j JoinParams) (JoinResult, error) {
+func (m fakeMembers) Join(ctx context.Context, j rpc.JoinParams) (rpc.JoinResult, error) {
 	cert, role, err := m.Issuer.Join(ctx, j.Token, j.Name, j.Address, j.CSR)
-	return JoinResult{Certificate: cert, Cluster: "c", Role: string(role)}, err
+	return rpc.JoinResult{Certificate: cert, Cluster: "c", Role: string(role)}, err
 }
 
-func (m fakeMembers) Renew(ctx context.Context, node string, csr []byte) (RenewResult, error) {
+func (m fakeMembers) Renew(ctx context.Context, node string, csr []byte) (rpc.RenewResult, error) {
 	cert, role, err := m.Issuer.Renew(ctx, node, csr)
-	return RenewResult{Certificate: cert, Role: string(role)}, err
+	return rpc.RenewResult{Certificate: cert, Role: string(role)}, err
 }
 
 func (fakeMembers) RecordRelayed(map[string]int64) error { return nil }
 
-func (fakeMembers) Yield(string, StoreID) error { return nil }
+func (fakeMembers) Yield(string, rpc.StoreID) error { return nil }
 
-func (fakeMembers) Unlock(context.Context, UnlockParams) ([]UnlockResult, error) { return nil, nil }
-
-func (fakeMembers) Lock(context.Context, *LockParams) (LockStatus, error) { return LockStatus{}, nil }
-
-func (fakeMembers) Managers(context.Context, bool) ([]MemberStatus, StoreID, error) {
-	return nil, StoreID{}, nil
+func (fakeMembers) Unlock(context.Context, rpc.UnlockParams) ([]rpc.UnlockResult, error) {
+	return nil, nil
 }
 
-func (fakeMembers) AddMember(_ context.Context, node string, w AddMemberParams) (AddMemberResult, error) {
-	return AddMemberResult{ID: 7, Peers: []string{node, w.Address}}, nil
+func (fakeMembers) Lock(context.Context, *rpc.LockParams) (rpc.LockStatus, error) {
+	return rpc.LockStatus{}, nil
 }
 
-func (m fakeMembers) Login(ctx context.Context, l LoginParams) (LoginResult, error) {
+func (fakeMembers) Managers(context.Context, bool) ([]rpc.MemberStatus, rpc.StoreID, error) {
+	return nil, rpc.StoreID{}, nil
+}
+
+func (fakeMembers) AddMember(_ context.Context, node string, w rpc.AddMemberParams) (rpc.AddMemberResult, error) {
+	return rpc.AddMemberResult{ID: 7, Peers: []string{node, w.Address}}, nil
+}
+
+func (m fakeMembers) Login(ctx context.Context, l rpc.LoginParams) (rpc.LoginResult, error) {
 	cert, u, err := m.Issuer.Login(ctx, l.Token, l.User, l.CSR)
 	if err != nil {
-		return LoginResult{}, err
+		return rpc.LoginResult{}, err
 	}
-	return LoginResult{Certificate: cert, Cluster: "c", Role: string(u.Spec.Role), User: u.Metadata.Name}, nil
+	return rpc.LoginResult{Certificate: cert, Cluster: "c", Role: string(u.Spec.Role), User: u.Metadata.Name}, nil
 }
 
 func (m fakeMembers) RecordHeartbeat(node string, applied int64) {
@@ -82,7 +87,7 @@ func (m fakeMembers) RecordHeartbeat(node string, applied int64) {
 
 func (m fakeMembers) Addresses() ([]string, error) { return []string{"here:1", "there:1"}, nil }
 
-func (m fakeMembers) AcceptTunnel(ctx context.Context, node string, c *StreamConn) error {
+func (m fakeMembers) AcceptTunnel(ctx context.Context, node string, c *rpc.StreamConn) error {
 	s, err := client.NewFromConn("node "+node, c)
 	if err != nil {
 		return err
@@ -148,7 +153,7 @@ func newCluster(t *testing.T, change func(*Config)) *cluster {
 // joins makes the worker a node with a token that an administrator made.
 func (c *cluster) joins(t *testing.T) {
 	t.Helper()
-	made, err := c.dial(t).Membership.CreateToken(t.Context(), client.TokenParams{Role: "worker", TTL: time.Hour, Uses: 2})
+	made, err := c.dial(t).Membership.CreateToken(t.Context(), rpc.TokenParams{Role: "worker", TTL: time.Hour, Uses: 2})
 	if err != nil || made.Address != "here:1" || time.Until(made.Expires) < 59*time.Minute {
 		t.Fatal(made, err)
 	}
@@ -165,7 +170,7 @@ func (c *cluster) joins(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	j, err := c.as(t, a.TLS()).Membership.Join(t.Context(), client.JoinParams{Token: made.Text, Name: "w1", CSR: csr})
+	j, err := c.as(t, a.TLS()).Membership.Join(t.Context(), rpc.JoinParams{Token: made.Text, Name: "w1", CSR: csr})
 	if err != nil || j.Cluster != "c" || j.Role != "worker" {
 		t.Fatal(j, err)
 	}
@@ -235,9 +240,9 @@ func calls(ctx context.Context, s *client.Store) map[string]func() error {
 		"Graph":   func() error { _, err := s.Graph(ctx); return err },
 		"Why":     func() error { _, err := s.Why(ctx, key); return err },
 		"Stop":    func() error { return s.Stop(ctx, false) },
-		"Reports": func() error { return s.Reports(ctx, func(client.Report) error { return nil }) },
+		"Reports": func() error { return s.Reports(ctx, func(rpc.Report) error { return nil }) },
 		"CreateToken": func() error {
-			_, err := s.Membership.CreateToken(ctx, client.TokenParams{Role: "worker", TTL: time.Hour, Uses: 1})
+			_, err := s.Membership.CreateToken(ctx, rpc.TokenParams{Role: "worker", TTL: time.Hour, Uses: 1})
 			return err
 		},
 		"Renew":     func() error { _, err := s.Membership.Renew(ctx, nil); return err },

@@ -64,14 +64,14 @@ func (s warrenServer) Stop(ctx context.Context, r *rpc.StopRequest) (*rpc.StopRe
 
 // readiness is whether the node is of use.
 type readiness struct {
-	checks  func(context.Context) []Check // may be nil
-	metrics http.Handler                  // may be nil
+	checks  func(context.Context) []rpc.Check // may be nil
+	metrics http.Handler                      // may be nil
 	life    *lifetime
 }
 
 // run runs all checks and reports whether they pass. A server that is stopping is not ready.
-func (s readiness) run(ctx context.Context) ([]Check, bool) {
-	var list []Check
+func (s readiness) run(ctx context.Context) ([]rpc.Check, bool) {
+	var list []rpc.Check
 	if s.checks != nil {
 		list = slices.Clone(s.checks(ctx))
 	}
@@ -79,9 +79,9 @@ func (s readiness) run(ctx context.Context) ([]Check, bool) {
 		list[i].Message = access.CallerOf(ctx).MaskCheck(list[i].Message)
 	}
 	if s.life.stopping.Err() != nil {
-		list = append(list, Check{Name: "server", Message: "is stopping"})
+		list = append(list, rpc.Check{Name: "server", Message: "is stopping"})
 	}
-	return list, !slices.ContainsFunc(list, func(c Check) bool { return !c.OK })
+	return list, !slices.ContainsFunc(list, func(c rpc.Check) bool { return !c.OK })
 }
 
 // healthServer implements gRPC's health protocol: the empty service is the process, warren.v1.Warren is the readiness of the node. It has no Watch,
@@ -109,12 +109,6 @@ func (h healthServer) readiness(ctx context.Context) healthpb.HealthCheckRespons
 	return healthpb.HealthCheckResponse_SERVING
 }
 
-// AuditQuery and Change are a query of the audit log and its answer.
-type (
-	AuditQuery = rpc.AuditQuery
-	Change     = rpc.Change
-)
-
 // auditServer implements the Audit service.
 type auditServer struct {
 	rpc.UnimplementedAuditServer
@@ -126,8 +120,8 @@ func (a auditServer) Read(r *rpc.AuditRequest, out grpc.ServerStreamingServer[rp
 	if a.config.Audit == nil {
 		return notServed("audit")
 	}
-	q := AuditQuery{Key: r.GetKey(), Tail: int(r.GetTail()), Follow: r.GetFollow()}
-	return a.config.Audit(out.Context(), q, func(c Change) error { return out.Send(rpc.ToChange(c)) })
+	q := rpc.AuditQuery{Key: r.GetKey(), Tail: int(r.GetTail()), Follow: r.GetFollow()}
+	return a.config.Audit(out.Context(), q, func(c rpc.Change) error { return out.Send(rpc.ToChange(c)) })
 }
 
 // Backup implements the API. The backup has the key of the authority.
@@ -144,9 +138,6 @@ func (s warrenServer) Backup(_ *rpc.BackupRequest, out grpc.ServerStreamingServe
 	return to.Flush()
 }
 
-// Report is a part of what a node reports about its process.
-type Report = rpc.Report
-
 // debugServer implements the Debug service.
 type debugServer struct {
 	rpc.UnimplementedDebugServer
@@ -158,7 +149,7 @@ func (d debugServer) Reports(_ *rpc.ReportsRequest, out grpc.ServerStreamingServ
 	if d.config.Debug == nil {
 		return notServed("debug")
 	}
-	return d.config.Debug(out.Context(), func(r Report) error {
+	return d.config.Debug(out.Context(), func(r rpc.Report) error {
 		for _, m := range rpc.ToReports(r) {
 			if err := out.Send(m); err != nil {
 				return err

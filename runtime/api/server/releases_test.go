@@ -94,7 +94,7 @@ func TestOldMachineCannotJoin(t *testing.T) {
 	c := newCluster(t, nil)
 	api := rpc.NewMembershipClient(c.unnamed(t, c.nobody(t)))
 	for release, want := range map[string]bool{"": true, meta.LastRelease: false, "9.1": false} {
-		_, err := api.Join(naming(t, release), rpc.FromJoinParams(JoinParams{Token: c.token, Name: "w2"}))
+		_, err := api.Join(naming(t, release), rpc.FromJoinParams(rpc.JoinParams{Token: c.token, Name: "w2"}))
 		if isTooOld(err) != want {
 			t.Errorf("release %q: %v", release, err)
 		}

@@ -42,7 +42,7 @@ func (c *cluster) admit(t *testing.T, name string, role v1.Role) holder {
 	token, parseErr := pki.ParseToken(text)
 	request, requestErr := pki.NewJoinRequest(name, token.Pin)
 	csr, csrErr := request.CSR()
-	params := client.JoinParams{Token: text, Name: name, Address: name + ":7070", CSR: csr}
+	params := rpc.JoinParams{Token: text, Name: name, Address: name + ":7070", CSR: csr}
 	joined, joinErr := c.as(t, request.TLS()).Membership.Join(t.Context(), params)
 	dir := t.TempDir()
 	saveErr := request.Save(dir, joined.Certificate, nil)

@@ -30,12 +30,6 @@ import (
 	"warren.io/warren/runtime/store"
 )
 
-// Info and Check are returned by functions of Config.
-type (
-	Info  = rpc.Info
-	Check = rpc.Check
-)
-
 // Config is what a Server serves. Store and Kinds are required. Calls that need something else that is nil fail with "not served by this node".
 type Config struct {
 	Store store.Store // with admission
@@ -46,9 +40,9 @@ type Config struct {
 	Logs LogFinder
 
 	// Health runs all readiness checks. It should take less than a second, since probes wait for it.
-	Health func(ctx context.Context) []Check
+	Health func(ctx context.Context) []rpc.Check
 	// Info returns facts about the node, without Ready, which comes from Health.
-	Info func(ctx context.Context) (Info, error)
+	Info func(ctx context.Context) (rpc.Info, error)
 	// Graph returns the contracts of all controllers, one line each.
 	Graph func() []string
 	// Why explains the state of an object; store.ErrNotFound if it does not exist.
@@ -85,15 +79,15 @@ type Config struct {
 	// GitHook takes a notification of a git server for the GitSource of a name.
 	GitHook func(ctx context.Context, name string, header http.Header, body io.Reader) error
 	// Audit emits the changes that people made, oldest first.
-	Audit func(ctx context.Context, q AuditQuery, emit func(Change) error) error
+	Audit func(ctx context.Context, q rpc.AuditQuery, emit func(rpc.Change) error) error
 	// RecordCall adds a call or a refusal to the audit log. An empty key stands for this node.
-	RecordCall func(Change)
+	RecordCall func(rpc.Change)
 	// Metrics serves /metrics.
 	Metrics http.Handler
 	// Scrapers returns the node of a name, unless that is "" or the name of this node.
 	Scrapers func(node string) (other Scraper, isLocal bool, err error)
 	// Debug emits what a bug report needs to know of this process. A part that fails does not hold back the others.
-	Debug func(ctx context.Context, emit func(Report) error) error
+	Debug func(ctx context.Context, emit func(rpc.Report) error) error
 	// Pprof serves /debug/pprof/, on the node's own socket only.
 	Pprof http.Handler
 

@@ -48,7 +48,9 @@ func TestReflectionNamesTheService(t *testing.T) {
 
 func TestHealth(t *testing.T) {
 	ok := true
-	f := serve(t, func(c *Config) { c.Health = func(context.Context) []Check { return []Check{{Name: "x", OK: ok}} } })
+	f := serve(t, func(c *Config) {
+		c.Health = func(context.Context) []rpc.Check { return []rpc.Check{{Name: "x", OK: ok}} }
+	})
 	h := healthpb.NewHealthClient(f.raw(t))
 	for _, x := range []struct {
 		service string
@@ -71,10 +73,10 @@ func TestNodeCalls(t *testing.T) {
 	images := &fakeImages{}
 	f := serve(t, func(c *Config) {
 		c.Hosts = fake.API{Logs: fakeLogs{}, Images: images}
-		c.Info = func(context.Context) (Info, error) {
-			return Info{Version: "1.2", Node: "n1", ClusterID: "c", Revision: 7, Leader: true}, nil
+		c.Info = func(context.Context) (rpc.Info, error) {
+			return rpc.Info{Version: "1.2", Node: "n1", ClusterID: "c", Revision: 7, Leader: true}, nil
 		}
-		c.Health = func(context.Context) []Check { return []Check{{Name: "disk", Message: "is full"}} }
+		c.Health = func(context.Context) []rpc.Check { return []rpc.Check{{Name: "disk", Message: "is full"}} }
 		c.Graph = func() []string { return []string{"a -> b", "c -> d"} }
 		c.Stop = func(_ context.Context, tasks bool) error { stopped = append(stopped, tasks); return nil }
 	})

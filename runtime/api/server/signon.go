@@ -9,7 +9,6 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"warren.io/warren/apis/rpc"
-	"warren.io/warren/runtime/addons/signon"
 	"warren.io/warren/runtime/api/access"
 	"warren.io/warren/runtime/api/admission"
 	"warren.io/warren/runtime/internal/delay"
@@ -25,7 +24,7 @@ type signOnServer struct {
 
 // IdentityProvider implements the API. Strangers may ask, so the answer has nothing about groups.
 func (s signOnServer) IdentityProvider(ctx context.Context, _ *rpc.IdentityProviderRequest) (*rpc.IdentityProviderResponse, error) {
-	p, err := signon.ProviderOf(ctx, s.config.Store)
+	p, err := access.ProviderOf(ctx, s.config.Store)
 	if err != nil {
 		return nil, err
 	}

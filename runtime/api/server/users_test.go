@@ -28,7 +28,7 @@ type person struct {
 // login makes a user with a token that an administrator made. The token has the name.
 func (c *cluster) login(t *testing.T, role v1.Role, name string) person {
 	t.Helper()
-	made, err := c.dial(t).Membership.CreateToken(t.Context(), client.TokenParams{Role: string(role), User: name, TTL: time.Hour, Uses: 1})
+	made, err := c.dial(t).Membership.CreateToken(t.Context(), rpc.TokenParams{Role: string(role), User: name, TTL: time.Hour, Uses: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +53,7 @@ func (c *cluster) tryLogin(t *testing.T, text, name string) (person, error) {
 	if err != nil {
 		return person{}, err
 	}
-	l, err := c.as(t, a.TLS()).Membership.Login(t.Context(), client.LoginParams{Token: text, User: name, CSR: csr})
+	l, err := c.as(t, a.TLS()).Membership.Login(t.Context(), rpc.LoginParams{Token: text, User: name, CSR: csr})
 	if err != nil {
 		return person{}, err
 	}
@@ -97,7 +97,7 @@ func TestPeopleCallWhatTheirRoleAllows(t *testing.T) {
 				t.Errorf("%s as %s is refused in these words: %v", what, role, err)
 			}
 		}
-		if me, err := p.Membership.Whoami(t.Context()); err != nil || me != (client.Identity{Name: "a-" + string(role), Role: string(role), User: true}) {
+		if me, err := p.Membership.Whoami(t.Context()); err != nil || me != (rpc.Identity{Name: "a-" + string(role), Role: string(role), User: true}) {
 			t.Errorf("%s is %+v %v", role, me, err)
 		}
 	}
@@ -369,7 +369,7 @@ func TestSecondLogin(t *testing.T) {
 	if me, err := second.Membership.Whoami(t.Context()); err != nil || me.Role != "viewer" {
 		t.Errorf("%+v %v", me, err)
 	}
-	made, err := c.dial(t).Membership.CreateToken(t.Context(), client.TokenParams{Role: "admin", TTL: time.Hour, Uses: 1})
+	made, err := c.dial(t).Membership.CreateToken(t.Context(), rpc.TokenParams{Role: "admin", TTL: time.Hour, Uses: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -381,7 +381,7 @@ func TestSecondLogin(t *testing.T) {
 	if _, err := c.tryLogin(t, c.token, "bert"); !errors.Is(err, store.ErrForbidden) || !strings.Contains(err.Error(), "for a machine") {
 		t.Errorf("a machine's token: %v", err)
 	}
-	if _, err := c.as(t, c.nobody(t)).Membership.Join(t.Context(), client.JoinParams{Token: made.Text, Name: "m2", CSR: csrOf(t, "m2", made.Text)}); !errors.Is(err, store.ErrForbidden) || !strings.Contains(err.Error(), "for a user") {
+	if _, err := c.as(t, c.nobody(t)).Membership.Join(t.Context(), rpc.JoinParams{Token: made.Text, Name: "m2", CSR: csrOf(t, "m2", made.Text)}); !errors.Is(err, store.ErrForbidden) || !strings.Contains(err.Error(), "for a user") {
 		t.Errorf("a person's token: %v", err)
 	}
 	if _, err := c.tryLogin(t, made.Text, "bert"); err != nil {

@@ -104,11 +104,8 @@ func (m *movesServer) take(word string) (expectedConn, bool) {
 	return c, ok
 }
 
-// VolumeConn is a connection for the data of a volume.
-type VolumeConn = rpc.VolumeConn
-
 // ExpectConn is for a node that this one cannot connect to: PushVolume gives it the word, and its connection arrives. done ends the wait.
-func (s *Server) ExpectConn(node string) (word string, arrives <-chan *VolumeConn, done func()) {
+func (s *Server) ExpectConn(node string) (word string, arrives <-chan *rpc.VolumeConn, done func()) {
 	m := s.moves
 	c := expectedConn{node, make(chan *rpc.VolumeConn), make(chan struct{})}
 	word = rand.Text()

@@ -5,11 +5,10 @@ import (
 	"fmt"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/addons/signon"
 	"warren.io/warren/runtime/api/access"
 	"warren.io/warren/runtime/api/admission"
-	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 )
@@ -18,7 +17,8 @@ import (
 type Admission struct {
 	*Secrets
 	store, audited *store.Deferred // changes through audited are recorded
-	idTokens       signon.Verifier
+	// IDTokens is nil in a node without single sign-on.
+	IDTokens IDTokens
 }
 
 func (a *Admission) issuer() (*pki.Issuer, error) {
@@ -52,55 +52,55 @@ func (a *Admission) tokenIssuer(ctx context.Context, role v1.Role) (*pki.Issuer,
 }
 
 // CreateToken implements server.Membership.
-func (a *Admission) CreateToken(ctx context.Context, p server.TokenParams) (server.IssuedToken, error) {
+func (a *Admission) CreateToken(ctx context.Context, p rpc.TokenParams) (rpc.IssuedToken, error) {
 	if p.Program != "" {
 		return a.createCredential(ctx, p)
 	}
 	issuer, err := a.tokenIssuer(ctx, v1.Role(p.Role))
 	if err != nil {
-		return server.IssuedToken{}, err
+		return rpc.IssuedToken{}, err
 	}
 	asked := meta.New[v1.Token](p.Role)
 	asked.Spec.Role, asked.Spec.ManagerMode = v1.ParseRole(p.Role)
 	asked.Spec.Project = p.Project
 	if err := admission.CheckReleases(ctx, a.store, a.Name, asked); err != nil {
-		return server.IssuedToken{}, err
+		return rpc.IssuedToken{}, err
 	}
 	spec := v1.TokenSpec{User: p.User, Role: v1.Role(p.Role), Project: p.Project, Uses: p.Uses}
 	author, ttl, err := a.authorAndTTL(ctx, p)
 	if err != nil {
-		return server.IssuedToken{}, err
+		return rpc.IssuedToken{}, err
 	}
 	text, t, err := issuer.CreateTokenBy(ctx, author, spec, ttl)
 	if err != nil {
-		return server.IssuedToken{}, err
+		return rpc.IssuedToken{}, err
 	}
 	a.Log.Info("token created", "id", t.Metadata.Name, "role", t.Spec.Role, "uses", t.Spec.Uses, "expires", t.Spec.Expires, "by", store.Author(ctx))
-	return server.IssuedToken{Text: text, ID: t.Metadata.Name, Expires: t.Spec.Expires, Address: a.Advertise}, nil
+	return rpc.IssuedToken{Text: text, ID: t.Metadata.Name, Expires: t.Spec.Expires, Address: a.Advertise}, nil
 }
 
 // createCredential creates the credential of a program. It needs no port, since programs may come through a relay.
-func (a *Admission) createCredential(ctx context.Context, p server.TokenParams) (server.IssuedToken, error) {
+func (a *Admission) createCredential(ctx context.Context, p rpc.TokenParams) (rpc.IssuedToken, error) {
 	issuer, err := a.userIssuer(a.audited)
 	if err != nil {
-		return server.IssuedToken{}, err
+		return rpc.IssuedToken{}, err
 	}
 	spec := v1.TokenSpec{User: p.User, Role: v1.Role(p.Role), Project: p.Project, Uses: p.Uses}
 	asked := meta.New[v1.Token](p.Program)
 	asked.Spec = spec
 	if err := admission.CheckReleases(ctx, a.store, a.Name, asked); err != nil {
-		return server.IssuedToken{}, err
+		return rpc.IssuedToken{}, err
 	}
 	author, ttl, err := a.authorAndTTL(ctx, p)
 	if err != nil {
-		return server.IssuedToken{}, err
+		return rpc.IssuedToken{}, err
 	}
 	text, t, err := issuer.CreateProgramToken(ctx, author, p.Program, spec, ttl)
 	if err != nil {
-		return server.IssuedToken{}, err
+		return rpc.IssuedToken{}, err
 	}
 	a.Log.Info("credential created", "name", p.Program, "role", p.Role, "expires", t.Spec.Expires, "by", store.Author(ctx))
-	return server.IssuedToken{Text: text, ID: p.Program, Expires: t.Spec.Expires, Address: a.Advertise}, nil
+	return rpc.IssuedToken{Text: text, ID: p.Program, Expires: t.Spec.Expires, Address: a.Advertise}, nil
 }
 
 func authorOf(c access.Caller) pki.Author {
@@ -111,18 +111,18 @@ func authorOf(c access.Caller) pki.Author {
 }
 
 // Join implements server.Membership.
-func (a *Admission) Join(ctx context.Context, p server.JoinParams) (server.JoinResult, error) {
+func (a *Admission) Join(ctx context.Context, p rpc.JoinParams) (rpc.JoinResult, error) {
 	issuer, err := a.issuer()
 	if err != nil {
-		return server.JoinResult{}, err
+		return rpc.JoinResult{}, err
 	}
 	if a.IsRehearsal() { // another node would not know that it is in one
-		return server.JoinResult{}, fmt.Errorf("%w: %w", store.ErrForbidden, ErrRehearsal)
+		return rpc.JoinResult{}, fmt.Errorf("%w: %w", store.ErrForbidden, ErrRehearsal)
 	}
 	cert, role, err := issuer.Join(ctx, p.Token, p.Name, p.Address, p.CSR)
 	if err != nil {
 		a.Log.Info("refused to let a machine join", "name", p.Name, "cause", err.Error())
-		return server.JoinResult{}, err
+		return rpc.JoinResult{}, err
 	}
 	a.Log.Info("a machine has joined", "node", p.Name, "role", role)
 	if err := a.SaveAddress(); err != nil {
@@ -130,10 +130,10 @@ func (a *Admission) Join(ctx context.Context, p server.JoinParams) (server.JoinR
 	}
 	if role == v1.RoleManager && !pki.AuthoritySealed(a.KeysDir()) { // this manager has only just started for the first time
 		if err := a.Await(ctx, readSecretTimeout); err != nil {
-			return server.JoinResult{}, err
+			return rpc.JoinResult{}, err
 		}
 	}
-	out := server.JoinResult{Certificate: cert, Cluster: a.Cluster, Role: string(role), Managers: a.managerAddresses()}
+	out := rpc.JoinResult{Certificate: cert, Cluster: a.Cluster, Role: string(role), Managers: a.managerAddresses()}
 	out.Authority, err = authorityFor(issuer, role, true)
 	return out, err
 }
@@ -148,16 +148,16 @@ func authorityFor(issuer *pki.Issuer, role v1.Role, withUnlockKey bool) ([]byte,
 }
 
 // Renew implements server.Membership.
-func (a *Admission) Renew(ctx context.Context, node string, csr []byte) (server.RenewResult, error) {
+func (a *Admission) Renew(ctx context.Context, node string, csr []byte) (rpc.RenewResult, error) {
 	issuer, err := a.issuer()
 	if err != nil {
-		return server.RenewResult{}, err
+		return rpc.RenewResult{}, err
 	}
 	cert, role, err := issuer.Renew(ctx, node, csr)
 	if err != nil {
-		return server.RenewResult{}, err
+		return rpc.RenewResult{}, err
 	}
-	out := server.RenewResult{Certificate: cert, Role: string(role)}
+	out := rpc.RenewResult{Certificate: cert, Role: string(role)}
 	if a.IsManager(node) { // the first one has not joined, so its Node has no role
 		role = v1.RoleManager
 	}
@@ -175,7 +175,7 @@ func (a *Admission) isPromoted(ctx context.Context, node string) bool {
 }
 
 // Login implements server.Membership.
-func (a *Admission) Login(ctx context.Context, p server.LoginParams) (server.LoginResult, error) {
+func (a *Admission) Login(ctx context.Context, p rpc.LoginParams) (rpc.LoginResult, error) {
 	if p.IDToken != "" {
 		return a.signOn(ctx, p)
 	}
@@ -189,7 +189,7 @@ func (a *Admission) Login(ctx context.Context, p server.LoginParams) (server.Log
 	}
 	issuer, err := a.userIssuer(s)
 	if err != nil {
-		return server.LoginResult{}, err
+		return rpc.LoginResult{}, err
 	}
 	login := issuer.Login
 	if p.Browser {
@@ -198,10 +198,10 @@ func (a *Admission) Login(ctx context.Context, p server.LoginParams) (server.Log
 	cert, u, err := login(ctx, p.Token, p.User, p.CSR)
 	if err != nil {
 		a.Log.Info("refused a login", "name", p.User, "cause", err.Error())
-		return server.LoginResult{}, err
+		return rpc.LoginResult{}, err
 	}
 	a.Log.Info("a user has logged in", "user", u.Metadata.Name, "role", u.Spec.Role)
-	return server.LoginResult{Certificate: cert, Cluster: a.Cluster, Role: string(u.Spec.Role), User: u.Metadata.Name}, nil
+	return rpc.LoginResult{Certificate: cert, Cluster: a.Cluster, Role: string(u.Spec.Role), User: u.Metadata.Name}, nil
 }
 
 // RenewUser implements server.Membership.

@@ -4,9 +4,9 @@ import (
 	"context"
 	"sync"
 
+	"warren.io/warren/apis/rpc"
 	"warren.io/warren/controllers/nodes"
 	"warren.io/warren/runtime/api/access"
-	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
@@ -55,7 +55,7 @@ func (c *Connections) close() {
 }
 
 // AcceptTunnel implements server.Membership.
-func (c *Connections) AcceptTunnel(ctx context.Context, node string, conn *server.StreamConn) error {
+func (c *Connections) AcceptTunnel(ctx context.Context, node string, conn *rpc.StreamConn) error {
 	api, err := client.NewFromConn("node "+node, conn)
 	if err != nil {
 		return err

@@ -13,6 +13,7 @@ import (
 
 	"github.com/go-logr/logr"
 
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/pki"
@@ -81,8 +82,8 @@ func (j Joiner) join(ctx context.Context, manager string, token pki.Token) (admi
 		return false, err
 	}
 	defer s.Close()
-	joined, err := client.CallWithToken(ctx, func(ctx context.Context) (client.JoinResult, error) {
-		return s.Membership.Join(ctx, client.JoinParams{Token: token.String(), Name: name, Address: j.Address, CSR: csr})
+	joined, err := client.CallWithToken(ctx, func(ctx context.Context) (rpc.JoinResult, error) {
+		return s.Membership.Join(ctx, rpc.JoinParams{Token: token.String(), Name: name, Address: j.Address, CSR: csr})
 	})
 	if err != nil {
 		admitted = r.ReachedManager() && !errors.Is(err, store.ErrForbidden) && !errors.Is(err, client.ErrTooOld)

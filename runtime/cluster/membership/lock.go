@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"warren.io/warren/runtime/api/server"
+	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/pki"
@@ -32,7 +32,7 @@ type Autolock struct {
 }
 
 // Unlock implements server.Membership.
-func (l *Autolock) Unlock(ctx context.Context, p server.UnlockParams) ([]server.UnlockResult, error) {
+func (l *Autolock) Unlock(ctx context.Context, p rpc.UnlockParams) ([]rpc.UnlockResult, error) {
 	if l.IsWorker() {
 		return nil, l.Redirect()
 	}
@@ -55,27 +55,27 @@ func (l *Autolock) Unlock(ctx context.Context, p server.UnlockParams) ([]server.
 		l.Log.Info("refused a wrong unlock key", "by", store.Author(ctx))
 		return nil, fmt.Errorf("%w: %w", store.ErrForbidden, err)
 	}
-	all := []server.UnlockResult{{Manager: l.Name}}
+	all := []rpc.UnlockResult{{Manager: l.Name}}
 	if !p.Passed {
-		all = append(all, l.passKey(ctx, server.UnlockParams{Text: p.Text, Passed: true})...)
+		all = append(all, l.passKey(ctx, rpc.UnlockParams{Text: p.Text, Passed: true})...)
 	}
 	return all, nil
 }
 
 // passKey gives the other managers an unlock key. Each gets a connection of its own: a shared one that has failed while the manager was off would
 // wait before it is tried again, and whoever unlocks has just switched the manager on.
-func (l *Autolock) passKey(ctx context.Context, p server.UnlockParams) []server.UnlockResult {
+func (l *Autolock) passKey(ctx context.Context, p rpc.UnlockParams) []rpc.UnlockResult {
 	ctx, cancel := context.WithTimeout(ctx, passTimeout)
 	defer cancel()
 	as, err := pki.OpenNode(l.KeysDir())
 	others := l.OtherMembers()
-	out := make([]server.UnlockResult, len(others))
+	out := make([]rpc.UnlockResult, len(others))
 	var all sync.WaitGroup
 	for i, m := range others {
 		all.Go(func() {
 			err := err
 			if err == nil {
-				_, err = call(ctx, addressOf(m), as, func(ctx context.Context, c *client.Store) ([]client.UnlockResult, error) {
+				_, err = call(ctx, addressOf(m), as, func(ctx context.Context, c *client.Store) ([]rpc.UnlockResult, error) {
 					return c.Membership.Unlock(ctx, p)
 				})
 			}
@@ -85,18 +85,18 @@ func (l *Autolock) passKey(ctx context.Context, p server.UnlockParams) []server.
 		})
 	}
 	all.Wait()
-	slices.SortFunc(out, func(a, b server.UnlockResult) int { return cmp.Compare(a.Manager, b.Manager) })
+	slices.SortFunc(out, func(a, b rpc.UnlockResult) int { return cmp.Compare(a.Manager, b.Manager) })
 	return out
 }
 
 // Lock implements server.Membership.
-func (l *Autolock) Lock(ctx context.Context, p *server.LockParams) (server.LockStatus, error) {
+func (l *Autolock) Lock(ctx context.Context, p *rpc.LockParams) (rpc.LockStatus, error) {
 	if l.IsWorker() {
-		return server.LockStatus{}, l.Redirect()
+		return rpc.LockStatus{}, l.Redirect()
 	}
 	m, err := l.etcd()
 	if err != nil {
-		return server.LockStatus{}, err
+		return rpc.LockStatus{}, err
 	}
 	if p == nil || p.Key == "" {
 		now, err := pki.ReadLock(ctx, l.KeysDir(), m.Store())
@@ -107,7 +107,7 @@ func (l *Autolock) Lock(ctx context.Context, p *server.LockParams) (server.LockS
 			err = l.Await(ctx, writeSecretTimeout) // it makes the authority if there has been no secret
 		}
 		if err != nil || p == nil || p.Auto || !now.Autolock {
-			return server.LockStatus{Auto: now.Autolock, Key: now.UnlockKey}, err
+			return rpc.LockStatus{Auto: now.Autolock, Key: now.UnlockKey}, err
 		}
 	}
 	return l.setLock(ctx, m.Store(), *p)
@@ -115,7 +115,7 @@ func (l *Autolock) Lock(ctx context.Context, p *server.LockParams) (server.LockS
 
 // spreadKey brings the next unlock key to the disks of all other managers. Nobody could enter it on one that has missed it.
 func (l *Autolock) spreadKey(ctx context.Context, key string) error {
-	for _, r := range l.passKey(ctx, server.UnlockParams{Text: key, Next: true, OnDisk: true}) {
+	for _, r := range l.passKey(ctx, rpc.UnlockParams{Text: key, Next: true, OnDisk: true}) {
 		if r.Problem != "" {
 			return fmt.Errorf("the unlock key is unchanged, since manager %s did not get the new one: %s\n"+
 				"try: again when it runs, or if it is gone: warrenctl node rm %[1]s", r.Manager, r.Problem)
@@ -125,8 +125,8 @@ func (l *Autolock) spreadKey(ctx context.Context, key string) error {
 }
 
 // setLock changes whether managers start locked. The other managers get the new key before it counts, so that none is locked out.
-func (l *Autolock) setLock(ctx context.Context, cluster store.Store, p server.LockParams) (server.LockStatus, error) {
-	out := server.LockStatus{Auto: p.Auto, Key: p.Key}
+func (l *Autolock) setLock(ctx context.Context, cluster store.Store, p rpc.LockParams) (rpc.LockStatus, error) {
+	out := rpc.LockStatus{Auto: p.Auto, Key: p.Key}
 	if p.Auto {
 		if err := l.Await(ctx, writeSecretTimeout); err != nil {
 			return out, err
@@ -134,7 +134,7 @@ func (l *Autolock) setLock(ctx context.Context, cluster store.Store, p server.Lo
 		if err := pki.SetNextUnlockKey(l.KeysDir(), p.Key); err != nil {
 			return out, err
 		}
-		l.passKey(ctx, server.UnlockParams{Text: p.Key, Next: true})
+		l.passKey(ctx, rpc.UnlockParams{Text: p.Key, Next: true})
 	} else if p.Key != "" {
 		if err := l.spreadKey(ctx, p.Key); err != nil {
 			return out, err
@@ -153,7 +153,7 @@ func (l *Autolock) setLock(ctx context.Context, cluster store.Store, p server.Lo
 	l.Log.Info("changed the lock of the managers", "locked", p.Auto, "by", store.Author(ctx))
 	l.OnChange(why.UserChange{At: time.Now(), Author: store.Author(ctx), Verb: "changed", Key: authorityKey, Fields: []string{field}})
 	if p.Key != "" {
-		for _, r := range l.passKey(ctx, server.UnlockParams{Text: p.Key, Passed: true}) {
+		for _, r := range l.passKey(ctx, rpc.UnlockParams{Text: p.Key, Passed: true}) {
 			if r.Problem != "" {
 				out.Missed = append(out.Missed, r)
 			}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/internal/delay"
@@ -127,7 +128,7 @@ func (m *Member) start(ctx context.Context, c etcd.Config) (*etcd.Server, error)
 			return nil, err
 		}
 	}
-	added, err := m.addSelf(ctx, client.AddMemberParams{Replace: true}) // a member of this name has lost its data
+	added, err := m.addSelf(ctx, rpc.AddMemberParams{Replace: true}) // a member of this name has lost its data
 	if errors.Is(err, store.ErrForbidden) {
 		m.Log.Error(err, "this node is being demoted; continuing as a worker", "managers", id.Managers)
 		return nil, m.becomeWorker()
@@ -165,8 +166,8 @@ func discard(dir string) error {
 }
 
 // addSelf asks one manager after the other to add this one, or to pass its address on.
-func (m *Member) addSelf(ctx context.Context, p client.AddMemberParams) (client.AddMemberResult, error) {
-	var none client.AddMemberResult
+func (m *Member) addSelf(ctx context.Context, p rpc.AddMemberParams) (rpc.AddMemberResult, error) {
+	var none rpc.AddMemberResult
 	if p.Address = m.Advertise; p.Address == "" {
 		return none, ErrNoAddress
 	}
@@ -177,7 +178,7 @@ func (m *Member) addSelf(ctx context.Context, p client.AddMemberParams) (client.
 	id := m.Identity()
 	var all error
 	for _, address := range slices.Concat(m.MoreManagers, id.Sought, id.Managers, id.Standbys) {
-		added, err := call(ctx, address, as, func(ctx context.Context, s *client.Store) (client.AddMemberResult, error) {
+		added, err := call(ctx, address, as, func(ctx context.Context, s *client.Store) (rpc.AddMemberResult, error) {
 			return s.Membership.AddMember(ctx, p)
 		})
 		if err == nil {
@@ -217,7 +218,7 @@ func (m *Member) AnnounceAddress(ctx context.Context) {
 		if s.Leadership.LeaderlessFor() < announceAfter && s.Members.KnowsAddress() {
 			continue
 		}
-		_, err := m.addSelf(ctx, client.AddMemberParams{Moved: true})
+		_, err := m.addSelf(ctx, rpc.AddMemberParams{Moved: true})
 		switch {
 		case errors.Is(err, store.ErrForbidden): // a majority has decided that
 			s.StopWith(etcd.ErrRemoved)

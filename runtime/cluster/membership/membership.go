@@ -13,6 +13,7 @@ import (
 	"github.com/go-logr/logr"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/pki"
@@ -69,8 +70,8 @@ func call[T any](ctx context.Context, address string, as *pki.Node, do func(cont
 }
 
 // listManagers asks the manager at an address for all. If it has to be certain, a majority confirms the answer.
-func listManagers(ctx context.Context, address string, as *pki.Node, certain bool) ([]client.MemberStatus, error) {
-	return call(ctx, address, as, func(ctx context.Context, s *client.Store) ([]client.MemberStatus, error) {
+func listManagers(ctx context.Context, address string, as *pki.Node, certain bool) ([]rpc.MemberStatus, error) {
+	return call(ctx, address, as, func(ctx context.Context, s *client.Store) ([]rpc.MemberStatus, error) {
 		return s.Membership.Managers(ctx, certain)
 	})
 }

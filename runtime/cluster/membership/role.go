@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
@@ -136,7 +136,7 @@ func (m *Member) saveNewMembers() {
 
 // findSuccessor returns the manager that has the name of this one now, or nil. It asks until one of the others is certain, since the store here
 // is deleted then, and a manager that was away itself may not know yet. It asks all at once: the tasks of this node soon count as lost.
-func (m *Member) findSuccessor(ctx context.Context, managers []string) (*client.MemberStatus, error) {
+func (m *Member) findSuccessor(ctx context.Context, managers []string) (*rpc.MemberStatus, error) {
 	as, err := pki.OpenNode(m.KeysDir())
 	for ; err == nil && ctx.Err() == nil; delay.Sleep(ctx, retryInterval) {
 		asking, cancel := context.WithCancel(ctx)
@@ -155,7 +155,7 @@ func (m *Member) findSuccessor(ctx context.Context, managers []string) (*client.
 }
 
 type answer struct {
-	all []client.MemberStatus
+	all []rpc.MemberStatus
 	err error
 }
 
@@ -171,8 +171,8 @@ func askManagers(ctx context.Context, addresses []string, as *pki.Node, certain 
 	return answers
 }
 
-func (m *Member) findSelf(all []client.MemberStatus) *client.MemberStatus {
-	if i := slices.IndexFunc(all, func(x client.MemberStatus) bool { return x.Name == m.Name }); i >= 0 {
+func (m *Member) findSelf(all []rpc.MemberStatus) *rpc.MemberStatus {
+	if i := slices.IndexFunc(all, func(x rpc.MemberStatus) bool { return x.Name == m.Name }); i >= 0 {
 		return &all[i]
 	}
 	return nil

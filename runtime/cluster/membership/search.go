@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/pki"
@@ -196,12 +196,12 @@ func (s *Service) summon(ctx context.Context, address string, other *client.Stor
 }
 
 // storeID identifies the store of this manager, also against those that the cluster had before it was recovered.
-func storeID(m *etcd.Server) server.StoreID {
-	return server.StoreID{ID: m.ClusterID(), Revision: m.Health().Revision}
+func storeID(m *etcd.Server) rpc.StoreID {
+	return rpc.StoreID{ID: m.ClusterID(), Revision: m.Health().Revision}
 }
 
 // Yield implements server.Membership.
-func (s *Service) Yield(to string, newer server.StoreID) error {
+func (s *Service) Yield(to string, newer rpc.StoreID) error {
 	m, err := s.etcd()
 	if err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/encryption"
@@ -299,8 +300,8 @@ func (s *Secrets) fetchKey(ctx context.Context) error {
 	}
 	err = errors.New("there is no other manager")
 	for _, address := range s.Identity().Managers {
-		var r client.RenewResult
-		r, err = call(ctx, address, as, func(ctx context.Context, c *client.Store) (client.RenewResult, error) {
+		var r rpc.RenewResult
+		r, err = call(ctx, address, as, func(ctx context.Context, c *client.Store) (rpc.RenewResult, error) {
 			return c.Membership.Renew(ctx, csr)
 		})
 		switch {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/pki"
@@ -88,8 +89,8 @@ func (s *Service) Addresses() ([]string, error) {
 }
 
 // AddMember implements server.Membership.
-func (s *Service) AddMember(ctx context.Context, name string, p server.AddMemberParams) (server.AddMemberResult, error) {
-	var none server.AddMemberResult
+func (s *Service) AddMember(ctx context.Context, name string, p rpc.AddMemberParams) (rpc.AddMemberResult, error) {
+	var none rpc.AddMemberResult
 	m, err := s.etcd()
 	if err != nil {
 		return none, err
@@ -124,7 +125,7 @@ func (s *Service) AddMember(ctx context.Context, name string, p server.AddMember
 	}
 	j, err := m.Members.Add(ctx, name, p.Address)
 	s.SaveManagers() // a standby may take over before the next heartbeat
-	return server.AddMemberResult{ID: j.ID, Peers: j.Peers}, err
+	return rpc.AddMemberResult{ID: j.ID, Peers: j.Peers}, err
 }
 
 // replaceMember removes a member that has lost its data, unless it runs on another machine.
@@ -145,23 +146,23 @@ func replaceMember(ctx context.Context, m *etcd.Server, name, address string) er
 }
 
 // Managers implements server.Membership.
-func (s *Service) Managers(ctx context.Context, certain bool) ([]server.MemberStatus, server.StoreID, error) {
+func (s *Service) Managers(ctx context.Context, certain bool) ([]rpc.MemberStatus, rpc.StoreID, error) {
 	m, err := s.etcd()
 	if err != nil {
-		return nil, server.StoreID{}, err
+		return nil, rpc.StoreID{}, err
 	}
 	if certain { // who has read from a majority knows what it knew before
 		if _, err := m.Store().Get(ctx, clusterKey); err != nil {
-			return nil, server.StoreID{}, err
+			return nil, rpc.StoreID{}, err
 		}
 	}
 	all, err := m.Members.List(ctx)
 	if err != nil {
-		return nil, server.StoreID{}, err
+		return nil, rpc.StoreID{}, err
 	}
-	var out []server.MemberStatus
+	var out []rpc.MemberStatus
 	for _, x := range all {
-		status := server.MemberStatus{Name: x.Name, Leader: x.Leader, Voter: !x.Learner, Reachable: x.Reachable}
+		status := rpc.MemberStatus{Name: x.Name, Leader: x.Leader, Voter: !x.Learner, Reachable: x.Reachable}
 		status.Detail = x.Fault
 		if s.HasPeers() {
 			status.Address = addressOf(x)
@@ -171,7 +172,7 @@ func (s *Service) Managers(ctx context.Context, certain bool) ([]server.MemberSt
 		}
 		out = append(out, status)
 	}
-	slices.SortFunc(out, func(a, b server.MemberStatus) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(out, func(a, b rpc.MemberStatus) int { return strings.Compare(a.Name, b.Name) })
 	return out, storeID(m), nil
 }
 

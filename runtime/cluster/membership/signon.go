@@ -7,40 +7,44 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/addons/signon"
 	"warren.io/warren/runtime/api/access"
-	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 )
 
+// IDTokens checks what an identity provider says of a person.
+type IDTokens interface {
+	// User returns the user that an ID token makes of the holder of a key.
+	User(ctx context.Context, provider *v1.SingleSignOn, token, key string, now time.Time) (*v1.User, error)
+}
+
 // signOn is Login with an ID token.
-func (a *Admission) signOn(ctx context.Context, p server.LoginParams) (server.LoginResult, error) {
+func (a *Admission) signOn(ctx context.Context, p rpc.LoginParams) (rpc.LoginResult, error) {
+	if a.IDTokens == nil {
+		return rpc.LoginResult{}, access.ErrNoProvider
+	}
 	issuer, err := a.userIssuer(a.audited)
 	if err != nil {
-		return server.LoginResult{}, err
+		return rpc.LoginResult{}, err
 	}
-	provider, err := signon.ProviderOf(ctx, a.store)
+	provider, err := access.ProviderOf(ctx, a.store)
 	if err != nil {
-		return server.LoginResult{}, err
+		return rpc.LoginResult{}, err
 	}
 	provider.AllowCodes = provider.AllowCodes && !access.CallerOf(ctx).Relayed
 	now := pki.Now()
 	cert, u, err := issuer.SignOn(ctx, p.CSR, p.Browser, func(key string) (*v1.User, error) {
-		session, err := a.idTokens.Verify(ctx, provider, p.IDToken, key, now)
-		if err != nil {
-			return nil, err
-		}
-		return signon.NewUser(provider, *session)
+		return a.IDTokens.User(ctx, provider, p.IDToken, key, now)
 	})
 	if err != nil {
 		a.Log.Info("refused a single sign-on", "cause", err.Error())
-		return server.LoginResult{}, err
+		return rpc.LoginResult{}, err
 	}
 	session, role := u.Status.SignOn, provider.Resolve(u, now).Spec.Role
 	a.Log.Info("a user has logged in", "user", u.Metadata.Name, "role", role, "name", session.Name, "subject", session.Subject)
-	return server.LoginResult{
+	return rpc.LoginResult{
 		Certificate: cert, Cluster: a.Cluster, Role: string(role), User: u.Metadata.Name, Expires: session.Expires,
 	}, nil
 }
@@ -54,7 +58,7 @@ func (a *Admission) Logout(ctx context.Context) error {
 // authorAndTTL returns the author of a new token, and its lifetime. What an admin creates during a single sign-on
 // cannot outlast that session, and neither can what such a credential creates. A lifetime of 0 is for ever in a
 // credential, and the rest of the session in another token.
-func (a *Admission) authorAndTTL(ctx context.Context, p server.TokenParams) (pki.Author, time.Duration, error) {
+func (a *Admission) authorAndTTL(ctx context.Context, p rpc.TokenParams) (pki.Author, time.Duration, error) {
 	ttl, caller := p.TTL, access.CallerOf(ctx)
 	author := authorOf(caller)
 	person := author
@@ -73,7 +77,7 @@ func (a *Admission) authorAndTTL(ctx context.Context, p server.TokenParams) (pki
 	if err != nil || o.(*v1.User).Spec.Role != v1.RoleSignOn {
 		return author, ttl, err
 	}
-	provider, err := signon.ProviderOf(ctx, a.store)
+	provider, err := access.ProviderOf(ctx, a.store)
 	if err != nil {
 		return author, 0, err
 	}

@@ -16,9 +16,10 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/addons/signon"
 	"warren.io/warren/runtime/api/access"
-	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
@@ -50,7 +51,7 @@ func unboundIDToken(t *testing.T) (issuer, token string) {
 }
 
 // managerWithSignOn returns a manager, and the login of an admin by single sign-on.
-func managerWithSignOn(t *testing.T) (*Admission, server.LoginParams) {
+func managerWithSignOn(t *testing.T) (*Admission, rpc.LoginParams) {
 	issuer, token := unboundIDToken(t)
 	cluster := meta.New[v1.Cluster](v1.ClusterName)
 	cluster.Spec.SingleSignOn = &v1.SingleSignOn{
@@ -62,7 +63,7 @@ func managerWithSignOn(t *testing.T) (*Admission, server.LoginParams) {
 		t.Fatal(err)
 	}
 	member := &Member{Env: Env{Self: &Self{DataDir: t.TempDir()}}}
-	manager := &Admission{Secrets: NewSecrets(member), store: s, audited: s}
+	manager := &Admission{Secrets: NewSecrets(member), store: s, audited: s, IDTokens: &signon.Verifier{}}
 	request, err := pki.NewJoinRequest("user", "")
 	if err != nil {
 		t.Fatal(err)
@@ -71,7 +72,7 @@ func managerWithSignOn(t *testing.T) (*Admission, server.LoginParams) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return manager, server.LoginParams{IDToken: token, CSR: csr}
+	return manager, rpc.LoginParams{IDToken: token, CSR: csr}
 }
 
 func TestTokenOfASignOnHasItsLifetimeOrIsRefused(t *testing.T) {
@@ -86,14 +87,14 @@ func TestTokenOfASignOnHasItsLifetimeOrIsRefused(t *testing.T) {
 	}
 	ctx := access.Caller{Name: in.User, User: true, Cert: cert}.Context(t.Context())
 	for _, c := range []struct {
-		asked server.TokenParams
+		asked rpc.TokenParams
 		want  time.Duration // 0 for a refusal
 	}{
-		{server.TokenParams{Program: "ci", TTL: 365 * 24 * time.Hour}, 0},
-		{server.TokenParams{Program: "ci"}, 0},
-		{server.TokenParams{Program: "ci", TTL: time.Hour}, time.Hour},
-		{server.TokenParams{TTL: 9 * time.Hour}, 0},
-		{server.TokenParams{}, 8 * time.Hour},
+		{rpc.TokenParams{Program: "ci", TTL: 365 * 24 * time.Hour}, 0},
+		{rpc.TokenParams{Program: "ci"}, 0},
+		{rpc.TokenParams{Program: "ci", TTL: time.Hour}, time.Hour},
+		{rpc.TokenParams{TTL: 9 * time.Hour}, 0},
+		{rpc.TokenParams{}, 8 * time.Hour},
 	} {
 		_, got, err := manager.authorAndTTL(ctx, c.asked)
 		if got.Round(time.Hour) != c.want || errors.Is(err, store.ErrForbidden) != (c.want == 0) {

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/pki"
@@ -86,10 +86,10 @@ func (u *Uplink) renewIn() time.Duration {
 }
 
 // Renew renews the certificate. The managers may have made this node one of them: then the result has the role and what a manager needs.
-func (u *Uplink) Renew(ctx context.Context) (client.RenewResult, error) {
+func (u *Uplink) Renew(ctx context.Context) (rpc.RenewResult, error) {
 	csr, err := u.identity.CSR()
 	if err != nil {
-		return client.RenewResult{}, err
+		return rpc.RenewResult{}, err
 	}
 	r, err := u.Conn.Membership.Renew(ctx, csr)
 	if err != nil {

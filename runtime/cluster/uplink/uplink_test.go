@@ -15,6 +15,7 @@ import (
 
 	"github.com/go-logr/logr"
 
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/api/access"
 	"warren.io/warren/runtime/api/server"
@@ -47,25 +48,25 @@ type boss struct {
 	service  *membership.Service // that keeps the connections to workers, or nil
 }
 
-func (m *boss) CreateToken(context.Context, server.TokenParams) (server.IssuedToken, error) {
-	return server.IssuedToken{}, store.ErrForbidden
+func (m *boss) CreateToken(context.Context, rpc.TokenParams) (rpc.IssuedToken, error) {
+	return rpc.IssuedToken{}, store.ErrForbidden
 }
 
-func (m *boss) Join(ctx context.Context, j server.JoinParams) (server.JoinResult, error) {
+func (m *boss) Join(ctx context.Context, j rpc.JoinParams) (rpc.JoinResult, error) {
 	cert, role, err := m.desk.Join(ctx, j.Token, j.Name, j.Address, j.CSR)
-	return server.JoinResult{Certificate: cert, Cluster: "c", Role: string(role)}, err
+	return rpc.JoinResult{Certificate: cert, Cluster: "c", Role: string(role)}, err
 }
 
-func (m *boss) Renew(context.Context, string, []byte) (server.RenewResult, error) {
-	return server.RenewResult{}, store.ErrForbidden
+func (m *boss) Renew(context.Context, string, []byte) (rpc.RenewResult, error) {
+	return rpc.RenewResult{}, store.ErrForbidden
 }
 
-func (m *boss) AddMember(context.Context, string, server.AddMemberParams) (server.AddMemberResult, error) {
-	return server.AddMemberResult{}, store.ErrForbidden
+func (m *boss) AddMember(context.Context, string, rpc.AddMemberParams) (rpc.AddMemberResult, error) {
+	return rpc.AddMemberResult{}, store.ErrForbidden
 }
 
-func (m *boss) Login(context.Context, server.LoginParams) (server.LoginResult, error) {
-	return server.LoginResult{}, store.ErrForbidden
+func (m *boss) Login(context.Context, rpc.LoginParams) (rpc.LoginResult, error) {
+	return rpc.LoginResult{}, store.ErrForbidden
 }
 
 func (m *boss) RenewUser(context.Context, string, []byte) ([]byte, error) {
@@ -74,18 +75,18 @@ func (m *boss) RenewUser(context.Context, string, []byte) ([]byte, error) {
 
 func (m *boss) RecordRelayed(map[string]int64) error { return nil }
 
-func (m *boss) Yield(string, server.StoreID) error { return nil }
+func (m *boss) Yield(string, rpc.StoreID) error { return nil }
 
-func (*boss) Unlock(context.Context, server.UnlockParams) ([]server.UnlockResult, error) {
+func (*boss) Unlock(context.Context, rpc.UnlockParams) ([]rpc.UnlockResult, error) {
 	return nil, nil
 }
 
-func (*boss) Lock(context.Context, *server.LockParams) (server.LockStatus, error) {
-	return server.LockStatus{}, nil
+func (*boss) Lock(context.Context, *rpc.LockParams) (rpc.LockStatus, error) {
+	return rpc.LockStatus{}, nil
 }
 
-func (m *boss) Managers(context.Context, bool) ([]server.MemberStatus, server.StoreID, error) {
-	return nil, server.StoreID{}, nil
+func (m *boss) Managers(context.Context, bool) ([]rpc.MemberStatus, rpc.StoreID, error) {
+	return nil, rpc.StoreID{}, nil
 }
 
 func (m *boss) RecordHeartbeat(string, int64) { m.beats.Add(1) }
@@ -96,7 +97,7 @@ func (m *boss) Addresses() ([]string, error) {
 	return m.told, m.useless
 }
 
-func (m *boss) AcceptTunnel(ctx context.Context, node string, c *server.StreamConn) error {
+func (m *boss) AcceptTunnel(ctx context.Context, node string, c *rpc.StreamConn) error {
 	m.reached.Add(1)
 	defer m.reached.Add(-1)
 	if m.service != nil {
@@ -156,7 +157,7 @@ func managersOf(t *testing.T, dir string, count int) (all []*boss) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	j, err := c.Membership.Join(t.Context(), client.JoinParams{Token: token.String(), Name: "w1", CSR: csr})
+	j, err := c.Membership.Join(t.Context(), rpc.JoinParams{Token: token.String(), Name: "w1", CSR: csr})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"net"
 
+	"google.golang.org/grpc"
+
 	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/host"
 )
@@ -26,6 +28,12 @@ func (a API) OfNode(context.Context, string) (host.API, error) { return a, nil }
 
 // OfTask implements server.Hosts.
 func (a API) OfTask(context.Context, string) (host.API, error) { return a, nil }
+
+// Connect implements server.Hosts.
+func (API) Connect(context.Context, string) (grpc.ClientConnInterface, error) { return nil, nil }
+
+// NodeOfTask implements server.Hosts.
+func (API) NodeOfTask(context.Context, string) string { return "" }
 
 // WithImage returns that no other node has an image.
 func (API) WithImage(context.Context, string, string) (*rpc.LocateImageResponse, error) {

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"sync"
 
-	"warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/images/deltas"
 )
 
 // Registry implements host.ImageRegistry in memory.

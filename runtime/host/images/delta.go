@@ -11,8 +11,8 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/images/deltas"
 	"warren.io/warren/runtime/host/images/registry"
 )
 

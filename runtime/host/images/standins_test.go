@@ -22,8 +22,8 @@ import (
 	"github.com/containerd/platforms"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/images/deltas"
 	"warren.io/warren/runtime/host/images/ociarchive"
 	"warren.io/warren/runtime/host/images/registry"
 	"warren.io/warren/runtime/host/images/standin"

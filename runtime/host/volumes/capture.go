@@ -153,7 +153,7 @@ func (s *Snapshots) pausesOf(id string) *blocks.Pauses {
 
 // withWriters calls freeze with all tasks that can write to some volumes, while no other one can start to use them.
 func (s *Snapshots) withWriters(ids, dirs []string, freeze func([]string) (time.Duration, error)) (time.Duration, error) {
-	defer s.lockVolumes(ids)()
+	defer s.store.custodian.lock(ids...)()
 	for {
 		writers, err := s.writersOf(dirs)
 		if err != nil {
@@ -167,21 +167,6 @@ func (s *Snapshots) withWriters(ids, dirs []string, freeze func([]string) (time.
 		now, err := s.writersOf(dirs)
 		if err != nil || !slices.ContainsFunc(now, func(t string) bool { return !slices.Contains(writers, t) }) {
 			return pause, err
-		}
-	}
-}
-
-// lockVolumes keeps tasks from starting to use some volumes. It goes by their IDs, so that two callers cannot deadlock.
-func (s *Snapshots) lockVolumes(ids []string) (unlock func()) {
-	var locked []*volume
-	for _, id := range slices.Sorted(slices.Values(ids)) {
-		x := s.volume(id)
-		x.mu.Lock()
-		locked = append(locked, x)
-	}
-	return func() {
-		for _, x := range locked {
-			x.mu.Unlock()
 		}
 	}
 }

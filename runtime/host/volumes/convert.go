@@ -140,7 +140,7 @@ func (k *converter) start(v host.Volume, previous *conversion) *conversion {
 }
 
 func (k *converter) convert(ctx context.Context, v host.Volume, c *conversion) error {
-	entry, x := v.ID(), k.custodian.volumes.get(v.ID())
+	entry := v.ID()
 	if v.Standby.Here {
 		entry = incomingPrefix + entry
 	}
@@ -164,7 +164,7 @@ func (k *converter) convert(ctx context.Context, v host.Volume, c *conversion) e
 		return err
 	}
 	if v.Standby.Here {
-		return k.completeCopy(ctx, v.ID(), x, r)
+		return k.completeCopy(ctx, v.ID(), r)
 	}
 	k.mu.Lock()
 	c.copied = true
@@ -172,22 +172,21 @@ func (k *converter) convert(ctx context.Context, v host.Volume, c *conversion) e
 	if k.notify(); !chans.Wait(ctx, c.stopped) {
 		return ctx.Err()
 	}
-	return k.snapshots.Load().completeConversion(ctx, v.ID(), x, r)
+	return k.snapshots.Load().completeConversion(ctx, v.ID(), r)
 }
 
-func (s *Snapshots) completeConversion(ctx context.Context, id string, x *volume, r localMove) error {
+func (s *Snapshots) completeConversion(ctx context.Context, id string, r localMove) error {
 	unlock, err := s.lock(ctx, id)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	x.mu.Lock()
-	defer x.mu.Unlock()
+	defer s.store.custodian.lock(id)()
 	top := s.find(id)
 	if err := errors.Join(ctx.Err(), s.check(top)); err != nil || top != r.from { // a restore has brought it into the pool
 		return err
 	}
-	x.cancelReads()
+	s.store.custodian.cancelReads(id)
 	if err := s.release(top); err != nil {
 		return err
 	}
@@ -206,9 +205,8 @@ func (s *Snapshots) completeConversion(ctx context.Context, id string, x *volume
 }
 
 // completeCopy holds up the rounds of a standby. A switchover or a failover cancels it.
-func (k *converter) completeCopy(ctx context.Context, id string, x *volume, r localMove) error {
-	x.mu.Lock()
-	defer x.mu.Unlock()
+func (k *converter) completeCopy(ctx context.Context, id string, r localMove) error {
+	defer k.custodian.lock(id)()
 	if err := ctx.Err(); err != nil {
 		return err
 	}

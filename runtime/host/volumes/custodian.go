@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,10 +17,10 @@ import (
 // custodian runs package custody on the real disk. It adds the locks, and decides what happens in the background.
 type custodian struct {
 	*env
-	keeper   *poolKeeper
-	damage   *damageLog
-	meter    *meter
-	standbys *standbys
+	keeper    *poolKeeper
+	damage    *damageLog
+	meter     *meter
+	primaries *primaries
 	// retryWithRoom repeats work that has failed, with some room if the disk is full.
 	retryWithRoom func(work func() error, failure error) error
 
@@ -34,11 +35,27 @@ type volume struct {
 	frozen   atomic.Pointer[custody.Freeze]
 	outgoing atomic.Pointer[blocks.Sender] // during a move; with its index, the last pass hashes only what has changed
 	diverged atomic.Pointer[string]        // kept data that has not been reported yet
-	merging  sync.Mutex                    // held while an upload is compared or merged
-	readers
+	readers  readers
 
 	step, retirement, clearing job
 }
+
+// lock keeps tasks from starting to use some volumes, and others from changing their data. It goes by their IDs, so that
+// two callers cannot deadlock.
+func (c *custodian) lock(ids ...string) (unlock func()) {
+	ids = slices.Sorted(slices.Values(ids))
+	for _, id := range ids {
+		c.volumes.get(id).mu.Lock()
+	}
+	return func() {
+		for _, id := range ids {
+			c.volumes.get(id).mu.Unlock()
+		}
+	}
+}
+
+// cancelReads ends the direct reads of a volume, whose lock the caller holds.
+func (c *custodian) cancelReads(id string) { c.volumes.get(id).readers.cancel() }
 
 // run reaches a goal. For any but Inspect, the caller holds the lock of the volume.
 func (c *custodian) run(ctx context.Context, goal custody.Goal, v host.Volume, fill func(dir string) error) custody.Result {
@@ -47,7 +64,7 @@ func (c *custodian) run(ctx context.Context, goal custody.Goal, v host.Volume, f
 	v.Made = v.Made || x.hadData.Load()
 	r := custody.Driver{Disk: d, Now: time.Now}.Run(custody.Wanted{Goal: goal, Volume: v})
 	if d.hasOutdated {
-		c.standbys.endReplace(id)
+		c.primaries.endReplace(id)
 	}
 	for _, e := range r.Events {
 		if e.IsOptional && e.Err != nil {
@@ -96,7 +113,7 @@ func (c *custodian) provide(v host.Volume, fill func(dir string) error) (string,
 	x := c.volumes.get(v.ID())
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.cancelReads()
+	x.readers.cancel()
 	if v.Adopt != "" && !mayExist(c.find(v.ID())) {
 		c.keptMu.Lock()
 		defer c.keptMu.Unlock()

@@ -16,14 +16,25 @@ var errWritten = errors.New("a task has started to use the volume")
 
 // readers are the direct reads of a volume that are going on.
 type readers struct {
-	readersMu sync.Mutex
-	cancels   map[*context.CancelCauseFunc]bool
+	mu      sync.Mutex
+	cancels map[*context.CancelCauseFunc]bool
 }
 
-// cancelReads ends all direct reads. Tasks come first: a backup can be repeated.
-func (r *readers) cancelReads() {
-	r.readersMu.Lock()
-	defer r.readersMu.Unlock()
+func (r *readers) add(cancel context.CancelCauseFunc) (remove func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	meta.SetEntry(&r.cancels, &cancel, true)
+	return func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		delete(r.cancels, &cancel)
+	}
+}
+
+// cancel ends all direct reads. Tasks come first: a backup can be repeated.
+func (r *readers) cancel() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	for cancel := range r.cancels {
 		(*cancel)(errWritten)
 	}
@@ -38,17 +49,9 @@ func (s *Snapshots) ReadDirect(ctx context.Context, id string, read func(ctx con
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	x := s.volume(id)
-	x.mu.Lock() // whoever changes the data from now on cancels the read
-	x.readersMu.Lock()
-	meta.SetEntry(&x.cancels, &cancel, true)
-	x.readersMu.Unlock()
-	x.mu.Unlock()
-	defer func() {
-		x.readersMu.Lock()
-		defer x.readersMu.Unlock()
-		delete(x.cancels, &cancel)
-	}()
+	unlock := s.store.custodian.lock(id) // whoever changes the data from now on cancels the read
+	defer s.volume(id).readers.add(cancel)()
+	unlock()
 	// A task that was about to start already had the directory, and cancels nothing.
 	unchanged := func() error {
 		writers, err := s.tasks.Writers(dir)

@@ -207,7 +207,7 @@ func (d *disk) Rename(from, to custody.Place) error {
 
 // letGo ends what only the data of a volume has.
 func (d *disk) letGo(top string) {
-	d.volumes.get(d.v.ID()).cancelReads()
+	d.cancelReads(d.v.ID())
 	if err := clearLimit(filepath.Join(top, contentDir)); err != nil {
 		d.log.Error(err, "cannot remove the quota of data that is no longer a volume's", "volume", d.v.Name)
 	}
@@ -268,7 +268,7 @@ func (d *disk) Freeze(turn int64) (err error) {
 
 // Stop implements custody.Disk.
 func (d *disk) Stop(at custody.Place) error {
-	d.volumes.get(d.v.ID()).cancelReads()
+	d.cancelReads(d.v.ID())
 	snapshots, data := d.snapshots.Load(), filepath.Join(d.dirOf(at), contentDir)
 	if snapshots == nil || !mayExist(data) {
 		return nil
@@ -278,7 +278,7 @@ func (d *disk) Stop(at custody.Place) error {
 
 // Outdate implements custody.Disk.
 func (d *disk) Outdate() error {
-	err := d.standbys.outdateForStep(d.v)
+	err := d.primaries.outdateForStep(d.v)
 	d.hasOutdated = err == nil
 	return err
 }

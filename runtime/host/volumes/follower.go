@@ -93,7 +93,7 @@ func (k *standbys) updateFollowers(all []host.Volume) {
 		}
 		slot := k.followers.get(v.ID())
 		if slot.Load() == nil {
-			p := k.primaries.get(v.ID())
+			p := k.byID.get(v.ID())
 			p.stopSending(nil)
 			p.upToDate.Store(true)
 			slot.Store(k.newFollower(v.ID(), peers))
@@ -178,7 +178,7 @@ func (f *follower) wakeAfter(d time.Duration) {
 		f.timer.Stop()
 	}
 	if d > 0 {
-		f.timer = time.AfterFunc(d, func() { f.update(func() {}) })
+		f.timer = time.AfterFunc(d, func() { f.node.update(f, func() {}) })
 	}
 }
 
@@ -200,22 +200,22 @@ func (k *standbys) start(r round) {
 		}
 		k.following.Unlock()
 		for _, p := range r {
-			p.update(func() {})
+			k.update(p.follower, func() {})
 		}
 	}()
 }
 
-// update changes the state, and tells the agent if there is something to report.
-func (f *follower) update(change func()) {
-	f.node.following.Lock()
+// update changes the state of a follower, and tells the agent if there is something to report.
+func (k *standbys) update(f *follower, change func()) {
+	k.following.Lock()
 	news := false
 	if f.ctx.Err() == nil && f.view.Standby.Here {
 		change()
 		news = f.advance()
 	}
-	f.node.following.Unlock()
+	k.following.Unlock()
 	if news {
-		f.node.notify()
+		k.notify()
 	}
 }
 
@@ -230,7 +230,7 @@ func (k *standbys) grantLease(node, id string, r standby.Request) (verdict stand
 	}
 	if f := k.followers.get(id).Load(); f != nil {
 		isHidden := k.keeper.hides(incomingPrefix + id)
-		f.update(func() {
+		k.update(f, func() {
 			if mayBeSealed := isHidden && f.view.Move == host.MoveFailOver; !mayBeSealed {
 				verdict = f.rules.Renew(node, r, leases.BootTime())
 			}
@@ -252,7 +252,7 @@ func (f *follower) request(ctx context.Context, v host.Volume, m message) (offer
 	defer f.conn.closeWith(ctx)()
 	m.Verb, m.Data, m.Request = verbCopy, v.ID(), standby.Request{Turn: v.Standby.Turn}
 	if offer, err = exchange(f.conn, m); err == nil {
-		f.update(func() { f.rules.Offered(offer.Delegation) })
+		f.node.update(f, func() { f.rules.Offered(offer.Delegation) })
 	}
 	return offer, err
 }

@@ -24,7 +24,7 @@ type leaseConn struct {
 }
 
 // confirmWriter returns the length of a lease that a writer of a volume may have, if that began before the call.
-func (k *standbys) confirmWriter(ctx context.Context, id string, mayBeShort bool) (time.Duration, error) {
+func (k *primaries) confirmWriter(ctx context.Context, id string, mayBeShort bool) (time.Duration, error) {
 	for {
 		var r standby.Request
 		var terms standby.Terms
@@ -58,7 +58,7 @@ func (k *standbys) confirmWriter(ctx context.Context, id string, mayBeShort bool
 
 // announceAndAsk is askForLease for a request that the managers can grant only once the agent has reported it. It keeps
 // asking them while the standby is silent, as the old node is after a failover.
-func (k *standbys) announceAndAsk(ctx context.Context, node, id string, r standby.Request) standby.Verdict {
+func (k *primaries) announceAndAsk(ctx context.Context, node, id string, r standby.Request) standby.Verdict {
 	k.notify()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -75,7 +75,7 @@ func (k *standbys) announceAndAsk(ctx context.Context, node, id string, r standb
 }
 
 // askForLease asks the managers, and then the standby if they do not answer or leave it to that.
-func (k *standbys) askForLease(ctx context.Context, node, id string, r standby.Request) standby.Verdict {
+func (k *primaries) askForLease(ctx context.Context, node, id string, r standby.Request) standby.Verdict {
 	peers := k.peers.Load()
 	var timeout time.Duration
 	var wantsToDelegate bool
@@ -104,12 +104,12 @@ func (k *standbys) askForLease(ctx context.Context, node, id string, r standby.R
 }
 
 // renewAtStandby asks the standby for a lease. The result may begin or revoke a delegation.
-func (k *standbys) renewAtStandby(ctx context.Context, node, id string, r standby.Request, timeout time.Duration) standby.Verdict {
+func (k *primaries) renewAtStandby(ctx context.Context, node, id string, r standby.Request, timeout time.Duration) standby.Verdict {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	verdict, _ := k.askStandby(ctx, node, id, r)
 	if verdict == standby.Granted { // AdmitWriter need not ask, which would count as a renewal and delay a failover
-		k.primaries.get(id).upToDate.Store(true)
+		k.byID.get(id).upToDate.Store(true)
 	}
 	changed := false
 	_ = k.withPrimary(id, func(p *standby.Primary) { changed = p.Answered(r, verdict, leases.BootTime()) }) // the terms have been read
@@ -119,12 +119,12 @@ func (k *standbys) renewAtStandby(ctx context.Context, node, id string, r standb
 	return verdict
 }
 
-func (k *standbys) askStandby(ctx context.Context, node, id string, r standby.Request) (standby.Verdict, error) {
+func (k *primaries) askStandby(ctx context.Context, node, id string, r standby.Request) (standby.Verdict, error) {
 	peers := k.peers.Load()
 	if peers == nil {
 		return standby.Unknown, host.ErrNotReady
 	}
-	p, request := k.primaries.get(id), message{Verb: verbLease, Data: id, Request: r}
+	p, request := k.byID.get(id), message{Verb: verbLease, Data: id, Request: r}
 	if idle := p.idle.Swap(nil); idle != nil && idle.node == node && idle.closer.Stop() {
 		if verdict, err := p.ask(ctx, node, idle.Conn, request); err == nil {
 			return verdict, nil

@@ -120,9 +120,7 @@ func (m *mover) runPass(ctx context.Context, v host.Volume, in *incoming) {
 
 func (m *mover) receive(ctx context.Context, v host.Volume, in *incoming) error {
 	chans.Wait(ctx, m.hasSource)
-	x := m.custodian.volumes.get(v.ID())
-	x.mu.Lock()
-	defer x.mu.Unlock()
+	defer m.custodian.lock(v.ID())()
 	if err := ctx.Err(); err != nil { // the node may have got another task while the pass waited
 		return err
 	}

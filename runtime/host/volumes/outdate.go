@@ -15,7 +15,7 @@ import (
 
 // outdateForStep outdates the copy before a step, after which the caller calls endReplace. It waits for nobody: nothing
 // fails over during a step, and the agent reports the outdated copy in one commit with the step's result.
-func (k *standbys) outdateForStep(v host.Volume) error {
+func (k *primaries) outdateForStep(v host.Volume) error {
 	var unsaved error
 	keepCopy := k.damage.isDamaged(v.ID()) // for lost data, the leader has told the standby
 	err := k.withPrimary(v.ID(), func(p *standby.Primary) {
@@ -28,7 +28,7 @@ func (k *standbys) outdateForStep(v host.Volume) error {
 
 // outdateForSnapshot outdates the copy before a snapshot is restored, of which the leader knows nothing. It returns nil
 // once nothing can fail over by itself. The caller calls endReplace in any case.
-func (k *standbys) outdateForSnapshot(ctx context.Context, id string) error {
+func (k *primaries) outdateForSnapshot(ctx context.Context, id string) error {
 	var before standby.Terms
 	var request standby.Request
 	var unsaved error
@@ -62,7 +62,7 @@ func (k *standbys) outdateForSnapshot(ctx context.Context, id string) error {
 
 // outdateForDiscard is outdateForSnapshot for data that makes room for a restore, and must not pass for a loss that a
 // failover cures. No copy can follow, so the standby stays outdated until there is data again, and a user can promote it.
-func (k *standbys) outdateForDiscard(id string) error {
+func (k *primaries) outdateForDiscard(id string) error {
 	var unsaved error
 	// Terms that were accepted later could drop the note.
 	err := k.withPrimary(id, func(p *standby.Primary) { unsaved = p.Accept(k.views.get(id)) })
@@ -73,7 +73,7 @@ func (k *standbys) outdateForDiscard(id string) error {
 }
 
 // awaitRecord gives the agent's report some time to reach the managers, and returns their verdict.
-func (k *standbys) awaitRecord(ctx context.Context, id string, r standby.Request) standby.Verdict {
+func (k *primaries) awaitRecord(ctx context.Context, id string, r standby.Request) standby.Verdict {
 	peers := k.peers.Load()
 	if peers == nil {
 		return standby.Unknown
@@ -88,13 +88,13 @@ func (k *standbys) awaitRecord(ctx context.Context, id string, r standby.Request
 }
 
 // endReplace lets the copies count that are made from now on.
-func (k *standbys) endReplace(id string) {
+func (k *primaries) endReplace(id string) {
 	_ = k.withPrimary(id, func(p *standby.Primary) { p.EndReplace(leases.BootTime()) }) // without terms, nothing has begun
 	k.notify()
 }
 
 // reportsRestore reports whether an outdated copy has to be announced or withdrawn, even while the data is lost.
-func (k *standbys) reportsRestore(v host.Volume) (reports bool) {
+func (k *primaries) reportsRestore(v host.Volume) (reports bool) {
 	if !mayExist(k.termsFile(v.ID())) { // its disk may be away; without terms, what is on record stays
 		return false
 	}

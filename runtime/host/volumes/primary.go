@@ -31,6 +31,17 @@ const (
 	unleasedPoll = 2 * time.Second
 )
 
+// primaries is the part of the node that has the data of volumes with standbys (primary.go, lease.go, outdate.go).
+type primaries struct {
+	*env
+	keeper *poolKeeper
+	damage *damageLog
+
+	peers    atomic.Pointer[peers]
+	byID     byVolume[primary]
+	meetings meetings
+}
+
 // primary is the part of the node with the data of a volume that has a standby.
 type primary struct {
 	// upToDate is set once this process has asked the standby whether it has taken over, or has been the standby.
@@ -46,8 +57,8 @@ type primary struct {
 }
 
 // withPrimary calls use with the rules of a volume, under their lock.
-func (k *standbys) withPrimary(id string, use func(*standby.Primary)) error {
-	p := k.primaries.get(id)
+func (k *primaries) withPrimary(id string, use func(*standby.Primary)) error {
+	p := k.byID.get(id)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.rules == nil {
@@ -64,7 +75,7 @@ func (k *standbys) withPrimary(id string, use func(*standby.Primary)) error {
 // newToken returns a positive number that is exact in JSON, and that no earlier call has returned.
 func newToken() int64 { return 1 + rand.Int64N(1<<52) }
 
-func (k *standbys) readTerms(id string) (*standby.Primary, error) {
+func (k *primaries) readTerms(id string) (*standby.Primary, error) {
 	file := k.termsFile(id)
 	rules := &standby.Primary{
 		Token: newToken,
@@ -90,7 +101,7 @@ func (k *standbys) readTerms(id string) (*standby.Primary, error) {
 }
 
 // reportPrimary returns what the node with the data of a volume guarantees, or nil if it has never had a standby.
-func (k *standbys) reportPrimary(v host.Volume) (state *host.StandbyState) {
+func (k *primaries) reportPrimary(v host.Volume) (state *host.StandbyState) {
 	peers := k.peers.Load()
 	if peers == nil {
 		return nil
@@ -124,7 +135,7 @@ func (k *standbys) reportPrimary(v host.Volume) (state *host.StandbyState) {
 	return state
 }
 
-func (k *standbys) needsLease(id string) bool {
+func (k *primaries) needsLease(id string) bool {
 	v, isKnown := k.views.lookUp(id)
 	view := v.Standby
 	if !isKnown { // a new process renews leases before it has reconciled any volume
@@ -136,7 +147,7 @@ func (k *standbys) needsLease(id string) bool {
 }
 
 func (k *standbys) admitWriter(ctx context.Context, v host.Volume) (leased bool, err error) {
-	p := k.primaries.get(v.ID())
+	p := k.byID.get(v.ID())
 	var terms standby.Terms
 	err = k.withPrimary(v.ID(), func(rules *standby.Primary) {
 		_ = rules.Accept(v) // nobody relies on terms that could not be saved
@@ -170,7 +181,7 @@ func (k *standbys) admitWriter(ctx context.Context, v host.Volume) (leased bool,
 }
 
 // checkStandby returns an error unless a node is the standby of a volume that is here.
-func (k *standbys) checkStandby(node, id string, turn int64) error {
+func (k *primaries) checkStandby(node, id string, turn int64) error {
 	v := k.views.get(id)
 	var terms standby.Terms
 	if err := k.withPrimary(id, func(p *standby.Primary) { terms = p.Terms }); err != nil {
@@ -184,14 +195,14 @@ func (k *standbys) checkStandby(node, id string, turn int64) error {
 }
 
 // sendCopy brings the standby's copy up to date.
-func (k *standbys) sendCopy(ctx context.Context, node string, m message, conn net.Conn) (err error) {
+func (k *primaries) sendCopy(ctx context.Context, node string, m message, conn net.Conn) (err error) {
 	if err := k.checkStandby(node, m.Data, m.Request.Turn); err != nil {
 		return message{Error: err.Error()}.writeTo(conn)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	p := k.primaries.get(m.Data)
+	p := k.byID.get(m.Data)
 	p.stopSending(cancel) // the standby has given up on an earlier connection
 	p.sending.Lock()
 	defer p.sending.Unlock()
@@ -231,7 +242,7 @@ func (k *standbys) sendCopy(ctx context.Context, node string, m message, conn ne
 
 // offerCopy returns the reply to a request for a copy. A restore of lost data writes the terms before the data, so
 // they are read in the opposite order.
-func (k *standbys) offerCopy(id string) (reply message) {
+func (k *primaries) offerCopy(id string) (reply message) {
 	if !mayExist(k.path(id)) {
 		return message{Error: ErrLost.Error()}
 	}
@@ -241,14 +252,14 @@ func (k *standbys) offerCopy(id string) (reply message) {
 	return reply
 }
 
-func (k *standbys) captureOf(id string) blocks.Source {
+func (k *primaries) captureOf(id string) blocks.Source {
 	return func(ctx context.Context, o blocks.Options) (blocks.Result, error) {
 		return k.snapshots.Load().Capture(ctx, id, o)
 	}
 }
 
 // sourceOf returns the data of a volume for its standby. Writers are paused for a fifth of the interval at most.
-func (k *standbys) sourceOf(id string, capture blocks.Source) blocks.Source {
+func (k *primaries) sourceOf(id string, capture blocks.Source) blocks.Source {
 	every := k.views.get(id).Standby.Every
 	return func(ctx context.Context, o blocks.Options) (blocks.Result, error) {
 		o.Urgent = k.views.get(id).Move == host.MoveFreeze

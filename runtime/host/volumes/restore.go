@@ -97,9 +97,7 @@ func (s *Snapshots) swapFor(id, from string, aside *host.Snapshot) (*swap, error
 
 // recreate makes the directory of a volume again from a snapshot, after it was lost. No task can have started without it.
 func (s *Snapshots) recreate(ctx context.Context, id, from string) error {
-	x := s.volume(id)
-	x.mu.Lock()
-	defer x.mu.Unlock()
+	defer s.store.custodian.lock(id)()
 	defer s.store.standbys.endReplace(id)
 	v := s.views.get(id)
 	v.Name, v.UID = v1.ParseDataID(id)
@@ -165,7 +163,7 @@ func (s *Snapshots) whileStopped(ctx context.Context, swaps []*swap, replace fun
 	for _, w := range swaps {
 		ids = append(ids, w.id)
 	}
-	defer s.lockVolumes(ids)()
+	defer s.store.custodian.lock(ids...)()
 	for _, id := range ids {
 		if mayExist(s.frozenFile(id)) { // the other node would not get the restored data
 			return fmt.Errorf("%w: the volume is moving to another node", host.ErrNotReady)
@@ -178,7 +176,7 @@ func (s *Snapshots) whileStopped(ctx context.Context, swaps []*swap, replace fun
 		}
 	}
 	for _, w := range swaps {
-		s.volume(w.id).cancelReads()
+		s.store.custodian.cancelReads(w.id)
 		if err := s.tasks.Stop(ctx, w.data); err != nil {
 			return err
 		}

@@ -74,15 +74,13 @@ func (s *Snapshots) discardForRestore(id string) error {
 	k := s.env
 	top := k.find(id)
 	gone := k.beside(top, removedPrefix+id)
-	x := s.volume(id)
-	x.mu.Lock()
-	defer x.mu.Unlock()
+	defer s.store.custodian.lock(id)()
 	defer k.notify()
 	defer s.store.standbys.endReplace(id)
 	if err := s.store.standbys.outdateForDiscard(id); err != nil {
 		return err
 	}
-	x.cancelReads()
+	s.store.custodian.cancelReads(id)
 	if err := s.release(top); err != nil {
 		return err
 	}

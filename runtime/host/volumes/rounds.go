@@ -33,11 +33,11 @@ type part struct {
 
 // run carries out a round, and leaves the results in its parts.
 func (k *standbys) run(ctx context.Context, r round) {
+	var ids []string
 	for _, p := range r {
-		x := k.custodian.volumes.get(p.Volume.ID())
-		x.mu.Lock()
-		defer x.mu.Unlock()
+		ids = append(ids, p.Volume.ID())
 	}
+	defer k.custodian.lock(ids...)()
 	failure := ctx.Err() // this node may have got a volume while the round waited for the locks
 	if failure == nil {
 		failure = k.prepare(ctx, r)
@@ -92,7 +92,7 @@ func (k *standbys) prepare(ctx context.Context, r round) error {
 // reportCopyOnDisk does not leave that to the end of a round: a failover needs it, and a dead primary delays the end.
 func (p *part) reportCopyOnDisk() {
 	onDisk := p.node.copyOnDisk(p.Volume.ID())
-	p.update(func() {
+	p.node.update(p.follower, func() {
 		p.rules.Found(onDisk.Time)
 		p.rules.Set = onDisk.Set
 	})

@@ -91,7 +91,7 @@ func (m *machine) awaitSet(views []host.Volume, done func(host.VolumeState) bool
 // restart waits for all rounds.
 func (m *machine) restart() {
 	m.stop()
-	m.snapshots.Load().lockVolumes(setIDs)()
+	m.snapshots.Load().store.custodian.lock(setIDs...)()
 	m.start()
 }
 

@@ -33,19 +33,14 @@ type Peers struct {
 	DiskIsBroken func() bool
 }
 
-// standbys does the parts of a node in the standbys of volumes: as the primary (primary.go, lease.go, outdate.go), and
-// as the standby (follower.go, rounds.go). Package standby has their rules.
+// standbys adds to the part of the primary that of the standby (follower.go, rounds.go), which has the custodian change
+// its copy. Package standby has the rules of both.
 type standbys struct {
-	*env
+	*primaries
 	custodian *custodian
-	keeper    *poolKeeper
-	damage    *damageLog
 
-	peers     atomic.Pointer[peers]
-	primaries byVolume[primary]
 	followers byVolume[atomic.Pointer[follower]] // set while this node is the standby
 	following sync.Mutex                         // guards the rules of all followers, since those of a set decide together
-	meetings  meetings
 }
 
 type peers struct {

@@ -17,9 +17,9 @@ func (k *Store) WithUpload(id string, use func(upload.Volume) error) error {
 	case s.Root == nil:
 		return fmt.Errorf("data %s: %w", id, host.ErrNotFound)
 	}
-	x := k.custodian.volumes.get(id)
-	x.merging.Lock()
-	defer x.merging.Unlock()
+	merging := k.merging.get(id)
+	merging.Lock()
+	defer merging.Unlock()
 	top := k.env.find(id)
 	return use(upload.Volume{Dir: filepath.Join(top, contentDir), StateFile: filepath.Join(top, uploadFile), Turn: readMark(top).Turn})
 }

@@ -13,6 +13,7 @@ import (
 	"io"
 	"net"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -47,6 +48,7 @@ type Store struct {
 	mover     *mover
 	converter *converter
 	standbys  *standbys
+	merging   byVolume[sync.Mutex] // held while an upload is compared or merged
 
 	// Metrics and the watch read these without a lock, whose holder may hang with the disk.
 	changed atomic.Pointer[func()]
@@ -66,9 +68,9 @@ func Open(dataDir string, log logr.Logger) *Store {
 	k.keeper = newPoolKeeper(e, &k.PoolOff, k.sweep)
 	k.meter = &meter{env: e, damage: k.damage}
 	k.capturer = &capturer{env: e, damage: k.damage, baselines: k.baselines}
-	k.custodian = &custodian{env: e, keeper: k.keeper, damage: k.damage, meter: k.meter, retryWithRoom: k.retryWithRoom}
-	k.standbys = &standbys{env: e, custodian: k.custodian, keeper: k.keeper, damage: k.damage}
-	k.custodian.standbys = k.standbys
+	own := &primaries{env: e, keeper: k.keeper, damage: k.damage}
+	k.custodian = &custodian{env: e, keeper: k.keeper, damage: k.damage, meter: k.meter, primaries: own, retryWithRoom: k.retryWithRoom}
+	k.standbys = &standbys{primaries: own, custodian: k.custodian}
 	k.mover = &mover{env: e, custodian: k.custodian, capturer: k.capturer, damage: k.damage, hasSource: make(chan struct{})}
 	k.converter = &converter{env: e, custodian: k.custodian, keeper: k.keeper}
 	e.keepIndexesOnDisk()

@@ -12,7 +12,7 @@ import (
 
 func holds(t *testing.T, want string, pairs ...string) *loader.Result {
 	t.Helper()
-	r, err := loader.Load(t.Context(), loader.Options{FS: tree(pairs...), Name: "repo", Recursive: true}, ".")
+	r, err := loader.Read(t.Context(), loader.Options{FS: tree(pairs...), Name: "repo", Recursive: true}, ".")
 	if got := summary(t, r, err); got != want {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
@@ -63,12 +63,12 @@ func TestComposeFileInEnv(t *testing.T) {
 func TestComposeNamedWithManifests(t *testing.T) {
 	files := tree("compose.yaml", "services: {db: {image: db}}", "prod.yaml", "services: {db: {image: prod}}", "name.yaml", "name: shop",
 		"a.yaml", service("a"), "more/b.yaml", service("b"), "cut.yaml", "kind: Service\nspec: {image")
-	r, err := loader.Load(t.Context(), loader.Options{FS: files}, "a.yaml", "compose.yaml", "more", "prod.yaml", "name.yaml")
+	r, err := loader.Read(t.Context(), loader.Options{FS: files}, "a.yaml", "compose.yaml", "more", "prod.yaml", "name.yaml")
 	if got := summary(t, r, err); got != "Service/a web:1\nService/b web:1\nService/shop-db prod\n" || len(r.Project.Objects) != 1 {
 		t.Errorf("got\n%s", got)
 	}
 	for _, name := range []string{"cut.yaml", "gone.yaml"} {
-		_, err := loader.Load(t.Context(), loader.Options{FS: files}, "compose.yaml", name)
+		_, err := loader.Read(t.Context(), loader.Options{FS: files}, "compose.yaml", name)
 		if err == nil || !strings.Contains(err.Error(), name) {
 			t.Errorf("with %s: %v", name, err)
 		}
@@ -89,7 +89,7 @@ func TestPrivateKeysAreSecrets(t *testing.T) {
 		begin("PUBLIC KEY") + "\nAAAA":                                 "Config",
 		"grep -- '" + begin("PRIVATE KEY") + "' $1":                    "Config",
 	} {
-		r, err := loader.Load(t.Context(), loader.Options{FS: tree("compose.yaml", project, "a", content)}, ".")
+		r, err := loader.Read(t.Context(), loader.Options{FS: tree("compose.yaml", project, "a", content)}, ".")
 		if all := r.Objects(); err != nil || len(all) != 2 || all[0].Key().Kind != want {
 			t.Errorf("%q is no %s:\n%s", content, want, summary(t, r, err))
 		}
@@ -105,7 +105,7 @@ func TestValuesKeepTheirDollars(t *testing.T) {
 	base := []string{"kustomization.yaml", "resources: [a.yaml]\nvalues: [a.env]", "a.yaml", strings.Replace(service("a"), "web:1", "${A}", 1),
 		"a.env", "A=web:$TAG"}
 	refuses(t, tree(base...), "a.env: $TAG is not set")
-	r, err := loader.Load(t.Context(), loader.Options{FS: tree(base...), Values: map[string]string{"TAG": "2"}}, ".")
+	r, err := loader.Read(t.Context(), loader.Options{FS: tree(base...), Values: map[string]string{"TAG": "2"}}, ".")
 	if got := summary(t, r, err); got != "Service/a web:2\n" {
 		t.Errorf("with a value of the source: %s", got)
 	}
@@ -148,7 +148,7 @@ func TestRulesAboveNeedARepository(t *testing.T) {
 		}
 	}
 	for _, want := range []int{2, 1} {
-		if r, err := loader.Load(t.Context(), loader.Options{}, filepath.Join(top, "site")); err != nil || len(r.Documents) != want {
+		if r, err := loader.Read(t.Context(), loader.Options{}, filepath.Join(top, "site")); err != nil || len(r.Documents) != want {
 			t.Errorf("want %d objects, got\n%s", want, summary(t, r, err))
 		}
 		if err := os.MkdirAll(filepath.Join(top, ".git"), 0o700); err != nil {
@@ -168,7 +168,7 @@ func TestMissingDirectory(t *testing.T) {
 	if err := os.CopyFS(dir, tree("compose.yaml", reader)); err != nil {
 		t.Fatal(err)
 	}
-	r, err := loader.Load(t.Context(), loader.Options{}, dir)
+	r, err := loader.Read(t.Context(), loader.Options{}, dir)
 	if err != nil || len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0].Reason, "there is no site") {
 		t.Errorf("on a laptop: %v, %v", r.Warnings, err)
 	}

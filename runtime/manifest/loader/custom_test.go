@@ -13,7 +13,7 @@ func TestPatchOfCustomObject(t *testing.T) {
 		"env: {B: b}, ports: [2]": `{"env":{"A":"a","B":"b"},"id":9007199254740993,"ports":[2]}`,
 		"fsp: 30":                 "front.yaml:2: Camera/front: spec.fsp: unknown field",
 	} {
-		r, err := Load(t.Context(), Options{FS: fstest.MapFS{
+		r, err := Read(t.Context(), Options{FS: fstest.MapFS{
 			"kustomization.yaml": {Data: []byte("resources: [front.yaml, kind.yaml]\npatches: [{path: patch.yaml}]\n")},
 			"front.yaml":         {Data: []byte("# At the door.\n" + front + "spec: {env: {A: a}, ports: [1], id: 9007199254740993}\n")},
 			"patch.yaml":         {Data: []byte(front + "spec: {" + patch + "}\n")},

@@ -26,7 +26,7 @@ func TestOneFileInManyObjects(t *testing.T) {
 				"spec: {template: {spec: {containers: [{name: a, image: a, envFrom: [{configMapRef: {name: c}}]}]}}}\n")},
 	} {
 		o := loader.Options{FS: tree(c.file, c.text, "large", line), MostBytes: 2 << 20}
-		if _, err := loader.Load(t.Context(), o, c.file); err == nil || !strings.Contains(err.Error(), "more than 2 MiB") {
+		if _, err := loader.Read(t.Context(), o, c.file); err == nil || !strings.Contains(err.Error(), "more than 2 MiB") {
 			t.Errorf("%s: error = %.300v", name, err)
 		}
 	}
@@ -75,7 +75,7 @@ func TestExpansion(t *testing.T) {
 				path, files = ".", append(files, ballast...)
 			}
 			o := loader.Options{FS: tree(files...), Recursive: true, Values: map[string]string{"LARGE": large}}
-			if _, err := loader.Load(t.Context(), o, path); err == nil || !strings.Contains(err.Error(), c.want) {
+			if _, err := loader.Read(t.Context(), o, path); err == nil || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("error = %.300v, want one with %q", err, c.want)
 			}
 		})

@@ -47,7 +47,7 @@ func TestIgnoresAsGit(t *testing.T) {
 		}
 		want := slices.DeleteFunc(git("ls-files", "--others", "--exclude-per-directory="+loader.IgnoreFile),
 			func(name string) bool { return strings.HasSuffix(name, loader.IgnoreFile) })
-		r, _ := loader.Load(t.Context(), loader.Options{FS: tree(all...), Recursive: true}, ".") // it holds no objects
+		r, _ := loader.Read(t.Context(), loader.Options{FS: tree(all...), Recursive: true}, ".") // it holds no objects
 		if slices.Sort(r.Skipped); !slices.Equal(r.Skipped, want) {
 			t.Fatalf("with %q there are\n%v, and for git\n%v", all[len(pairs):], r.Skipped, want)
 		}

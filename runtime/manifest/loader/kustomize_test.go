@@ -93,7 +93,7 @@ func (d dice) tree() []string {
 // objectsOf returns the objects of a tree without the order of what has none, and without the service own.
 func objectsOf(t *testing.T, path string, pairs ...string) (string, error) {
 	t.Helper()
-	r, err := loader.Load(t.Context(), loader.Options{FS: tree(pairs...)}, path)
+	r, err := loader.Read(t.Context(), loader.Options{FS: tree(pairs...)}, path)
 	var all []string
 	for _, o := range r.Objects() {
 		if s, ok := o.(*v1.Service); ok {

@@ -36,7 +36,7 @@ func TestLFSPointerIsRefused(t *testing.T) {
 				t.Fatal(err)
 			}
 			check := func(way string, o loader.Options, path string) {
-				_, err := loader.Load(t.Context(), o, path)
+				_, err := loader.Read(t.Context(), o, path)
 				want := "found a Git LFS pointer instead of " + filepath.Base(c.pointer)
 				if err == nil || !strings.Contains(err.Error(), want) {
 					t.Errorf("%s with %q: error %v, want %q", way, c.content, err, want)
@@ -54,7 +54,7 @@ func TestUnusedLFSPointerIsHarmless(t *testing.T) {
 	files := tree("compose.yaml", "services: {web: {image: web, volumes: ['./lfs.txt:/lfs.txt:ro']}}",
 		"lfs.txt", pointerTo("1")+"is what a pointer looks like\n", "film.mp4", pointerTo("1"),
 		"map.json", pointerTo("900000000"), "ignored.yaml", pointerTo("1"), loader.IgnoreFile, "ignored.yaml\n")
-	if _, err := loader.Load(t.Context(), loader.Options{FS: files}, "."); err != nil {
+	if _, err := loader.Read(t.Context(), loader.Options{FS: files}, "."); err != nil {
 		t.Error(err)
 	}
 }

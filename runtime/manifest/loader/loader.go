@@ -52,6 +52,10 @@ type Options struct {
 	// Decrypt, if not nil, is called once for each file that is read, and returns its content. The file counts as encrypted if that differs.
 	// Its errors should not name the file.
 	Decrypt func(name string, data []byte) ([]byte, error)
+	// Decrypter, if not nil, opens the files that SOPS has encrypted. Load sets Decrypt by it.
+	Decrypter Decrypter
+	// Site is the cluster to which the files are about to be applied, if any.
+	Site Site
 	// Most, if not 0, is the maximum number of objects.
 	Most int
 	// MostBytes, if not 0, replaces the limit of what all files together expand to.
@@ -80,6 +84,9 @@ type Result struct {
 	Files   []File
 	Visited []string
 
+	// UsedSite is set if the outcome of Load depends on the objects of Options.Site.
+	UsedSite bool
+
 	input    input
 	projects []*compose.Project
 	// misreadings are for MisreadValues.
@@ -102,15 +109,6 @@ func (r *Result) CheckAllSet(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// CheckBuilds adds to the Problems of each build.
-func (r *Result) CheckBuilds(check func(compose.Build) []manifest.Problem) {
-	for _, p := range r.projects {
-		for i, b := range p.Builds {
-			p.Builds[i].Problems = append(b.Problems, check(b)...)
-		}
-	}
 }
 
 // input is what a Result was made of.
@@ -164,14 +162,14 @@ func (r *Result) composeServices(objects []meta.Object) (services []string) {
 	return services
 }
 
-// Load reads files and directories. Mistakes are returned as *manifest.Problems, and a tree without objects as manifest.ErrEmpty. The
+// Read is the first step of Load, and neither asks a site nor hides values. Mistakes are returned as *manifest.Problems, and a tree without objects as manifest.ErrEmpty. The
 // result is never nil: with an error it has no objects, but says what was visited.
-func Load(ctx context.Context, o Options, paths ...string) (*Result, error) {
+func Read(ctx context.Context, o Options, paths ...string) (*Result, error) {
 	o.Decrypt = o.open
 	return loadTree(ctx, o, newTree(o), paths)
 }
 
-// Reload repeats the Load that has returned r, with another content in place of each that Options.Decrypt has returned
+// Reload repeats the Read that has returned r, with another content in place of each that Options.Decrypt has returned
 // for an encrypted file or for stdin. It reads no file twice: that may be a pipe, or have changed.
 func (r *Result) Reload(ctx context.Context, replace func(content []byte) []byte) (*Result, error) {
 	o := r.input.options

@@ -95,7 +95,7 @@ func TestTrees(t *testing.T) {
 				pairs = append(pairs, f.Name, string(f.Data))
 			}
 			files, path := tree(pairs...), words[len(words)-1]
-			onNode, err := loader.Load(t.Context(), loader.Options{FS: files, Name: "repo", Recursive: true}, path)
+			onNode, err := loader.Read(t.Context(), loader.Options{FS: files, Name: "repo", Recursive: true}, path)
 			if got := summary(t, onNode, err); *update {
 				want.Data = []byte(got)
 				if err := os.WriteFile(name, txtar.Format(a), 0o600); err != nil {
@@ -118,7 +118,7 @@ func sameOnLaptop(t *testing.T, files fs.FS, path string, onNode *loader.Result)
 	if err := os.CopyFS(dir, files); err != nil {
 		t.Fatal(err)
 	}
-	here, err := loader.Load(t.Context(), loader.Options{Recursive: true}, filepath.Join(dir, path))
+	here, err := loader.Read(t.Context(), loader.Options{Recursive: true}, filepath.Join(dir, path))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -131,7 +131,7 @@ func sameOnLaptop(t *testing.T, files fs.FS, path string, onNode *loader.Result)
 
 func sameInBundle(t *testing.T, path string, onNode *loader.Result) {
 	t.Helper()
-	r, err := loader.Load(t.Context(), loader.BundleOptions(&bundle.Tree{Name: "repo", Recursive: true}, onNode.Files), path)
+	r, err := loader.Read(t.Context(), loader.BundleOptions(&bundle.Tree{Name: "repo", Recursive: true}, onNode.Files), path)
 	if got, want := summary(t, r, err), summary(t, onNode, nil); got != want {
 		t.Errorf("a bundle has\n%s\nand a node\n%s", got, want)
 	}
@@ -139,7 +139,7 @@ func sameInBundle(t *testing.T, path string, onNode *loader.Result) {
 
 func refuses(t *testing.T, files fs.FS, want string) {
 	t.Helper()
-	r, err := loader.Load(t.Context(), loader.Options{FS: files, Name: "repo", Recursive: true}, ".")
+	r, err := loader.Read(t.Context(), loader.Options{FS: files, Name: "repo", Recursive: true}, ".")
 	if err == nil || !strings.Contains(err.Error(), want) || len(r.Documents) > 0 {
 		t.Errorf("want an error with %q, got:\n%s", want, summary(t, r, err))
 	}
@@ -187,7 +187,7 @@ func TestNodeReadsOnlyTheTree(t *testing.T) {
 		refuses(t, tree("a.yaml", service("a"), "sub/x", "", "b.yaml", "-> "+target), "b.yaml: "+out)
 		refuses(t, tree("a.yaml", service("a"), "sub/x", "", "more", "-> "+target), "more: "+out)
 	}
-	r, err := loader.Load(t.Context(), loader.Options{FS: tree("compose.yaml", web+"environment: [OF_THE_NODE]}}"), Name: "repo"}, ".")
+	r, err := loader.Read(t.Context(), loader.Options{FS: tree("compose.yaml", web+"environment: [OF_THE_NODE]}}"), Name: "repo"}, ".")
 	if got := summary(t, r, err); got != "Service/repo-web web\n" {
 		t.Errorf("a variable without a value: %s", got)
 	}
@@ -246,7 +246,7 @@ func TestEveryFileIsDecrypted(t *testing.T) {
 		"shop/more.env", hide("c=three"), "shop/key", hide("four"), "shop/config.yaml", hide("{apiversion: x}"),
 		"shop/compose.yaml", "services: {web: {image: web, env_file: more.env, environment: {d: $a$b}, volumes: ['./key:/key:ro']}}")
 	calls := map[string]int{}
-	r, err := loader.Load(t.Context(), loader.Options{FS: files, Decrypt: func(name string, data []byte) ([]byte, error) {
+	r, err := loader.Read(t.Context(), loader.Options{FS: files, Decrypt: func(name string, data []byte) ([]byte, error) {
 		calls[name]++
 		if rest, ok := bytes.CutPrefix(data, []byte("ENC")); ok {
 			return bytes.ToLower(rest), nil

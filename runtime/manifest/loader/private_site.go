@@ -125,3 +125,6 @@ func (d *deployed) hasNodeWithout(sample meta.Object) bool {
 		return n.Status.Version != "" && len(v1.UnsupportedFields(sample, v1.EffectiveRelease(n))) > 0
 	})
 }
+
+// SiteIn returns the site that has a store.
+func SiteIn(s store.Store) Site { return Site{Connect: func() (store.Store, error) { return s, nil }} }

@@ -24,7 +24,7 @@ func loadPrivate(t *testing.T, o Options, files map[string]string) *Result {
 		tree[name] = &fstest.MapFile{Data: []byte(text), Mode: 0o644}
 	}
 	o.FS, o.Name = tree, "shop"
-	r, err := Load(t.Context(), o, ".")
+	r, err := Read(t.Context(), o, ".")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -23,27 +23,8 @@ func WithSecret(ctx context.Context, in store.Store, name, setting string) *Decr
 		}
 		return secretKeys(ctx, in, name)
 	})
-	d.CompareWith(func() (store.Store, error) { return in, nil })
 	d.onNode = true
 	return d
-}
-
-// CompareWith names the cluster to which a client will apply the files. Load connects only if the outcome depends on it.
-func (d *Decrypter) CompareWith(connect func() (store.Store, error)) { d.connect = connect }
-
-// UsedCluster reports whether the outcome of Load depends on the objects of the cluster.
-func (d *Decrypter) UsedCluster() bool { return d.usedCluster }
-
-// site returns the cluster to which the files are about to be applied, if any.
-func (d *Decrypter) site() loader.Site {
-	site := loader.Site{Submitted: d.submitted}
-	if d.connect != nil {
-		site.Connect = func() (store.Store, error) {
-			d.usedCluster = true
-			return d.connect()
-		}
-	}
-	return site
 }
 
 func secretKeys(ctx context.Context, in store.Store, name string) (Keys, error) {

@@ -197,7 +197,7 @@ func TestStdin(t *testing.T) {
 	apply := func(password string) (*loader.Result, error) {
 		content := "name: shop\nservices: {web: {image: web, environment: {A: " + password + "}}}"
 		stdin := strings.NewReader(key.Encrypt(t, "a.yaml", content, "--encrypted-regex", "^A$"))
-		return NewDecrypter(keysOf(key)).Load(t.Context(), loader.Options{Stdin: stdin}, "-")
+		return loader.Load(t.Context(), loader.Options{Decrypter: NewDecrypter(keysOf(key)), Stdin: stdin}, "-")
 	}
 	r, err := apply("a$$hunter2")
 	if err != nil {
@@ -243,7 +243,7 @@ func TestNodeKeepsMisreadValue(t *testing.T) {
 			}
 			files := composeWith("env_file: a.env")
 			files["a.env"] = key.Encrypt(t, "a.env", c.line)
-			r, err := load(WithSecret(t.Context(), cluster, "site", ""), files)
+			r, err := loadAt(cluster, WithSecret(t.Context(), cluster, "site", ""), files)
 			if c.want == "" {
 				wantError(t, err, "Secret/shop-web.sops: A would change")
 				return

@@ -19,17 +19,17 @@ import (
 // such a password. Only the stored Secret tells whether a site has one.
 
 // checkMisread refuses files that would change a value only because they are now read correctly.
-func (d *Decrypter) checkMisread(ctx context.Context, r *loader.Result) error {
+func (d *Decrypter) checkMisread(ctx context.Context, r *loader.Result, s loader.Site) error {
 	suspects := map[int]v1.Values{} // by the index of the document
 	for i, o := range r.Objects() {
 		if values := d.misreadValues(r, o); len(values) > 0 {
 			suspects[i] = values
 		}
 	}
-	if d.connect == nil || len(suspects) == 0 {
+	if s.Connect == nil || len(suspects) == 0 {
 		return nil
 	}
-	site, err := d.site().Connect()
+	site, err := s.Connect()
 	if err != nil {
 		return err
 	}

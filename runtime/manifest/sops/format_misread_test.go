@@ -33,7 +33,7 @@ func TestNodeKeepsMisreadValueUnderEarlierName(t *testing.T) {
 	key := sopstest.NewKey(t)
 	cluster := inShop{storeWith(key).(secrets)}
 	cluster.byName["db"] = meta.Secret{Plain: v1.NewContent(v1.Values{"A": []byte("hunter2 # May")}).Encode()}
-	_, err := load(WithSecret(t.Context(), cluster, "site", ""), map[string]string{
+	_, err := loadAt(cluster, WithSecret(t.Context(), cluster, "site", ""), map[string]string{
 		"kustomization.yaml": "resources: [a.yaml]\nvalues: [a.env]",
 		"a.env":              key.Encrypt(t, "a.env", "A=hunter2 # May"),
 		"a.yaml":             "apiVersion: v1\nkind: Secret\nmetadata: {name: db, namespace: shop}\nstringData: {A: '${A}'}",
@@ -116,9 +116,7 @@ func TestMisreadValueIsNotCorrectedUnasked(t *testing.T) {
 			site := store.Encrypt(memstore.New(), clearText{})
 			api := store.Redact(store.Admit(site, v1.Kinds, time.Now), v1.Kinds)
 			apply := func(all files) (manifest.Plan, error) {
-				d := NewDecrypter(keysOf(key))
-				d.CompareWith(func() (store.Store, error) { return api, nil })
-				r, err := load(d, all)
+				r, err := loadAt(api, NewDecrypter(keysOf(key)), all)
 				if err != nil {
 					return manifest.Plan{}, err
 				}
@@ -129,7 +127,7 @@ func TestMisreadValueIsNotCorrectedUnasked(t *testing.T) {
 			}
 			node := WithSecret(t.Context(), site, "", "")
 			node.keys = keysOf(key)
-			_, ofNode := load(node, c.next)
+			_, ofNode := loadAt(site, node, c.next)
 			plan, ofClient := apply(c.next)
 			for _, err := range []error{ofNode, ofClient} {
 				if c.refusal != "" {

@@ -17,7 +17,7 @@ func TestKioskAsksOnlyForWhatIsMissing(t *testing.T) {
 	if _, err := site.Commit(t.Context(), store.CreateOp(node)); err != nil {
 		t.Fatal(err)
 	}
-	r, err := load(WithSecret(t.Context(), site, "", ""), map[string]string{
+	r, err := loadAt(site, WithSecret(t.Context(), site, "", ""), map[string]string{
 		"compose.yaml": "services: {a: {image: a, privileged: true, volumes: ['/srv/a:/a', '/other:/b']}}",
 		"cluster.yaml": "apiVersion: warren.io/v1\nkind: Cluster\nmetadata: {name: warren}\nspec: {allow: [Privileged]}",
 	})

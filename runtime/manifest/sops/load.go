@@ -15,27 +15,22 @@ import (
 	"warren.io/warren/runtime/manifest/loader"
 )
 
-// Load is loader.Load for a tree that may have encrypted files. It sets Options.Decrypt.
-func (d *Decrypter) Load(ctx context.Context, o loader.Options, paths ...string) (*loader.Result, error) {
+// Mask implements loader.Decrypter.
+func (d *Decrypter) Mask(name string, data []byte) ([]byte, error) {
+	masked, err := d.mask(name, data)
+	if err != nil {
+		d.closed = append(d.closed, manifest.Problem{File: name, Problem: meta.Problem{Reason: err.Error()}})
+		return nil, errors.New(err.Error()) // a key that does not exist must not pass for an optional file that does not
+	}
+	return masked, nil
+}
+
+// Reveal implements loader.Decrypter.
+func (d *Decrypter) Reveal(ctx context.Context, r *loader.Result, site loader.Site, err error) error {
 	d.literal = map[meta.Key]map[string]string{}
-	var closed []manifest.Problem
-	o.Decrypt = func(name string, data []byte) ([]byte, error) {
-		masked, err := d.mask(name, data)
-		if err != nil {
-			closed = append(closed, manifest.Problem{File: name, Problem: meta.Problem{Reason: err.Error()}})
-			return nil, errors.New(err.Error()) // a key that does not exist must not pass for an optional file that does not
-		}
-		return masked, nil
-	}
-	var errSite func() error
-	o.Deployed, errSite = d.site().Volumes(ctx)
-	r, err := loader.Load(ctx, o, paths...)
-	if err == nil {
-		err = errSite()
-	}
-	if err != nil && len(closed) > 0 && ctx.Err() == nil {
+	if err != nil && len(d.closed) > 0 && ctx.Err() == nil {
 		// Other mistakes may follow from these, such as variables that are not set, and would hide them.
-		return r, explained{err: errorOf(closed), cause: d.keysErr}
+		return explained{err: errorOf(d.closed), cause: d.keysErr}
 	}
 	if err == nil {
 		err = checkCiphertext(r.Documents)
@@ -43,62 +38,28 @@ func (d *Decrypter) Load(ctx context.Context, o loader.Options, paths ...string)
 	if len(d.files) > 0 {
 		r.Converted = true
 		for i, w := range r.Warnings {
-			r.Warnings[i].Reason = d.describe(w.Reason)
+			r.Warnings[i].Reason = d.Describe(w.Reason)
 		}
 		if err == nil {
 			err = d.complete(ctx, r)
 		} else {
-			err = d.explain(err)
+			err = d.Explain(err)
 		}
 	}
 	if err != nil {
-		r.Documents = nil
-		return r, d.withFormatHint(err)
+		return d.withFormatHint(err)
 	}
-	if err = d.checkMisread(ctx, r); err == nil {
-		err = r.FitToSite(ctx, d.site())
-	}
-	if err == nil {
-		err = d.keepUnmarked(r)
-	}
-	if err == nil {
-		err = r.HideValues(ctx, d.site()) // those of the env files that are not encrypted
-	}
-	if err != nil {
-		r.Documents = nil
-		return r, err
-	}
-	d.dropGranted(ctx, r)
-	r.CheckBuilds(d.checkBuild)
-	return r, nil
+	return d.checkMisread(ctx, r, site)
 }
 
-// checkBuild refuses a build with an encrypted value, in whose place the builder would get a token.
-func (d *Decrypter) checkBuild(b compose.Build) []manifest.Problem {
+// CheckBuild implements loader.Decrypter. In place of an encrypted value, the builder would get a token.
+func (d *Decrypter) CheckBuild(b compose.Build) []manifest.Problem {
 	_, h, found := d.search(reflect.ValueOf(b), "")
 	if !found {
 		return nil
 	}
 	return []manifest.Problem{{Object: "Service/" + b.Service, Problem: meta.Problem{Reason: "its build needs the encrypted " + h.origin +
 		", and nothing is decrypted for a builder; set that variable in your shell, or leave it in the clear"}}}
-}
-
-// dropGranted removes the warnings that ask for what the site gives already.
-func (d *Decrypter) dropGranted(ctx context.Context, r *loader.Result) {
-	for _, w := range r.Warnings {
-		if w.Asks != (manifest.Grant{}) {
-			r.Asked = append(r.Asked, w.Asks)
-		}
-	}
-	if d.connect == nil || len(r.Asked) == 0 {
-		return
-	}
-	site, err := d.connect()
-	if err != nil { // applying reports that
-		return
-	}
-	state, objects := manifest.StateOf(ctx, site), r.Objects()
-	r.Warnings = slices.DeleteFunc(r.Warnings, func(w manifest.Problem) bool { return w.Asks.IsGiven(state, objects) })
 }
 
 // complete gives objects with tokens their values.

@@ -154,10 +154,12 @@ func TestMountedDirectory(t *testing.T) {
 func TestExampleNeedsKeys(t *testing.T) {
 	for _, site := range []string{"north", "south", "harbour"} {
 		o := loader.Options{FS: os.DirFS("../../../manifests/examples/shops"), Recursive: true}
-		if r, err := WithoutKeys().Load(t.Context(), o, "sites/"+site); err != nil || len(r.Warnings) > 0 {
+		o.Decrypter = WithoutKeys()
+		if r, err := loader.Load(t.Context(), o, "sites/"+site); err != nil || len(r.Warnings) > 0 {
 			t.Errorf("%s: %v, warnings %v", site, err, r.Warnings)
 		}
-		_, err := NewDecrypter(keysOf()).Load(t.Context(), o, "sites/"+site)
+		o.Decrypter = NewDecrypter(keysOf())
+		_, err := loader.Load(t.Context(), o, "sites/"+site)
 		if wantError(t, err, "sites/"+site+"/secrets.env: it is encrypted with SOPS"); strings.Contains(err.Error(), "\n") {
 			t.Errorf("the cause is not all that is reported: %v", err)
 		}

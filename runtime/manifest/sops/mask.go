@@ -18,8 +18,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/manifest/loader"
-	"warren.io/warren/runtime/store"
 )
 
 // Decrypter decrypts the files of one load. It is not safe for concurrent use.
@@ -29,10 +27,8 @@ type Decrypter struct {
 	keysErr  error
 	unopened []string
 
-	connect     func() (store.Store, error) // nil unless the files are about to be applied
-	onNode      bool
-	usedCluster bool
-	submitted   func(*loader.Result) ([]meta.Object, error) // may be nil
+	closed []manifest.Problem // the files that could not be opened
+	onNode bool
 	// literal are the values of Secrets with each token replaced by its text, before any parser has read that.
 	literal map[meta.Key]map[string]string
 
@@ -274,8 +270,8 @@ func (d *Decrypter) findDecoded(s string) (hidden, bool) {
 	return h, ok
 }
 
-// describe replaces the tokens in a message by where their values are from.
-func (d *Decrypter) describe(message string) string {
+// Describe replaces the tokens in a message by where their values are from.
+func (d *Decrypter) Describe(message string) string {
 	return tokenForm().ReplaceAllStringFunc(message, func(token string) string {
 		if h, ok := d.hidden[token]; ok {
 			return "<encrypted " + h.origin + ">"
@@ -284,9 +280,9 @@ func (d *Decrypter) describe(message string) string {
 	})
 }
 
-// explain is describe for an error. Problems stay what they are, since callers complete their places.
-func (d *Decrypter) explain(err error) error {
-	text := d.describe(err.Error())
+// Explain is describe for an error. Problems stay what they are, since callers complete their places.
+func (d *Decrypter) Explain(err error) error {
+	text := d.Describe(err.Error())
 	all := (*manifest.Problems)(nil)
 	switch {
 	case text == err.Error():
@@ -295,7 +291,7 @@ func (d *Decrypter) explain(err error) error {
 		return errors.New(text)
 	}
 	for i, p := range all.List {
-		all.List[i].Object, all.List[i].Reason = d.describe(p.Object), d.describe(p.Reason)
+		all.List[i].Object, all.List[i].Reason = d.Describe(p.Object), d.Describe(p.Reason)
 	}
 	return explained{err: err, hint: "\n" + hint}
 }

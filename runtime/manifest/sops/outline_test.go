@@ -11,7 +11,7 @@ import (
 
 func TestOutlineNamesEncryptedValues(t *testing.T) {
 	key, d := sopstest.NewKey(t), WithoutKeys()
-	r, err := d.Outline(t.Context(), loader.Options{FS: fstest.MapFS{
+	r, err := loader.Outline(t.Context(), loader.Options{Decrypter: d, FS: fstest.MapFS{
 		"compose.yaml": {Data: []byte(`services: {web: {image: web, env_file: web.env, environment: {URL: "db://${DB}@db"}}}`)},
 		".env":         {Data: []byte(key.Encrypt(t, ".env", "DB=hunter2\n"))},
 		"web.env":      {Data: []byte(key.Encrypt(t, "web.env", "A=hunter2\n"))},

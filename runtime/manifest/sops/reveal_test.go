@@ -16,14 +16,24 @@ import (
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/manifest/loader"
 	"warren.io/warren/runtime/manifest/sops/sopstest"
+	"warren.io/warren/runtime/store"
 )
 
 func load(d *Decrypter, files map[string]string) (*loader.Result, error) {
+	return loadAt(nil, d, files)
+}
+
+// loadAt loads files for a site, which may be nil.
+func loadAt(site store.Store, d *Decrypter, files map[string]string) (*loader.Result, error) {
 	tree := fstest.MapFS{}
 	for name, content := range files {
 		tree[name] = &fstest.MapFile{Data: []byte(content), Mode: 0o644}
 	}
-	return d.Load(context.Background(), loader.Options{FS: tree, Name: "shop", Values: map[string]string{"X": "substituted"}}, ".")
+	o := loader.Options{FS: tree, Name: "shop", Values: map[string]string{"X": "substituted"}, Decrypter: d}
+	if site != nil {
+		o.Site = loader.SiteIn(site)
+	}
+	return loader.Load(context.Background(), o, ".")
 }
 
 func read(d *Decrypter, encrypted string) ([]meta.Object, error) {

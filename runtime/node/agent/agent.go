@@ -15,14 +15,13 @@ import (
 	"github.com/go-logr/logr"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/addons/upgrades"
 	agentnetwork "warren.io/warren/controllers/agent/network"
 	agentnode "warren.io/warren/controllers/agent/node"
 	"warren.io/warren/controllers/agent/tasks"
 	imagerecords "warren.io/warren/controllers/images"
 	"warren.io/warren/controllers/registry"
-	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/host"
@@ -254,9 +253,6 @@ func (a *Agent) Start(ctx context.Context) (err error) {
 // Enqueue has the controller of the Node look at it again.
 func (a *Agent) Enqueue() { a.engine.Enqueue(agentnode.Name, "") }
 
-// EnqueueUpgrade has the answer to the upgrade order reported again.
-func (a *Agent) EnqueueUpgrade() { a.engine.Enqueue(upgrades.OrdersName, "") }
-
 // Run runs the controllers until ctx ends.
 func (a *Agent) Run(ctx context.Context) error {
 	defer a.Metrics.Engines.Add(a.engine)()
@@ -277,18 +273,18 @@ func (a *Agent) Stop(context.Context) (err error) {
 }
 
 // Checks says how the mesh and the machine are, and which tasks a recovered store does not know.
-func (a *Agent) Checks(ctx context.Context) (checks []server.Check) {
+func (a *Agent) Checks(ctx context.Context) (checks []rpc.Check) {
 	tunnels := a.mesh.Load()
 	if tunnels == nil { // not started
 		return nil
 	}
-	c := server.Check{Name: "mesh", OK: true}
+	c := rpc.Check{Name: "mesh", OK: true}
 	if err := tunnels.Health(); err != nil {
 		c.OK, c.Message = false, err.Error()
 	}
 	checks = append(checks, c)
 	if cause := a.fitness.obstacle(); cause != "" {
-		checks = append(checks, server.Check{Name: "machine", Message: cause})
+		checks = append(checks, rpc.Check{Name: "machine", Message: cause})
 	}
 	if a.Unknown != nil {
 		checks = append(checks, a.Unknown.Checks(ctx)...)

@@ -12,8 +12,8 @@ import (
 	"github.com/go-logr/logr"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/store"
@@ -33,13 +33,13 @@ type UnknownTasks struct {
 }
 
 // Checks warns about unknown tasks.
-func (u *UnknownTasks) Checks(context.Context) []server.Check {
+func (u *UnknownTasks) Checks(context.Context) []rpc.Check {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if len(u.names) == 0 {
 		return nil
 	}
-	return []server.Check{{Name: "recovered", OK: true, Message: "warning: " + unknownMessage(u.names)}}
+	return []rpc.Check{{Name: "recovered", OK: true, Message: "warning: " + unknownMessage(u.names)}}
 }
 
 func unknownMessage(names []string) string {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/go-logr/logr"
 
+	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/cluster/leader"
@@ -140,9 +141,9 @@ func CheckMetricsAddress(address string) error {
 }
 
 // Info says which node this is.
-func (a *API) Info(ctx context.Context) (server.Info, error) {
+func (a *API) Info(ctx context.Context) (rpc.Info, error) {
 	id := a.Member.Identity() // under its lock: the API answers while the node starts
-	i := server.Info{Version: a.Version, Node: id.Name, ClusterID: id.Cluster, Leader: a.Leader.IsLeader()}
+	i := rpc.Info{Version: a.Version, Node: id.Name, ClusterID: id.Cluster, Leader: a.Leader.IsLeader()}
 	if a.Member.IsWorker() {
 		return i, nil
 	}
@@ -193,7 +194,7 @@ func CheckStarted(ctx context.Context, run string) error {
 	}
 	defer s.Close()
 	info, err := s.Info(ctx)
-	if err != nil || slices.ContainsFunc(info.Ready, func(c server.Check) bool { return c.Name == "containers" && c.OK }) {
+	if err != nil || slices.ContainsFunc(info.Ready, func(c rpc.Check) bool { return c.Name == "containers" && c.OK }) {
 		return err
 	}
 	var failing []string

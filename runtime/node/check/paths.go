@@ -16,6 +16,7 @@ import (
 
 	"golang.zx2c4.com/wireguard/wgctrl"
 
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/client"
@@ -30,7 +31,7 @@ const timeout = 8 * time.Second
 // runningNode is what the node on this machine has told.
 type runningNode struct {
 	dir      string
-	info     client.Info
+	info     rpc.Info
 	cluster  *v1.Cluster // nil while it has no store
 	problems []string    // in its status
 	subnet   netip.Prefix

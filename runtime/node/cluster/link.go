@@ -11,7 +11,6 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/cluster/uplink"
 	"warren.io/warren/runtime/node/machine/settings"
@@ -146,7 +145,7 @@ func (l *Link) CheckCache() error {
 }
 
 // CheckStore says how the store is. The supervisor knows about one that has not started.
-func (l *Link) CheckStore(ctx context.Context) []server.Check {
+func (l *Link) CheckStore(ctx context.Context) []rpc.Check {
 	if l.IsWorker() {
 		return l.checkJournal(ctx)
 	}
@@ -155,18 +154,18 @@ func (l *Link) CheckStore(ctx context.Context) []server.Check {
 	}
 	h := l.Member.Etcd.Load().Health()
 	if h.Err != nil {
-		return []server.Check{part.Check("store", h.Err)}
+		return []rpc.Check{part.Check("store", h.Err)}
 	}
-	return []server.Check{part.Warned("store", h.Warnings)}
+	return []rpc.Check{part.Warned("store", h.Warnings)}
 }
 
 // checkJournal also warns a worker if another machine says it is the same node.
-func (l *Link) checkJournal(ctx context.Context) []server.Check {
+func (l *Link) checkJournal(ctx context.Context) []rpc.Check {
 	c := l.cache.Load()
 	if c == nil {
 		return nil
 	}
-	checks := []server.Check{part.Check("journal", c.Health())}
+	checks := []rpc.Check{part.Check("journal", c.Health())}
 	o, err := c.Get(ctx, l.NodeKey())
 	if err != nil || v1.ActiveMachine(o.(*v1.Node)) == "" {
 		return checks

@@ -5,8 +5,8 @@ import (
 	"context"
 	"time"
 
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/node/machine/nodeops"
 	"warren.io/warren/runtime/policy/why"
 	"warren.io/warren/runtime/store"
@@ -16,7 +16,7 @@ import (
 const revisionTimeout = 2 * time.Second
 
 // RecordCall adds an entry to the audit log. It gets the present revision, which orders the entries of all managers.
-func (m *ControlPlane) RecordCall(c server.Change) {
+func (m *ControlPlane) RecordCall(c rpc.Change) {
 	s := m.etcd()
 	if s == nil {
 		return
@@ -31,5 +31,5 @@ func (m *ControlPlane) RecordCall(c server.Change) {
 
 // RecordChange is like RecordCall, for a change that has succeeded without the API's store.
 func (m *ControlPlane) RecordChange(c why.UserChange) {
-	m.RecordCall(server.Change{Author: c.Author, Verb: c.Verb, Key: c.Key.String(), Fields: c.Fields})
+	m.RecordCall(rpc.Change{Author: c.Author, Verb: c.Verb, Key: c.Key.String(), Fields: c.Fields})
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/backup"
@@ -130,7 +131,7 @@ func (m *ControlPlane) others() map[string]func() (*client.Store, error) {
 }
 
 // ReadAudit answers the API: for all managers, unless another one asks.
-func (m *ControlPlane) ReadAudit(ctx context.Context, q server.AuditQuery, emit func(server.Change) error) error {
+func (m *ControlPlane) ReadAudit(ctx context.Context, q rpc.AuditQuery, emit func(rpc.Change) error) error {
 	if server.TargetNode(ctx) == m.Name {
 		return m.Audit.ReadOwn(ctx, q, emit)
 	}
@@ -151,9 +152,9 @@ func (m *ControlPlane) LocateMembers(ctx context.Context) {
 }
 
 // CheckStalled fails the store's line of /readyz while its disk does not respond.
-func (m *ControlPlane) CheckStalled(context.Context) []server.Check {
+func (m *ControlPlane) CheckStalled(context.Context) []rpc.Check {
 	if err := m.etcd().CheckStalled(); err != nil {
-		return []server.Check{part.Check("store", err)}
+		return []rpc.Check{part.Check("store", err)}
 	}
 	return nil
 }

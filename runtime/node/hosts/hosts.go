@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/client"
@@ -189,15 +191,33 @@ func (h *Hosts) dial(node string) (host.API, error) {
 	return s.Host, nil
 }
 
-// OfTask returns the machine that a task is on: this one for unknown tasks, too, since it says best that there is no such task.
+// Connect implements server.Hosts.
+func (h *Hosts) Connect(ctx context.Context, node string) (grpc.ClientConnInterface, error) {
+	machine, err := h.ofNode(ctx, node)
+	if other, ok := machine.(client.Host); ok {
+		return other.Conn(), nil
+	}
+	return nil, err
+}
+
+// OfTask returns the machine that a task is on.
 func (h *Hosts) OfTask(ctx context.Context, task string) (host.API, error) {
-	if h.CheckManager() == nil {
-		o, err := h.Store.Get(ctx, meta.Key{Kind: v1.TaskKind.Name, Name: v1.TaskOf(task)})
-		if err == nil && o.(*v1.Task).Spec.Node != "" && o.(*v1.Task).Spec.Node != h.Self() {
-			return h.dial(o.(*v1.Task).Spec.Node)
-		}
+	if node := h.NodeOfTask(ctx, task); node != "" {
+		return h.dial(node)
 	}
 	return h.here()
+}
+
+// NodeOfTask returns "" for this node: also for unknown tasks, since it says best that there is no such task.
+func (h *Hosts) NodeOfTask(ctx context.Context, task string) string {
+	if h.CheckManager() != nil {
+		return ""
+	}
+	o, err := h.Store.Get(ctx, meta.Key{Kind: v1.TaskKind.Name, Name: v1.TaskOf(task)})
+	if err != nil || o.(*v1.Task).Spec.Node == h.Self() {
+		return ""
+	}
+	return o.(*v1.Task).Spec.Node
 }
 
 // leftover and the ID of data, as in data/db-17, is how a manager asks a node for snapshots of data that has moved away: the node does not know
@@ -242,4 +262,13 @@ func (h *Hosts) OfVolume(ctx context.Context, volume, node string) (context.Cont
 		return client.WithNode(ctx, at), there, leftover + id, nil
 	}
 	return ctx, there, volume, nil
+}
+
+// MeshPeers returns the state of this machine's tunnels, nothing before containers are up.
+func (h *Hosts) MeshPeers() []host.PeerState {
+	l, err := h.here()
+	if err != nil {
+		return nil
+	}
+	return l.mesh.Mesh().Peers
 }

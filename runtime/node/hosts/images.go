@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/opencontainers/go-digest"
+
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
@@ -153,4 +155,28 @@ func (h *Hosts) resolvers(ctx context.Context, except, image string) (names []st
 		}
 	}
 	return names[:min(len(names), maxResolvers)], nil
+}
+
+// FindLayer returns the digest of a blob on this node that has a diff ID.
+func (h *Hosts) FindLayer(ctx context.Context, diffID string) (string, error) {
+	l, err := h.here()
+	if err != nil {
+		return "", err
+	}
+	blob, err := l.FindLayer(ctx, digest.Digest(diffID))
+	return blob.Digest.String(), err
+}
+
+// ImageRegistry implements server.Hosts.
+func (h *Hosts) ImageRegistry() (host.ImageRegistry, error) {
+	l, err := h.here()
+	if err != nil {
+		return nil, err
+	}
+	return h.Repositories.Registry(l.ImageRegistry()), nil
+}
+
+// DeleteImage implements server.Hosts.
+func (h *Hosts) DeleteImage(ctx context.Context, repository, reference string) error {
+	return h.Repositories.Delete(ctx, repository, reference)
 }

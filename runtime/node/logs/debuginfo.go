@@ -19,7 +19,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/api/server"
+	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/network/dns"
 )
@@ -49,7 +49,7 @@ type DebugReporter struct {
 }
 
 // Report emits one part after the other.
-func (r *DebugReporter) Report(ctx context.Context, emit func(server.Report) error) error {
+func (r *DebugReporter) Report(ctx context.Context, emit func(rpc.Report) error) error {
 	for _, part := range []struct {
 		name  string
 		write func(context.Context, *bytes.Buffer) error
@@ -63,7 +63,7 @@ func (r *DebugReporter) Report(ctx context.Context, emit func(server.Report) err
 			b.Truncate(maxReport)
 			err = errors.Join(err, fmt.Errorf("truncated after %d bytes", maxReport))
 		}
-		out := server.Report{Name: part.name, Data: b.Bytes()}
+		out := rpc.Report{Name: part.name, Data: b.Bytes()}
 		if err != nil {
 			out.Err = err.Error()
 		}

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"warren.io/warren/runtime/api/server"
+	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/node/metrics"
 )
 
@@ -44,8 +44,8 @@ func TestReportsOfAStartingNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, _ = io.WriteString(n.Log, "a line of the log\n")
-	got := map[string]server.Report{}
-	if err := n.Report(t.Context(), func(r server.Report) error { got[r.Name] = r; return nil }); err != nil {
+	got := map[string]rpc.Report{}
+	if err := n.Report(t.Context(), func(r rpc.Report) error { got[r.Name] = r; return nil }); err != nil {
 		t.Fatal(err)
 	}
 	for name, want := range map[string]string{
@@ -60,7 +60,7 @@ func TestReportsOfAStartingNode(t *testing.T) {
 		t.Errorf("tasks: %+v", r)
 	}
 	gone := errors.New("nobody listens")
-	if err := n.Report(context.Background(), func(server.Report) error { return gone }); !errors.Is(err, gone) {
+	if err := n.Report(context.Background(), func(rpc.Report) error { return gone }); !errors.Is(err, gone) {
 		t.Errorf("got %v", err)
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"context"
 	"errors"
 
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/machine/diskhealth"
 	"warren.io/warren/runtime/host/machine/reserve"
@@ -38,7 +38,7 @@ func (m Health) DiskFault() v1.DiskFault {
 }
 
 // checkDisk returns a line of /readyz if the data directory or the volumes cannot be written.
-func (m Health) checkDisk(context.Context) []server.Check {
+func (m Health) checkDisk(context.Context) []rpc.Check {
 	problem := m.DiskFault().Message
 	if !diskhealth.Broken(m.Disk.Fault()) {
 		if full := m.Disk.Check(); full != "" {
@@ -48,10 +48,10 @@ func (m Health) checkDisk(context.Context) []server.Check {
 	if problem == "" {
 		return nil
 	}
-	return []server.Check{part.Check("disk", errors.New(problem))}
+	return []rpc.Check{part.Check("disk", errors.New(problem))}
 }
 
-func (m Health) checkHost(ctx context.Context) (checks []server.Check) {
+func (m Health) checkHost(ctx context.Context) (checks []rpc.Check) {
 	h, err := m.Hosts.Local()
 	if err == nil {
 		_, err = h.Observe(ctx)

@@ -48,7 +48,7 @@ type Operations struct {
 	Disk    *reserve.Monitor
 	Audit   *nodeops.AuditLog
 
-	Checks func(context.Context) []server.Check
+	Checks func(context.Context) []rpc.Check
 	// CheckNext returns the --unlock-key-file of the next process, and why that would not start as this node.
 	CheckNext func(context.Context) (unlockKeyFile string, err error)
 	Restart   func(context.Context) error
@@ -115,7 +115,7 @@ func (o *Operations) hasStarted() bool {
 
 func (o *Operations) describeProcess(ctx context.Context) *rpc.NodeProcess {
 	p := &rpc.NodeProcess{Version: o.Version, Started: o.hasStarted(), Locked: o.Service.Secrets.Locked()}
-	checks, err := nodeops.Within(ctx, lookTimeout, func(ctx context.Context) ([]server.Check, error) {
+	checks, err := nodeops.Within(ctx, lookTimeout, func(ctx context.Context) ([]rpc.Check, error) {
 		return o.Checks(ctx), nil
 	})
 	for _, c := range append(checks, part.Check("readiness", err)) {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/go-logr/logr"
 
-	"warren.io/warren/runtime/api/server"
+	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/store/etcd"
 )
@@ -28,7 +28,7 @@ type Part struct {
 	// Stop is called when nothing works in the background any more, also if Start has failed.
 	Stop func(context.Context) error
 	// Checks are the part's lines of /readyz. They are asked for before the part has started, too.
-	Checks func(context.Context) []server.Check
+	Checks func(context.Context) []rpc.Check
 }
 
 // Loop returns a part that works in the background and cannot fail.
@@ -124,7 +124,7 @@ func (s *Supervisor) LogFailure(part string, err error) {
 }
 
 // Checks returns the lines of /readyz. What a part says itself replaces what was noted about it.
-func (s *Supervisor) Checks(ctx context.Context) []server.Check {
+func (s *Supervisor) Checks(ctx context.Context) []rpc.Check {
 	out := s.Health.Checks()
 	s.mu.Lock()
 	parts := s.parts
@@ -138,9 +138,9 @@ func (s *Supervisor) Checks(ctx context.Context) []server.Check {
 }
 
 // replaceChecks puts each check in the place of the one with its name, or else at the end.
-func replaceChecks(all []server.Check, checks ...server.Check) []server.Check {
+func replaceChecks(all []rpc.Check, checks ...rpc.Check) []rpc.Check {
 	for _, c := range checks {
-		if i := slices.IndexFunc(all, func(o server.Check) bool { return o.Name == c.Name }); i >= 0 {
+		if i := slices.IndexFunc(all, func(o rpc.Check) bool { return o.Name == c.Name }); i >= 0 {
 			all[i] = c
 		} else {
 			all = append(all, c)
@@ -152,7 +152,7 @@ func replaceChecks(all []server.Check, checks ...server.Check) []server.Check {
 // Health holds what is noted about parts, in the order in which they were first named.
 type Health struct {
 	mu     sync.Mutex
-	checks []server.Check
+	checks []rpc.Check
 }
 
 // Set notes how a part is: nil if it works.
@@ -163,15 +163,15 @@ func (h *Health) Set(name string, err error) {
 }
 
 // Checks returns the notes as lines of /readyz.
-func (h *Health) Checks() []server.Check {
+func (h *Health) Checks() []rpc.Check {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return slices.Clone(h.checks)
 }
 
 // Check returns a line of /readyz.
-func Check(name string, err error) server.Check {
-	c := server.Check{Name: name, OK: err == nil}
+func Check(name string, err error) rpc.Check {
+	c := rpc.Check{Name: name, OK: err == nil}
 	if err != nil {
 		c.Message = err.Error()
 	}
@@ -179,8 +179,8 @@ func Check(name string, err error) server.Check {
 }
 
 // Warned returns a line of /readyz about troubles that do not keep a node from working.
-func Warned(name string, warnings []string) server.Check {
-	c := server.Check{Name: name, OK: true}
+func Warned(name string, warnings []string) rpc.Check {
+	c := rpc.Check{Name: name, OK: true}
 	if len(warnings) > 0 {
 		c.Message = "warning: " + strings.Join(warnings, "; ")
 	}

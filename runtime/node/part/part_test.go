@@ -8,7 +8,7 @@ import (
 
 	"github.com/go-logr/logr"
 
-	"warren.io/warren/runtime/api/server"
+	"warren.io/warren/apis/rpc"
 )
 
 // Parts start in their order, are drained and stopped in reverse order, and one that does not start is stopped, too.
@@ -41,10 +41,10 @@ func TestSupervisorChecks(t *testing.T) {
 	s := &Supervisor{Log: logr.Discard()}
 	s.Health.Set("store", errors.New("is starting"))
 	s.Health.Set("manifests", nil)
-	s.parts = []Part{{Checks: func(context.Context) []server.Check {
-		return []server.Check{Warned("disk", []string{"nearly full"}), Check("store", nil)}
+	s.parts = []Part{{Checks: func(context.Context) []rpc.Check {
+		return []rpc.Check{Warned("disk", []string{"nearly full"}), Check("store", nil)}
 	}}}
-	want := []server.Check{{Name: "store", OK: true}, {Name: "manifests", OK: true}, {Name: "disk", OK: true, Message: "warning: nearly full"}}
+	want := []rpc.Check{{Name: "store", OK: true}, {Name: "manifests", OK: true}, {Name: "disk", OK: true, Message: "warning: nearly full"}}
 	if got := s.Checks(t.Context()); !slices.Equal(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}

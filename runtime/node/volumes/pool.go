@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/api/server"
+	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/machine/reserve"
@@ -118,7 +118,7 @@ func (v *Pool) setWarning(reason string, err error) {
 	meta.SetEntry(&v.warnings, reason, err.Error())
 }
 
-func (v *Pool) checks(context.Context) []server.Check {
+func (v *Pool) checks(context.Context) []rpc.Check {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	var warnings []string
@@ -128,5 +128,5 @@ func (v *Pool) checks(context.Context) []server.Check {
 	if len(warnings) == 0 {
 		return nil
 	}
-	return []server.Check{part.Warned("volume-pool", warnings)}
+	return []rpc.Check{part.Warned("volume-pool", warnings)}
 }

@@ -10,6 +10,7 @@ import (
 // Descriptor has the answers for one kind. No zero value is an answer.
 type Descriptor struct {
 	Roles    Roles
+	Limited  Limited
 	workers  workerView
 	Cache    Cache
 	Rollback Rollback
@@ -19,6 +20,20 @@ type Descriptor struct {
 
 // Roles are the least roles that it takes to read, write and delete objects. Admission decides what nobody may do.
 type Roles struct{ Read, Write, Delete v1.Role }
+
+// Limited is what a user who is limited to projects may do with a kind. Package projects says which fields that means.
+type Limited int
+
+// Each of the last three includes the one before.
+const (
+	Unseen    Limited = iota + 1
+	Reduced           // sees some fields of every object
+	Public            // sees every object
+	Excerpt           // sees some fields of the project's own
+	Readable          // sees the project's own
+	Deletable         // and deletes them
+	Writable          // and writes them
+)
 
 // Cache is how a worker keeps the objects that it gets.
 type Cache string
@@ -48,7 +63,7 @@ const (
 )
 
 // unknown is for a kind without a descriptor. It exposes nothing, restores nothing, and counts for backups.
-var unknown = Descriptor{Roles{admin, admin, admin}, hidden, NotSent, NeverRestored, whole, Assessed}
+var unknown = Descriptor{Roles{admin, admin, admin}, Unseen, hidden, NotSent, NeverRestored, whole, Assessed}
 
 // Of returns the descriptor of a kind.
 func Of(kind string) Descriptor {

@@ -26,6 +26,7 @@ func TestEveryKindHasEveryAnswer(t *testing.T) {
 		}
 		for question, answered := range map[string]bool{
 			"roles":    d.Roles.Read.IsUserRole() && d.Roles.Write.IsUserRole() && d.Roles.Delete.IsUserRole(),
+			"limited":  d.Limited != 0,
 			"workers":  d.workers.readers != nil && d.workers.shared != nil,
 			"cache":    slices.Contains([]Cache{NotSent, InMemory, OnDisk, Erased}, d.Cache),
 			"rollback": slices.Contains([]Rollback{NotInSets, Reverted, KeepCredentials, Kept, NeverRestored}, d.Rollback),

@@ -8,6 +8,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/policy/kinds"
 )
 
 // Write is a change of one object. Old is nil if it does not exist, and New is nil for a deletion.
@@ -65,12 +66,12 @@ type admission struct {
 
 // prepare refuses a write of another's object, and otherwise records the project.
 func (a admission) prepare(w *Write) error {
-	least := writable
+	least := kinds.Writable
 	if w.New == nil {
-		least = deletable
+		least = kinds.Deletable
 	}
 	switch {
-	case kindAccess[w.Key.Kind] < least:
+	case kinds.Of(w.Key.Kind).Limited < least:
 		return &Refusal{Key: w.Key, Problem: "a user who is limited to projects cannot change this kind"}
 	case w.Old != nil && !a.Owns(w.Old):
 		return &Refusal{Key: w.Key, Problem: "the name is taken; choose another one"}

@@ -5,6 +5,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/policy/kinds"
 )
 
 // IsWritable reports whether a limited operator may change an object of their project. The change itself may still need a grant.
@@ -12,7 +13,7 @@ func IsWritable(o meta.Object) bool {
 	if source, ok := o.(*v1.GitSource); ok && !source.Spec.IsLimited() {
 		return false
 	}
-	return kindAccess[o.Key().Kind] == writable
+	return kinds.Of(o.Key().Kind).Limited == kinds.Writable
 }
 
 // IsInAny reports whether a workload is in one of the projects to which a technician is limited.

@@ -9,40 +9,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 )
 
-// access is what a limited user may do with a kind. The zero value allows nothing.
-type access int
-
-const (
-	hidden    access = iota
-	reduced          // sees the fields in shown of every object
-	public           // sees every object
-	excerpt          // sees the fields in shown of the project's own
-	read             // sees the project's own
-	deletable        // and deletes them
-	writable         // and writes them, as far as fields allows
-)
-
-// kindAccess has every kind.
-var kindAccess = map[string]access{
-	"Service": writable, "Job": writable, "CronJob": writable, "Ingress": writable, "Secret": writable, "Config": writable,
-	"Volume": writable, "VolumeOperation": writable, "GitSource": writable,
-
-	"Task": deletable, "ContentRevision": deletable,
-	"Revision": read, "VIP": read, "Event": read, "Certificate": read, "Set": read, "Project": read,
-	"CustomResource": read, // its controller would act for the writer with an operator's rights
-	"Cluster":        reduced, "Node": reduced,
-	"Issuer": public, "CustomResourceDefinition": public,
-
-	"ImageCopy": read, // of imports only; apply compares them with what runs
-
-	"BackupSeries": excerpt, // the health of a volume depends on it
-
-	"Trial":           hidden, // the leader writes its earlier objects with all rights
-	"FloatingAddress": hidden, "Bundle": hidden, "SetRevision": hidden, "Delivery": hidden,
-	"Notification": hidden, "BackupTarget": hidden, "LogTarget": hidden, "LogShipper": hidden,
-	"Upgrade": hidden, "Relay": hidden, "Token": hidden, "User": hidden, "Authority": hidden,
-}
-
 // shown has all fields of the reduced kinds and the excerpts by their type: those that a limited user sees, and the others.
 var shown = map[string]struct{ yes, no string }{
 	"ClusterSpec": {

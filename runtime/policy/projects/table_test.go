@@ -7,18 +7,8 @@ import (
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/policy/kinds"
 )
-
-func TestEveryKindIsClassified(t *testing.T) {
-	for _, kind := range v1.Kinds {
-		if _, ok := kindAccess[kind.Name]; !ok {
-			t.Errorf("kindAccess lacks %s: decide what a limited user may do with it", kind.Name)
-		}
-	}
-	if len(kindAccess) != len(v1.Kinds) {
-		t.Errorf("kindAccess has %d kinds, want %d", len(kindAccess), len(v1.Kinds))
-	}
-}
 
 func TestEveryWritableFieldIsClassified(t *testing.T) {
 	table, seen := fields(), map[string]bool{}
@@ -57,7 +47,7 @@ func TestEveryWritableFieldIsClassified(t *testing.T) {
 		}
 	}
 	for _, kind := range v1.Kinds {
-		if kindAccess[kind.Name] == writable {
+		if kinds.Of(kind.Name).Limited == kinds.Writable {
 			visit(reflect.TypeOf(kind.New().SpecOf()))
 		}
 	}
@@ -70,7 +60,7 @@ func TestEveryWritableFieldIsClassified(t *testing.T) {
 
 func TestEveryReducedFieldIsClassified(t *testing.T) {
 	for _, kind := range v1.Kinds {
-		if a := kindAccess[kind.Name]; a != reduced && a != excerpt {
+		if a := kinds.Of(kind.Name).Limited; a != kinds.Reduced && a != kinds.Excerpt {
 			continue
 		}
 		o := kind.New()

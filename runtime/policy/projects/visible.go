@@ -7,14 +7,15 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/policy/kinds"
 )
 
 // IsHidden reports whether a limited user sees no object of a kind.
-func IsHidden(kind string) bool { return kindAccess[kind] == hidden }
+func IsHidden(kind string) bool { return kinds.Of(kind).Limited == kinds.Unseen }
 
 // IsShownInFull reports whether a limited user sees all fields of those objects of a kind that it sees.
 func IsShownInFull(kind string) bool {
-	return !slices.Contains([]access{hidden, reduced, excerpt}, kindAccess[kind])
+	return !slices.Contains([]kinds.Limited{kinds.Unseen, kinds.Reduced, kinds.Excerpt}, kinds.Of(kind).Limited)
 }
 
 // Visible returns what the scope sees of an object: the object, a copy with less in it, or nil.
@@ -22,18 +23,18 @@ func (s Scope) Visible(o meta.Object) meta.Object {
 	if o == nil {
 		return nil
 	}
-	switch a := kindAccess[o.Key().Kind]; {
-	case a == public:
+	switch a := kinds.Of(o.Key().Kind).Limited; {
+	case a == kinds.Public:
 		return o
-	case a == reduced:
+	case a == kinds.Reduced:
 		o = s.reduce(o)
-	case a == hidden, !s.Owns(o):
+	case a == kinds.Unseen, !s.Owns(o):
 		return nil
-	case a == excerpt:
+	case a == kinds.Excerpt:
 		o = s.reduce(o)
 	default:
 		o = o.Clone()
-		if a == writable { // as any write of this user makes it, so that a plan shows what the server will add
+		if a == kinds.Writable { // as any write of this user makes it, so that a plan shows what the server will add
 			o.Meta().Annotate(v1.AnnotationLimited, "true")
 		}
 	}

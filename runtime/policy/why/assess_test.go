@@ -119,7 +119,7 @@ func TestNothingIsHealthyInAStaleView(t *testing.T) {
 		t.Errorf("the answer about an object that the view lacks is %q, want that its state is unknown", a.Cause)
 	}
 	in.Snapshot.All(func(o meta.Object) {
-		if got := health.Judge(in, o); got != Unknown {
+		if got := health.Judge(in, o); got != health.Unknown {
 			t.Errorf("%s is %s, want Unknown", o.Key(), got)
 		}
 	})

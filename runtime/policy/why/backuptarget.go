@@ -14,7 +14,7 @@ import (
 const maxSeries = 10
 
 func (s *explainer) backupTarget(t *v1.BackupTarget) {
-	s.setCauseUpTo(Healthy, "is ready: %s", health.BackupScope(s.Input, t))
+	s.setCauseUpTo(health.Healthy, "is ready: %s", health.BackupScope(s.Input, t))
 	all := health.BackupSeriesOf(s.Input, t)
 	slices.SortStableFunc(all, func(a, b *v1.BackupSeries) int {
 		return int(s.AssessSeries(b).Health - s.AssessSeries(a).Health)
@@ -32,14 +32,14 @@ func (s *explainer) backupTarget(t *v1.BackupTarget) {
 		s.addCommand("warrenctl backup run %s --accept-loss   # once you know who removed the backups", t.Metadata.Name)
 	}
 	lasting := []string{health.ReasonBackupsLost, health.ReasonOtherCluster, health.ReasonIncomplete}
-	if s.assessment.Health >= Degraded && !slices.Contains(lasting, s.assessment.Reason) {
+	if s.assessment.Health >= health.Degraded && !slices.Contains(lasting, s.assessment.Reason) {
 		s.addCommand("warrenctl backup run %s   # to try again now", t.Metadata.Name)
 	}
 	s.events(false)
 }
 
 func (s *explainer) backupSeries(series *v1.BackupSeries) {
-	s.setCauseUpTo(Healthy, "has %s", DescribeBackups(s.Input, series))
+	s.setCauseUpTo(health.Healthy, "has %s", DescribeBackups(s.Input, series))
 	s.addCommand("warrenctl why backuptarget/%s", series.Spec.Target)
 	s.events(false)
 }
@@ -52,9 +52,9 @@ func (s *explainer) addTargets(v *v1.Volume) {
 }
 
 // DescribeBackups says what can be restored from a series, and what is wrong with it.
-func DescribeBackups(v Input, s *v1.BackupSeries) string {
+func DescribeBackups(v health.Input, s *v1.BackupSeries) string {
 	a, found := v.AssessBackups(s), &s.Status.Found
-	if v.AssessReport(s).Health != Healthy {
+	if v.AssessReport(s).Health != health.Healthy {
 		return a.Message
 	}
 	var parts []string
@@ -62,7 +62,7 @@ func DescribeBackups(v Input, s *v1.BackupSeries) string {
 		parts = append(parts, fmt.Sprintf("%s in %s, the newest from %s ago",
 			count(found.Backups, "backup"), v1.Size(found.Stored), v1.Age(found.Time, v.Now)))
 	}
-	if a.Health != Healthy {
+	if a.Health != health.Healthy {
 		parts = append(parts, a.Message)
 	} else if v.SharesFate(s) {
 		parts = append(parts, "on the same disk as the data")
@@ -83,7 +83,7 @@ func DescribeBackups(v Input, s *v1.BackupSeries) string {
 }
 
 // DescribeLastBackup says where the newest backup of a volume was last seen, or returns "" if none is within reach.
-func DescribeLastBackup(v Input, x *v1.Volume) string {
+func DescribeLastBackup(v health.Input, x *v1.Volume) string {
 	place, made := v.NewestBackup(x)
 	if s, at := v.NewestOnTarget(x); at.After(made) {
 		place, made = "backuptarget/"+s.Spec.Target, at

@@ -2,7 +2,6 @@ package why
 
 import (
 	"slices"
-	"strings"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/policy/health"
@@ -11,7 +10,7 @@ import (
 // addBlockages adds the blockages of a node that are not the cause, and the remedies of all.
 func (s *explainer) addBlockages(n *v1.Node) {
 	for i, b := range slices.Concat(n.Status.Blocked, n.Status.Firewalled) {
-		if i > 0 || !s.isCause(b) {
+		if i > 0 || !s.tells(b.Message) {
 			s.addDetail("%s", b.Message)
 		}
 		if !slices.Contains(s.Try, b.Remedy) && b.Remedy != "" {
@@ -23,7 +22,7 @@ func (s *explainer) addBlockages(n *v1.Node) {
 // addServiceBlockages adds the first few blockages of a service, and where to learn the remedy.
 func (s *explainer) addServiceBlockages(all []health.NodeBlockage) {
 	for _, b := range all[:min(len(all), maxTasks)] {
-		if !s.isCause(b.Blockage) || !strings.Contains(s.Cause, "on node "+b.Node+" ") {
+		if !s.tells(b.Message) || !s.tells("on node "+b.Node+" ") {
 			s.addDetail("on node %s %s", b.Node, b.Message)
 		}
 	}
@@ -36,10 +35,8 @@ func (s *explainer) addServiceBlockages(all []health.NodeBlockage) {
 func (s *explainer) addFirewalled(svc *v1.Service) {
 	closed, _ := s.Firewalled(svc)
 	for _, b := range closed[:min(len(closed), maxTasks)] {
-		if !strings.Contains(s.Cause, "on node "+b.Node+" "+b.Message) {
+		if !s.tells("on node " + b.Node + " " + b.Message) {
 			s.addDetail("%s", b.WithRemedy())
 		}
 	}
 }
-
-func (s *explainer) isCause(b v1.Blockage) bool { return strings.HasSuffix(s.Cause, b.Message) }

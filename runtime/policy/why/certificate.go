@@ -5,6 +5,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/policy/health"
 )
 
 func (s *explainer) certificate(c *v1.Certificate) {
@@ -24,7 +25,7 @@ func (s *explainer) certificate(c *v1.Certificate) {
 		s.setCause("is due for renewal, but the leader has not started to renew it; a locked leader cannot renew certificates")
 		s.addCommand("warrenctl cluster unlock")
 	default:
-		s.setCauseUpTo(Progressing, "is valid, and will be renewed %s", v1.Until(renewAt, s.Now))
+		s.setCauseUpTo(health.Progressing, "is valid, and will be renewed %s", v1.Until(renewAt, s.Now))
 	}
 	if st.Issued.Serial != "" {
 		s.addDetail("the certificate of %s was signed by %s, and expires %s", c.Spec.Host, st.Issued.Signer, v1.Until(st.Issued.NotAfter, s.Now))

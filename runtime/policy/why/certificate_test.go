@@ -8,6 +8,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/policy/health"
 )
 
 func TestCertificate(t *testing.T) {
@@ -28,7 +29,7 @@ func TestCertificate(t *testing.T) {
 	} {
 		c := meta.New[v1.Certificate]("shop")
 		c.Status = status
-		a, _ := Explain(Input{Snapshot: control.NewSnapshot(v1.Kinds, []meta.Object{c}, 1), Now: now}, c.Key())
+		a, _ := Explain(health.Input{Snapshot: control.NewSnapshot(v1.Kinds, []meta.Object{c}, 1), Now: now}, c.Key())
 		if got := strings.Join(a.Lines(), "\n"); !strings.Contains(got, want) {
 			t.Errorf("want %q in\n%s", want, got)
 		}

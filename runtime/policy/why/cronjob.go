@@ -3,6 +3,7 @@ package why
 import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/policy/health"
 )
 
 // maxMissed is the number of ranges of missed runs in an answer.
@@ -12,7 +13,7 @@ func (s *explainer) cronJob(c *v1.CronJob) {
 	st, zone := &c.Status, c.Spec.TimeZone
 	switch ready := st.Conditions.Find(v1.ConditionReady); {
 	case ready.Status == "" || st.ObservedGeneration < c.Metadata.Generation:
-		s.setCauseUpTo(Progressing, "was changed, and the leader has not processed the change yet")
+		s.setCauseUpTo(health.Progressing, "was changed, and the leader has not processed the change yet")
 	case ready.Status != meta.True:
 		s.setCause("is not ready (for %s): %s", v1.Age(ready.TransitionTime, s.Now), ready.Message)
 	case c.Spec.Suspend:
@@ -21,7 +22,7 @@ func (s *explainer) cronJob(c *v1.CronJob) {
 		s.setCause("runs next in %s, but its last run failed: %s", v1.Age(s.Now, v1.NextRun(c, s.Now)), v1.JobResult(s.FailedRun(c)).Message)
 	default:
 		next := v1.NextRun(c, s.Now)
-		s.setCauseUpTo(Progressing, "runs next in %s, at %s: %s", v1.Age(s.Now, next), v1.FormatRunTime(next, zone), ready.Message)
+		s.setCauseUpTo(health.Progressing, "runs next in %s, at %s: %s", v1.Age(s.Now, next), v1.FormatRunTime(next, zone), ready.Message)
 	}
 	if !st.LastScheduleTime.IsZero() {
 		s.lastRun(c)

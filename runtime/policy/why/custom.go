@@ -19,9 +19,9 @@ func (s *explainer) custom(r *v1.CustomResource) {
 		s.setCause("has no condition Ready: no controller has reported on it")
 		s.suggestController(r.Key().Unwrap().Kind)
 	case ready.Status == "":
-		s.setCauseUpTo(Healthy, "has no condition Ready, so its health is not assessed")
+		s.setCauseUpTo(health.Healthy, "has no condition Ready, so its health is not assessed")
 	case ready.Status == meta.True:
-		s.setCauseUpTo(Healthy, "is ready: %s", ready.Message)
+		s.setCauseUpTo(health.Healthy, "is ready: %s", ready.Message)
 	default:
 		s.setCause("is not ready (for %s): %s", v1.Age(ready.TransitionTime, s.Now), ready.Message)
 		if health.IsBehind(r) {

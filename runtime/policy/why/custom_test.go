@@ -20,23 +20,23 @@ func TestDeclaredKinds(t *testing.T) {
 		condition      meta.Condition
 		observed       int64
 		deleted        time.Time
-		health, change Health
+		health, change health.Health
 		says           string
 	}{
-		"other condition": {condition: meta.Condition{Type: "Recording", Status: meta.False, Message: "a\nb"}, change: Progressing,
+		"other condition": {condition: meta.Condition{Type: "Recording", Status: meta.False, Message: "a\nb"}, change: health.Progressing,
 			says: "its health is not assessed\n  its condition Recording is False: a b\n"},
 		"ready":        {condition: ready(meta.True, time.Hour), says: "is ready"},
-		"just offline": {condition: ready(meta.False, time.Second), health: Progressing, change: Progressing},
-		"offline": {condition: ready(meta.False, time.Hour), observed: 2, health: Failing, change: Progressing,
+		"just offline": {condition: ready(meta.False, time.Second), health: health.Progressing, change: health.Progressing},
+		"offline": {condition: ready(meta.False, time.Hour), observed: 2, health: health.Failing, change: health.Progressing,
 			says: "camera/front is not ready (for 60m): signal try: this\n"},
-		"at work": {condition: ready(meta.Unknown, time.Minute), health: Progressing, change: Progressing},
-		"unknown": {condition: ready(meta.Unknown, time.Hour), health: Degraded, change: Progressing},
-		"ready before a change": {condition: ready(meta.True, time.Hour), observed: 1, health: Progressing, change: Progressing,
+		"at work": {condition: ready(meta.Unknown, time.Minute), health: health.Progressing, change: health.Progressing},
+		"unknown": {condition: ready(meta.Unknown, time.Hour), health: health.Degraded, change: health.Progressing},
+		"ready before a change": {condition: ready(meta.True, time.Hour), observed: 1, health: health.Progressing, change: health.Progressing,
 			says: "has not processed the latest change"},
-		"offline before a change": {condition: ready(meta.False, time.Hour), observed: 1, health: Failing, change: Progressing,
+		"offline before a change": {condition: ready(meta.False, time.Hour), observed: 1, health: health.Failing, change: health.Progressing,
 			says: "has not processed the latest change"},
-		"deleting": {deleted: now, health: Progressing, change: Progressing, says: "waits for the controller cameras"},
-		"stuck":    {deleted: now.Add(-time.Hour), health: Degraded, change: Progressing, says: "delete camera/front --remove-finalizers"},
+		"deleting": {deleted: now, health: health.Progressing, change: health.Progressing, says: "waits for the controller cameras"},
+		"stuck":    {deleted: now.Add(-time.Hour), health: health.Degraded, change: health.Progressing, says: "delete camera/front --remove-finalizers"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := meta.New[v1.CustomResource](meta.CustomKey("Camera", "front").Name)
@@ -44,9 +44,9 @@ func TestDeclaredKinds(t *testing.T) {
 			r.Metadata.Created = now.Add(-time.Minute)
 			r.Metadata.Deleted, r.Metadata.Finalizers = c.deleted, []string{"cameras"}
 			r.Status.Conditions, r.Status.ObservedGeneration = meta.Conditions{c.condition}, c.observed
-			in := Input{Snapshot: control.NewSnapshot(v1.Kinds, []meta.Object{r}, 1), Now: now}
+			in := health.Input{Snapshot: control.NewSnapshot(v1.Kinds, []meta.Object{r}, 1), Now: now}
 
-			if a := health.Assess(in, r); a.Health != c.health || a.Failed() != (c.health >= Degraded) {
+			if a := health.Assess(in, r); a.Health != c.health || a.Failed() != (c.health >= health.Degraded) {
 				t.Errorf("Assess = %+v, want %s", a, c.health)
 			}
 			if got := health.AssessChange(in, r).Health; got != c.change {
@@ -56,7 +56,7 @@ func TestDeclaredKinds(t *testing.T) {
 			if got := strings.Join(answer.Lines(), "\n"); !strings.Contains(got, c.says) {
 				t.Errorf("Explain = %q, want %q in it", got, c.says)
 			}
-			if a := health.AssessMembers(in, "shop"); (a.Health != Healthy) != (name == "stuck") {
+			if a := health.AssessMembers(in, "shop"); (a.Health != health.Healthy) != (name == "stuck") {
 				t.Errorf("the members of its set are %+v, want only a missing controller to count", a)
 			}
 			if _, found := health.ObstacleToRestart(in); found {
@@ -77,7 +77,7 @@ func TestRecreatedObjectWithoutController(t *testing.T) {
 		e.Status.Last, e.Status.Message = now.Add(-age), "by anna"
 		all = append(all, e)
 	}
-	answer, _ := Explain(Input{Snapshot: control.NewSnapshot(v1.Kinds, all, 1), Now: now}, r.Key())
+	answer, _ := Explain(health.Input{Snapshot: control.NewSnapshot(v1.Kinds, all, 1), Now: now}, r.Key())
 	got := strings.Join(answer.Lines(), "\n")
 	for text, want := range map[string]bool{"no controller has reported": true, "Created": true, "Changed": false, "Deleted": false} {
 		if strings.Contains(got, text) != want {

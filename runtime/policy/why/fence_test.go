@@ -7,6 +7,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/policy/health"
 )
 
 func TestUnboundFenceIsWarnedOf(t *testing.T) {
@@ -39,7 +40,7 @@ func TestLostExceptionIsNamed(t *testing.T) {
 	const warning = "service/poller loses the closed range 192.168.10.0/24 despite its exception: there is none for service/side,"
 	for except, isLost := range map[string]bool{"service/poller": true, "service/poller service/side": false, "": false} {
 		cluster.Spec.ClosedRanges = []v1.ClosedRange{{Range: "192.168.10.0/24", Except: strings.Fields(except)}}
-		a, _ := Explain(Input{Snapshot: control.NewSnapshot(v1.Kinds, []meta.Object{cluster, poller, owner, guest}, 0)}, poller.Key())
+		a, _ := Explain(health.Input{Snapshot: control.NewSnapshot(v1.Kinds, []meta.Object{cluster, poller, owner, guest}, 0)}, poller.Key())
 		if got := strings.Join(a.Lines(), "\n"); strings.Contains(got, warning) != isLost {
 			t.Errorf("except for %q: %s", except, got)
 		}

@@ -12,13 +12,13 @@ const maxCandidates = 10
 func (s *explainer) floatingAddress(a *v1.FloatingAddress) {
 	switch ready := a.Status.Conditions.Find(v1.ConditionReady); {
 	case ready.Status == "" || a.Status.ObservedGeneration < a.Metadata.Generation:
-		s.setCauseUpTo(Progressing, "was changed, and the leader has not processed the change yet")
+		s.setCauseUpTo(health.Progressing, "was changed, and the leader has not processed the change yet")
 	case ready.Status != meta.True:
 		s.setCause("is not ready (for %s): %s", v1.Age(ready.TransitionTime, s.Now), ready.Message)
 	case len(a.Status.Standby) == 0:
-		s.setCauseUpTo(Healthy, "is ready, but no healthy node could take it over: %s", ready.Message)
+		s.setCauseUpTo(health.Healthy, "is ready, but no healthy node could take it over: %s", ready.Message)
 	default:
-		s.setCauseUpTo(Healthy, "is ready: %s", ready.Message)
+		s.setCauseUpTo(health.Healthy, "is ready: %s", ready.Message)
 	}
 	constraints, others := a.Spec.Nodes.Parse(), 0
 	for _, n := range health.ObjectsOf[v1.Node](&s.Input) {

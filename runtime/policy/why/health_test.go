@@ -27,7 +27,7 @@ const (
 
 // site parses lines of the form KIND/NAME JSON, where NOW is noon, OLD an hour before, and FUTURE a year after. Node n1 is ready unless a line
 // says otherwise. An object whose name ends in -deleted was deleted an hour before.
-func site(t *testing.T, lines string) Input {
+func site(t *testing.T, lines string) health.Input {
 	t.Helper()
 	now := time.Date(2026, 11, 1, 12, 0, 0, 0, time.UTC)
 	times := strings.NewReplacer("NOW", `"2026-11-01T12:00:00Z"`, "OLD", `"2026-11-01T11:00:00Z"`, "FUTURE", `"2027-11-01T12:00:00Z"`)
@@ -49,7 +49,7 @@ func site(t *testing.T, lines string) Input {
 		}
 		objects = append(objects, o)
 	}
-	return Input{Snapshot: control.NewSnapshot(v1.Kinds, objects, 1), Now: now}
+	return health.Input{Snapshot: control.NewSnapshot(v1.Kinds, objects, 1), Now: now}
 }
 
 // event returns a line for site with what node n1 has said about task web-1-1.

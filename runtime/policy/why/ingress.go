@@ -5,6 +5,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/policy/health"
 )
 
 // maxServices is the number of services of an Ingress that an answer refers to.
@@ -18,7 +19,7 @@ func (s *explainer) ingress(x *v1.Ingress) {
 	case s.ExpiringCertificate(x) != "":
 		s.setCause("is ready, but %s", s.ExpiringCertificate(x))
 	default:
-		s.setCauseUpTo(Healthy, "is ready: %s", ready.Message)
+		s.setCauseUpTo(health.Healthy, "is ready: %s", ready.Message)
 	}
 	s.ingressNodes(x, ready)
 	for _, service := range x.Spec.Services() {

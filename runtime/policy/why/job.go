@@ -53,7 +53,7 @@ func (s *explainer) job(j *v1.Job) {
 		}
 		s.addNextCommand(ill[0])
 	case len(open) > 0:
-		s.setCauseUpTo(Progressing, "is running, and has %d of %s: %s %s%s", st.Succeeded, count(j.Spec.Wanted(), "completion"), open[0].Metadata.Name,
+		s.setCauseUpTo(health.Progressing, "is running, and has %d of %s: %s %s%s", st.Succeeded, count(j.Spec.Wanted(), "completion"), open[0].Metadata.Name,
 			s.describeTask(open[0]), others(len(open)-1))
 	case *j.Spec.Parallelism == 0:
 		s.setCause("has no tasks: spec.parallelism is 0")

@@ -57,6 +57,6 @@ func (s *explainer) explain(o meta.Object) {
 	case *v1.CustomResource:
 		s.custom(o)
 	default:
-		s.setCauseUpTo(Healthy, "is healthy")
+		s.setCauseUpTo(health.Healthy, "is healthy")
 	}
 }

@@ -29,7 +29,7 @@ func TestLocalData(t *testing.T) {
 		svc, task := meta.New[v1.Service]("cups"), meta.New[v1.Task]("cups-1-1")
 		svc.Spec.Mounts, svc.Status.Nodes = []v1.Mount{c.mount, {Path: "/spool", Volume: "spool"}}, c.homes
 		task.Spec.Service, task.Spec.Node, task.Status.ChangedFiles = "cups", "n1", c.changed
-		in := Input{Snapshot: control.NewSnapshot(v1.Kinds, []meta.Object{svc, task}, 1)}
+		in := health.Input{Snapshot: control.NewSnapshot(v1.Kinds, []meta.Object{svc, task}, 1)}
 		if scope := health.BackupScope(in, meta.New[v1.BackupTarget]("a")); strings.Contains(scope, "whole") == c.hasData {
 			t.Errorf("%s: %s", name, scope)
 		}

@@ -7,6 +7,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/policy/health"
 	"warren.io/warren/runtime/policy/mask"
 )
 
@@ -14,7 +15,7 @@ import (
 const maxShippers = 10
 
 func (s *explainer) logTarget(t *v1.LogTarget) {
-	s.setCauseUpTo(Healthy, "is ready: all nodes send their logs to %s", mask.LogURL(t.Spec.URL))
+	s.setCauseUpTo(health.Healthy, "is ready: all nodes send their logs to %s", mask.LogURL(t.Spec.URL))
 	s.addSelection(&t.Spec)
 	all := DescribeShipping(s.Input, t)
 	for _, line := range all[:min(len(all), maxShippers)] {
@@ -35,7 +36,7 @@ func (s *explainer) addSelection(spec *v1.LogTargetSpec) {
 			return true
 		})
 	}
-	if len(spec.Include) > 0 && s.assessment.Health == Healthy && !slices.ContainsFunc(workloads, spec.Selects) {
+	if len(spec.Include) > 0 && s.assessment.Health == health.Healthy && !slices.ContainsFunc(workloads, spec.Selects) {
 		s.setCause("is ready, but selects no workload, so no logs go to %s", mask.LogURL(spec.URL))
 	}
 	addUnmatched := func(field string, patterns []string) {
@@ -51,7 +52,7 @@ func (s *explainer) addSelection(spec *v1.LogTargetSpec) {
 }
 
 func (s *explainer) logShipper(shipper *v1.LogShipper) {
-	s.setCauseUpTo(Healthy, "sends the logs of node %s", shipper.Spec.Node)
+	s.setCauseUpTo(health.Healthy, "sends the logs of node %s", shipper.Spec.Node)
 	if report := DescribeShipper(s.Input, shipper); report != "" {
 		s.addDetail("%s", report)
 	}
@@ -59,7 +60,7 @@ func (s *explainer) logShipper(shipper *v1.LogShipper) {
 }
 
 // DescribeShipping returns each node and how it does for a target, the worst first.
-func DescribeShipping(v Input, t *v1.LogTarget) (lines [][2]string) {
+func DescribeShipping(v health.Input, t *v1.LogTarget) (lines [][2]string) {
 	for _, n := range v.ShippingByNode(t) {
 		text := strings.Trim(n.Message+"; "+DescribeShipper(v, n.Shipper), "; ")
 		lines = append(lines, [2]string{"node " + n.Node, text})
@@ -68,7 +69,7 @@ func DescribeShipping(v Input, t *v1.LogTarget) (lines [][2]string) {
 }
 
 // DescribeShipper returns the figures of a node's last report, or "" if there is none.
-func DescribeShipper(v Input, s *v1.LogShipper) string {
+func DescribeShipper(v health.Input, s *v1.LogShipper) string {
 	if s == nil || s.Status.Time.IsZero() {
 		return ""
 	}

@@ -9,12 +9,12 @@ import (
 	"warren.io/warren/runtime/policy/health"
 )
 
-func (r *rig) present() *Input {
+func (r *rig) present() *health.Input {
 	all, rev, err := r.mem.List(r.t.Context())
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	return &Input{Now: r.now, Snapshot: control.NewSnapshot(v1.Kinds, all, rev)}
+	return &health.Input{Now: r.now, Snapshot: control.NewSnapshot(v1.Kinds, all, rev)}
 }
 
 func (r *rig) nodeReports(name string, change func(*v1.NodeStatus)) {
@@ -31,7 +31,7 @@ func TestUnfitNode(t *testing.T) {
 	r.says("Service", "web", "service/web has 0 of 1 task ready: web-1-1 is pending: no node fits: node n1 cannot run tasks: no bridge",
 		"warrenctl why node/n1")
 	v := r.present()
-	if all := health.Aspects(*v, health.Get[v1.Node](v, "n1")); len(all) != 1 || all[0].Health != Failing || all[0].Topic != v1.TopicNode {
+	if all := health.Aspects(*v, health.Get[v1.Node](v, "n1")); len(all) != 1 || all[0].Health != health.Failing || all[0].Topic != v1.TopicNode {
 		t.Errorf("aspects = %+v, want one that is Failing in the topic Node", all)
 	}
 	if a := health.AssessRollout(*v, health.Get[v1.Service](v, "web")); a.Message != "waits for node n1, which cannot run tasks: no bridge" {
@@ -62,11 +62,11 @@ func TestLesserFaultsOfAMachine(t *testing.T) {
 	v := r.present()
 	web := health.Get[v1.Service](v, "web")
 	for _, o := range []meta.Object{web, health.Get[v1.Node](v, "n1"), health.Get[v1.Node](v, "n2")} {
-		if got := health.Judge(*v, o); got != Degraded {
+		if got := health.Judge(*v, o); got != health.Degraded {
 			t.Errorf("%s is %s, want Degraded", o.Key(), got)
 		}
 	}
-	if a := health.AssessRollout(*v, web); a.Health != Healthy {
+	if a := health.AssessRollout(*v, web); a.Health != health.Healthy {
 		t.Errorf("rollout = %+v, want Healthy", a)
 	}
 	if key, found := health.ObstacleToRestart(*v); found {

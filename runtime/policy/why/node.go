@@ -82,10 +82,10 @@ func (s *explainer) node(n *v1.Node) {
 	case n.Spec.Drain != "" && len(tasks) > 0:
 		s.drainingNode(n, tasks)
 	case n.Spec.Drain != "":
-		s.setCauseUpTo(Progressing, "is drained: nothing runs there, and it gets no new tasks")
+		s.setCauseUpTo(health.Progressing, "is drained: nothing runs there, and it gets no new tasks")
 		s.addCommand("warrenctl node uncordon %s", n.Metadata.Name)
 	case n.Spec.Unschedulable:
-		s.setCauseUpTo(Progressing, "is cordoned: it gets no new tasks, and still has %s", count(len(tasks), "task"))
+		s.setCauseUpTo(health.Progressing, "is cordoned: it gets no new tasks, and still has %s", count(len(tasks), "task"))
 		s.addCommand("warrenctl node uncordon %s", n.Metadata.Name)
 	case health.IsRebootLate(n, s.Now): // addReboot has the details
 		s.setCause("is ready, but its reboot is late")
@@ -94,10 +94,10 @@ func (s *explainer) node(n *v1.Node) {
 		s.setCause("is ready, but has %d of %s ready: %s %s", len(tasks)-len(ill), count(len(tasks), "task"), ill[0].Metadata.Name, s.describeTask(ill[0]))
 		s.addNextCommand(ill[0])
 	default:
-		s.setCauseUpTo(Healthy, "is ready: %s, and it runs %s", s.readyMessage(n), count(len(tasks), "task"))
+		s.setCauseUpTo(health.Healthy, "is ready: %s, and it runs %s", s.readyMessage(n), count(len(tasks), "task"))
 	}
 	for _, problem := range n.Status.Problems {
-		if n.Status.State == v1.NodeReady && !strings.HasSuffix(s.Cause, problem) {
+		if n.Status.State == v1.NodeReady && !s.tells(problem) {
 			s.addDetail("%s", problem)
 		}
 	}
@@ -144,7 +144,7 @@ func (s *explainer) addNodeCommand(n *v1.Node, verb string) {
 
 // drainingNode explains why tasks are left on a node that is being drained.
 func (s *explainer) drainingNode(n *v1.Node, tasks []*v1.Task) {
-	s.setCauseUpTo(Progressing, "is being drained, and still has %s", count(len(tasks), "task"))
+	s.setCauseUpTo(health.Progressing, "is being drained, and still has %s", count(len(tasks), "task"))
 	held := map[string]bool{} // volumes that keep a task here
 	for _, t := range tasks {
 		s.addExplanations(t.Key())

@@ -3,6 +3,7 @@ package why
 import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/policy/health"
 )
 
 // maxIncidents is the number of incidents in an answer.
@@ -16,7 +17,7 @@ func (s *explainer) notification(n *v1.Notification) {
 	case ready.Status == meta.False:
 		s.setCause("has been unable to post for %s: %s", v1.Age(ready.TransitionTime, s.Now), ready.Message)
 	default:
-		s.setCauseUpTo(Healthy, "is ready: %s", ready.Message)
+		s.setCauseUpTo(health.Healthy, "is ready: %s", ready.Message)
 	}
 	if len(st.Queue) > 0 {
 		s.addDetail("the queue has %s; the oldest was added %s", count(st.Queued(), "alert"), s.ago(st.Queue[0].Time))

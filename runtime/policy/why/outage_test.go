@@ -12,7 +12,7 @@ import (
 )
 
 // inputWith returns the input for assessments of a service, its task and other objects.
-func inputWith(svc *v1.Service, ready bool, more ...meta.Object) Input {
+func inputWith(svc *v1.Service, ready bool, more ...meta.Object) health.Input {
 	task := meta.New[v1.Task]("broker-1-2")
 	task.Spec.Service, task.Status.Phase, task.Status.Ready = svc.Metadata.Name, v1.TaskRunning, ready
 	if !ready {
@@ -21,7 +21,7 @@ func inputWith(svc *v1.Service, ready bool, more ...meta.Object) Input {
 	svc.Spec.Image = "broker:2"
 	svc.SetDefaults()
 	svc.Status.Desired, svc.Status.Updated = 1, 1
-	return Input{Snapshot: control.NewSnapshot(v1.Kinds, append(more, svc, task), 1)}
+	return health.Input{Snapshot: control.NewSnapshot(v1.Kinds, append(more, svc, task), 1)}
 }
 
 func TestFailedUpdateNamesTheOutage(t *testing.T) {
@@ -29,7 +29,7 @@ func TestFailedUpdateNamesTheOutage(t *testing.T) {
 		svc := meta.New[v1.Service]("broker")
 		svc.Status.Rollout = &v1.Rollout{Phase: v1.RolloutPaused, Failed: true}
 		aspects := health.Aspects(inputWith(svc, serves), svc)
-		i := slices.IndexFunc(aspects, func(a Assessment) bool { return a.Topic == v1.TopicRollout })
+		i := slices.IndexFunc(aspects, func(a health.Assessment) bool { return a.Topic == v1.TopicRollout })
 		if i < 0 || strings.HasPrefix(aspects[i].Message, "it is down; ") == serves {
 			t.Errorf("serves = %v: %+v", serves, aspects)
 		}
@@ -37,7 +37,7 @@ func TestFailedUpdateNamesTheOutage(t *testing.T) {
 }
 
 func TestServiceWithAClosedPortIsNotHealthy(t *testing.T) {
-	for state, want := range map[v1.ClosedPort]Health{v1.ClosedRecently: Progressing, v1.ClosedLong: Degraded} {
+	for state, want := range map[v1.ClosedPort]health.Health{v1.ClosedRecently: health.Progressing, v1.ClosedLong: health.Degraded} {
 		svc, route, n := meta.New[v1.Service]("broker"), meta.New[v1.Ingress]("broker"), meta.New[v1.Node]("n1")
 		route.Spec.Rules = []v1.IngressRule{{Service: "broker"}}
 		route.Status.Conditions = meta.Conditions{{Type: v1.ConditionReady, Status: meta.False, Reason: v1.IngressNotListening}}
@@ -47,7 +47,7 @@ func TestServiceWithAClosedPortIsNotHealthy(t *testing.T) {
 		if a := health.Assess(in, svc); a.Health != want || !strings.Contains(a.Message, "port 81") {
 			t.Errorf("%s: %+v", state, a)
 		}
-		if a := health.AssessChange(in, route); a.Health != Progressing {
+		if a := health.AssessChange(in, route); a.Health != health.Progressing {
 			t.Errorf("a wait for the Ingress gets %+v", a)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 )
 
 func (s *explainer) relay(r *v1.Relay) {
-	s.setCauseUpTo(Healthy, "is connected to %s as site %s", r.Spec.Address, r.Spec.Site)
+	s.setCauseUpTo(health.Healthy, "is connected to %s as site %s", r.Spec.Address, r.Spec.Site)
 	for _, l := range s.RelayLinks(r) {
 		if l.State == v1.RelayConnected {
 			s.addDetail("manager %s is connected", l.Node)
@@ -21,7 +21,7 @@ func (s *explainer) relay(r *v1.Relay) {
 		s.addCommand("warrenctl help enrollment")
 		s.addCommand(`warrenctl patch cluster/%s -p '{"metadata":{"annotations":{%q:null}}}'`,
 			v1.ClusterName, records.AnnotationUnapplied)
-	} else if s.assessment.Health >= Degraded {
+	} else if s.assessment.Health >= health.Degraded {
 		s.addCommand("warrenctl help relay")
 	}
 	s.events(false)

@@ -2,19 +2,19 @@ package why
 
 import (
 	"slices"
-	"strings"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/policy/health"
 )
 
 // addRequirements names all that an object lacks, whichever aspect has become the cause.
-func (s *explainer) addRequirements(o meta.Object, aspects []Assessment) {
+func (s *explainer) addRequirements(o meta.Object, aspects []health.Assessment) {
 	if len(aspects) == 0 {
 		return
 	}
 	missing := s.MissingRequirements(o)
 	for _, r := range missing[:min(len(missing), maxTasks)] {
-		if !strings.Contains(s.Cause, r.String()) {
+		if !s.tells(r.String()) {
 			s.addDetail("it %s: %s", r.Effect(), r)
 		}
 		if !slices.Contains(s.Try, r.Remedy()) {

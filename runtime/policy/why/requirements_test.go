@@ -53,18 +53,18 @@ func TestWhatRunsCanStartAgain(t *testing.T) {
 			svc := health.Get[v1.Service](&in, "till")
 			a := health.Assess(in, svc)
 			if c.want == "" {
-				if a.Health != Healthy {
+				if a.Health != health.Healthy {
 					t.Errorf("got %+v, want Healthy", a)
 				}
 				return
 			}
-			if a.Health != Degraded || a.Reason != health.ReasonRequirementMissing || a.Message != "it "+c.want || !a.Failed() {
+			if a.Health != health.Degraded || a.Reason != health.ReasonRequirementMissing || a.Message != "it "+c.want || !a.Failed() {
 				t.Errorf("got %+v, want a posted failure: it %s", a, c.want)
 			}
 			if answer, _ := Explain(in, svc.Key()); !strings.HasSuffix(answer.Cause, c.want) || len(answer.Try) == 0 {
 				t.Errorf("the answer is %q, want the cause and a command", answer.Lines())
 			}
-			if got := health.Judge(in, health.Get[v1.Task](&in, "till-1-1")); got != Degraded {
+			if got := health.Judge(in, health.Get[v1.Task](&in, "till-1-1")); got != health.Degraded {
 				t.Errorf("its task is %s, want Degraded", got)
 			}
 			if key, found := health.ObstacleToRestart(in); found {
@@ -98,15 +98,15 @@ func TestObjectThatNoControllerAnswersFor(t *testing.T) {
 		objects    string
 		generation int64
 		changed    time.Duration // after its creation
-		now, later Health        // five minutes after its creation, and ten minutes after that
+		now, later health.Health // five minutes after its creation, and ten minutes after that
 	}{
 		"answered":                {objects: ready + granted + `Service/recorder "spec": {"apiSocket": true}`, generation: 1},
 		"answered from outside":   {objects: ready, generation: 1},
 		"a kind without a status": {objects: silent + granted},
-		"the controller is gone":  {objects: ready + granted, generation: 1, now: Degraded, later: Degraded},
-		"never reported":          {objects: silent + column, now: Progressing, later: Degraded},
-		"behind":                  {objects: ready, generation: 2, now: Progressing, later: Degraded},
-		"changed lately":          {objects: ready, generation: 2, changed: 14 * time.Minute, now: Progressing, later: Progressing},
+		"the controller is gone":  {objects: ready + granted, generation: 1, now: health.Degraded, later: health.Degraded},
+		"never reported":          {objects: silent + column, now: health.Progressing, later: health.Degraded},
+		"behind":                  {objects: ready, generation: 2, now: health.Progressing, later: health.Degraded},
+		"changed lately":          {objects: ready, generation: 2, changed: 14 * time.Minute, now: health.Progressing, later: health.Progressing},
 	} {
 		in := site(t, c.objects)
 		r := health.Get[v1.CustomResource](&in, "Camera.front")
@@ -116,9 +116,9 @@ func TestObjectThatNoControllerAnswersFor(t *testing.T) {
 			var e meta.Object = spec.Repeat(nil, "anna", r.Metadata.Created.Add(c.changed))
 			in.Snapshot = in.Snapshot.With(store.Batch{Changes: []store.Change{{Key: e.Key(), Object: e}}})
 		}
-		for _, want := range []Health{c.now, c.later} {
+		for _, want := range []health.Health{c.now, c.later} {
 			checkAnswers(t, in)
-			if a := health.Assess(in, r); a.Health != want || a.Failed() != (want == Degraded) || a.Failed() && a.Reason != reasonNoController {
+			if a := health.Assess(in, r); a.Health != want || a.Failed() != (want == health.Degraded) || a.Failed() && a.Reason != reasonNoController {
 				t.Errorf("%s: got %+v, want %s", name, a, want)
 			}
 			in.Now = in.Now.Add(startTime)

@@ -20,7 +20,7 @@ func (s *explainer) service(svc *v1.Service) {
 	case !svc.Metadata.Deleted.IsZero():
 		s.setCause("has been pending deletion for %s", v1.Age(svc.Metadata.Deleted, s.Now))
 	case st.ObservedGeneration < svc.Metadata.Generation:
-		s.setCauseUpTo(Progressing, "was changed and the reconciler has not processed it yet: is there a leader? (warrenctl get nodes)")
+		s.setCauseUpTo(health.Progressing, "was changed and the reconciler has not processed it yet: is there a leader? (warrenctl get nodes)")
 	case v1.IsStopped(svc):
 		s.setCause("runs no task: %s", s.WhyNoTasks(svc))
 		return
@@ -29,10 +29,10 @@ func (s *explainer) service(svc *v1.Service) {
 	case st.Rollout != nil && st.Rollout.Phase == v1.RolledBack:
 		s.takenBack(svc)
 	case v1.AwaitedUpdates(svc) != "":
-		s.setCauseUpTo(Degraded, "has not been updated yet: it %s", v1.AwaitedUpdates(svc))
-	case health.FirstDeferring(tasks) != nil && s.assessment.Health <= Progressing:
+		s.setCauseUpTo(health.Degraded, "has not been updated yet: it %s", v1.AwaitedUpdates(svc))
+	case health.FirstDeferring(tasks) != nil && s.assessment.Health <= health.Progressing:
 		s.setCause("%s", health.DescribeLockWait(s.AwaitedLocker(health.FirstDeferring(tasks))))
-	case st.Conditions.Find(v1.ConditionUpdated).Reason == v1.ReasonWindow && s.assessment.Health <= Progressing:
+	case st.Conditions.Find(v1.ConditionUpdated).Reason == v1.ReasonWindow && s.assessment.Health <= health.Progressing:
 		s.setCause("is not up to date: the update %s", st.Conditions.Find(v1.ConditionUpdated).Message)
 	case waits != nil:
 		state := "is not up to date"
@@ -59,14 +59,14 @@ func (s *explainer) service(svc *v1.Service) {
 	case len(tasks) < st.Desired:
 		s.setCause("has %d of %s ready, and the others have not been created yet", st.Ready, count(st.Desired, "task"))
 	case st.Rollout != nil && st.Rollout.Phase == v1.RolloutPaused:
-		s.setCauseUpTo(Degraded, "has updated %d of %s, and the update is paused: %s", st.Updated, count(st.Desired, "task"), st.Rollout.Message)
+		s.setCauseUpTo(health.Degraded, "has updated %d of %s, and the update is paused: %s", st.Updated, count(st.Desired, "task"), st.Rollout.Message)
 	case health.OnStandby(svc):
-		s.setCauseUpTo(Progressing, "has switched new connections to revision %d; the older tasks stay on standby for %s after the switch",
+		s.setCauseUpTo(health.Progressing, "has switched new connections to revision %d; the older tasks stay on standby for %s after the switch",
 			st.Rollout.Revision, *svc.Spec.EffectiveUpdate().Standby)
 	case st.Updated < st.Desired:
-		s.setCauseUpTo(Progressing, "is being updated: the new template is in use by %d of %s", st.Updated, count(st.Desired, "task"))
+		s.setCauseUpTo(health.Progressing, "is being updated: the new template is in use by %d of %s", st.Updated, count(st.Desired, "task"))
 	case v1.HasToComplete(svc):
-		s.setCauseUpTo(Progressing, "is still running, and other services are waiting for it to complete: %s", st.Conditions.Find(v1.ConditionAvailable).Message)
+		s.setCauseUpTo(health.Progressing, "is still running, and other services are waiting for it to complete: %s", st.Conditions.Find(v1.ConditionAvailable).Message)
 	default:
 		s.describeHealthy(tasks, blocked)
 	}
@@ -117,7 +117,7 @@ func (s *explainer) addServiceDetails(svc *v1.Service, tasks, ill []*v1.Task) {
 		s.addDetail("revision %d is on probation for %s: it fails if its tasks crash repeatedly", r.Revision, *svc.Spec.EffectiveUpdate().Monitor)
 	}
 	s.addNewContent(svc)
-	if a := s.AssessSuspendedJudgement(svc); a.Health != Healthy && !strings.Contains(s.Cause, a.Message) {
+	if a := s.AssessSuspendedJudgement(svc); a.Health != health.Healthy && !s.tells(a.Message) {
 		s.addDetail("%s", a.Message)
 	}
 	if retry := DescribeRetry(svc); retry != "" {
@@ -187,7 +187,7 @@ func DescribeRetry(svc *v1.Service) string {
 // takenBack explains which change failed and why, and who made it.
 func (s *explainer) takenBack(svc *v1.Service) {
 	r := svc.Status.Rollout
-	s.setCauseUpTo(Degraded, "was rolled back to revision %d because revision %d failed: %s", r.To, r.Revision, r.Message)
+	s.setCauseUpTo(health.Degraded, "was rolled back to revision %d because revision %d failed: %s", r.To, r.Revision, r.Message)
 	if o, ok := s.Snapshot.Get(meta.Key{Kind: v1.RevisionKind.Name, Name: v1.RevisionName(svc.Metadata.Name, r.Template)}); ok {
 		if cause := o.(*v1.Revision).Spec.Cause; cause != "" {
 			s.addDetail("revision %d was created by this change: %s", r.Revision, cause)
@@ -249,23 +249,23 @@ func (s *explainer) describeHealthy(tasks []*v1.Task, blocked []health.NodeBlock
 		s.addNextCommand(t)
 		named = t
 	case len(blocked) > 0 && blocked[0].Severity() > 0:
-		s.setCauseUpTo(Degraded, "is running, but on node %s %s", blocked[0].Node, blocked[0].Message)
+		s.setCauseUpTo(health.Degraded, "is running, but on node %s %s", blocked[0].Node, blocked[0].Message)
 	case s.assessment.Reason == health.ReasonPortInUse, s.assessment.Reason == health.ReasonFirewalled, s.assessment.Reason == v1.IngressNotListening:
 		s.setCause("is running, but %s", s.assessment.Message)
-	case len(troubled) > 0 && s.assessment.Health == Healthy:
+	case len(troubled) > 0 && s.assessment.Health == health.Healthy:
 		named = troubled[0]
 		s.setCause("is healthy, with a warning: %s %s%s", named.Metadata.Name, s.describeTask(named), others(len(troubled)-1))
-	case len(troubled) > 0 && s.assessment.Health >= Degraded:
+	case len(troubled) > 0 && s.assessment.Health >= health.Degraded:
 		named = troubled[0]
-		s.setCauseUpTo(Degraded, "is running, but has problems: %s %s%s", named.Metadata.Name, s.describeTask(named), others(len(troubled)-1))
+		s.setCauseUpTo(health.Degraded, "is running, but has problems: %s %s%s", named.Metadata.Name, s.describeTask(named), others(len(troubled)-1))
 	case ended == 0:
-		s.setCauseUpTo(Healthy, "is healthy: %s running", allTasks(len(tasks), "is", "are"))
+		s.setCauseUpTo(health.Healthy, "is healthy: %s running", allTasks(len(tasks), "is", "are"))
 	case slices.ContainsFunc(tasks, wasNotRun):
 		s.setCause("has completed with this template before, and a rollback does not run it again")
 	case ended == len(tasks):
-		s.setCauseUpTo(Healthy, "has completed: %s finished successfully", allTasks(ended, "has", "have"))
+		s.setCauseUpTo(health.Healthy, "has completed: %s finished successfully", allTasks(ended, "has", "have"))
 	default:
-		s.setCauseUpTo(Healthy, "is healthy: it has %s, %d running and %d finished successfully", count(len(tasks), "task"), len(tasks)-ended, ended)
+		s.setCauseUpTo(health.Healthy, "is healthy: it has %s, %d running and %d finished successfully", count(len(tasks), "task"), len(tasks)-ended, ended)
 	}
 	for _, t := range tasks {
 		if t != named && (t.Status.Restarts > 0 || slices.Contains(troubled, t)) && len(s.More) < maxTasks {

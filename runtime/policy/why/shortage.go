@@ -13,7 +13,7 @@ import (
 // addShortagesOfNode adds the shortages that the cause does not tell, and the ways out.
 func (s *explainer) addShortagesOfNode(n *v1.Node) {
 	for _, x := range v1.ShortagesOf(n) {
-		if !strings.Contains(s.Cause, x.Message) {
+		if !s.tells(x.Message) {
 			s.addDetail("it %s", health.DescribeShortage(x))
 		}
 		s.addWaysOut(n, x)

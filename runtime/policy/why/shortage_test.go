@@ -112,14 +112,14 @@ func TestLowDiskHoldsUpNoUpgrade(t *testing.T) {
 }
 
 func TestShortageHidesNoReleaseInSilence(t *testing.T) {
-	for since, want := range map[string]Health{"NOW": Progressing, "OLD": Degraded} {
+	for since, want := range map[string]health.Health{"NOW": health.Progressing, "OLD": health.Degraded} {
 		in := site(t, shortNode(leak)+serviceWithTask("web", `"reason": "Starting"`)+
 			`Service/web "status": {"desired": 1, "rollout": {"phase": "Progressing", "revision": 2}, `+
 			`"conditions": [{"type": "Updated", "status": "False", "transitionTime": `+since+`}]}`)
 		web := health.Get[v1.Service](&in, "web")
 		health.Get[v1.Task](&in, "web-1-1").Metadata.Owner.UID = web.Metadata.UID
 		aspects := health.Aspects(in, web)
-		i := slices.IndexFunc(aspects, func(a Assessment) bool { return a.Topic == v1.TopicRollout })
+		i := slices.IndexFunc(aspects, func(a health.Assessment) bool { return a.Topic == v1.TopicRollout })
 		if i < 0 {
 			t.Fatalf("since %s: no aspect is about the rollout: %+v", since, aspects)
 		}

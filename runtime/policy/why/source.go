@@ -19,11 +19,11 @@ func (s *explainer) gitSource(g *v1.GitSource) {
 	set := s.setNamed(v1.GitSetPrefix + name)
 	switch {
 	case v1.IsSuspended(g):
-		s.setCauseUpTo(Progressing, "is suspended: the repository is not checked, and manual changes are not reverted")
+		s.setCauseUpTo(health.Progressing, "is suspended: the repository is not checked, and manual changes are not reverted")
 		s.addRunning(set)
 		s.addCommand("warrenctl gitops resume %s", name)
 	case state.Applied.Status == "":
-		s.setCauseUpTo(Progressing, "is being fetched: the leader has no result for its latest change or request yet")
+		s.setCauseUpTo(health.Progressing, "is being fetched: the leader has no result for its latest change or request yet")
 		s.addRunning(set)
 	default:
 		retry := "warrenctl gitops sync " + name + " --wait"
@@ -42,7 +42,7 @@ func (s *explainer) bundle(b *v1.Bundle) {
 	case state.Applied.Status != "":
 		s.source(state, "bundle "+state.Revision, set, "warrenctl bundle apply FILE --wait")
 	case set != nil && set.Spec.Wanted.Number != 0:
-		s.setCauseUpTo(Progressing, "has %s, which the leader has not applied yet", set.Spec.Wanted.Title)
+		s.setCauseUpTo(health.Progressing, "has %s, which the leader has not applied yet", set.Spec.Wanted.Title)
 	default:
 		s.setCause("has not received a bundle yet")
 		s.addCommand("warrenctl bundle apply FILE --wait")
@@ -68,7 +68,7 @@ func (s *explainer) set(set *v1.Set) bool {
 	case set.Spec.Wanted.Number == 0:
 		s.setCause("has no revision yet")
 	default:
-		s.setCauseUpTo(Progressing, "has %s, which the leader has not applied yet", title)
+		s.setCauseUpTo(health.Progressing, "has %s, which the leader has not applied yet", title)
 	}
 	s.addOverrides(set)
 	s.events(false)
@@ -81,9 +81,7 @@ func (s *explainer) addOverrides(set *v1.Set) {
 	if overridden.Status != meta.True {
 		return
 	}
-	if !strings.Contains(s.Cause, overridden.Message) {
-		s.addDetail("%s", overridden.Message)
-	}
+	s.addUntold(overridden.Message)
 	s.addCommand("warrenctl gitops resume --object KIND/NAME   # for each, once a revision with the fix is applied")
 }
 
@@ -99,10 +97,10 @@ func (s *explainer) source(state v1.SourceState, title string, set *v1.Set, retr
 	case is.Status != meta.True:
 		s.setProblem("is still in progress", is.Message)
 	case state.Healthy.Status == meta.True, state.Healthy.Reason == health.ReasonRequirementMissing:
-		s.setCauseUpTo(Healthy, "has applied %s, and its services are running", title)
+		s.setCauseUpTo(health.Healthy, "has applied %s, and its services are running", title)
 		return
 	default:
-		s.setCauseUpTo(Progressing, "has applied %s, which is not healthy yet: %s", title, cmp.Or(state.Healthy.Message, "its health is not known yet"))
+		s.setCauseUpTo(health.Progressing, "has applied %s, which is not healthy yet: %s", title, cmp.Or(state.Healthy.Message, "its health is not known yet"))
 	}
 	if reason := state.Applied.Reason; set != nil && reason != v1.SourceUnreachable && reason != v1.SourceRefused {
 		for _, w := range set.Spec.Wanted.Files.Warnings { // they may name the cause
@@ -163,7 +161,7 @@ func (s *explainer) updatingMember(set *v1.Set) *v1.Service {
 		return nil
 	}
 	for _, svc := range health.ObjectsOf[v1.Service](&s.Input) {
-		if svc.Metadata.Labels[v1.SetLabel] == set.Metadata.Name && health.AssessRollout(s.Input, svc).Health != Healthy {
+		if svc.Metadata.Labels[v1.SetLabel] == set.Metadata.Name && health.AssessRollout(s.Input, svc).Health != health.Healthy {
 			return svc
 		}
 	}

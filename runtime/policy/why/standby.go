@@ -29,8 +29,8 @@ func DescribeCopy(x *v1.Volume, now time.Time) string {
 // addStandby adds what the cause does not say about the standby of a volume.
 func (s *explainer) addStandby(x *v1.Volume) {
 	st := &x.Status.Standby
-	if f := st.Failover; !f.Time.IsZero() && !strings.Contains(s.Cause, health.DescribeFailover(f)) {
-		s.addDetail("%s", health.DescribeFailover(f))
+	if f := st.Failover; !f.Time.IsZero() {
+		s.addUntold(health.DescribeFailover(f))
 	}
 	for _, n := range health.ObjectsOf[v1.Node](&s.Input) {
 		for _, kept := range n.Status.Kept {
@@ -51,13 +51,11 @@ func (s *explainer) addStandby(x *v1.Volume) {
 		return
 	}
 	a := s.AssessStandby(x)
-	if !strings.Contains(s.Cause, a.Message) {
-		s.addDetail("%s", a.Message)
-	}
+	s.addUntold(a.Message)
 	if _, hasCopy := st.CopyTime(s.Now); hasCopy {
 		s.addDetail("its standby, node %s, has %s", st.Node, DescribeCopy(x, s.Now))
 	}
-	if a.Health == Degraded {
+	if a.Health == health.Degraded {
 		s.addCommand("warrenctl help standby")
 	}
 }

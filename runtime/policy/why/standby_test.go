@@ -18,7 +18,7 @@ const (
 )
 
 // standbySite has a service that runs on n1 with the volume db.
-func standbySite(t *testing.T, spec, status string) Input {
+func standbySite(t *testing.T, spec, status string) health.Input {
 	t.Helper()
 	return site(t, fmt.Sprintf(`Node/n2 "status": {"state": "Ready"}
 		Node/n3 "status": {"state": "Down"}
@@ -55,14 +55,14 @@ func TestStandbyHealth(t *testing.T) {
 		checkAnswers(t, in)
 		db, web := health.Get[v1.Volume](&in, "db"), health.Get[v1.Service](&in, "web")
 		a := health.Assess(in, db)
-		if got := fmt.Sprint(a.Health, " ", a.Reason); got != c.want || a.Failed() != (a.Health == Degraded) {
+		if got := fmt.Sprint(a.Health, " ", a.Reason); got != c.want || a.Failed() != (a.Health == health.Degraded) {
 			t.Errorf("%s: assessment = %+v, want %s, posted if Degraded", c.status, a, c.want)
 		}
 		if got, _ := Explain(in, db.Key()); !strings.Contains(strings.Join(got.Lines(), "\n"), c.answer) {
 			t.Errorf("%s: answer = %q, want %q in it", c.status, got.Lines(), c.answer)
 		}
 		_, blamed := health.OutsideCause(in, web, health.Get[v1.Task](&in, "web-1-1"))
-		if blamed || health.Judge(in, web) != Healthy || health.AssessMembers(in, "").Health != Healthy {
+		if blamed || health.Judge(in, web) != health.Healthy || health.AssessMembers(in, "").Health != health.Healthy {
 			t.Errorf("%s: the standby affects the service: %+v", c.status, health.Assess(in, web))
 		}
 	}
@@ -77,9 +77,9 @@ func TestStandbyImagesBecomeOverdue(t *testing.T) {
 }
 
 func TestPromotionComesFirst(t *testing.T) {
-	for name, fail := range map[string]func(*Input){
-		"node down": func(in *Input) { health.Get[v1.Node](in, "n1").Status.State = v1.NodeDown },
-		"data lost": func(in *Input) {
+	for name, fail := range map[string]func(*health.Input){
+		"node down": func(in *health.Input) { health.Get[v1.Node](in, "n1").Status.State = v1.NodeDown },
+		"data lost": func(in *health.Input) {
 			health.Get[v1.Task](in, "web-1-1").Status = v1.TaskStatus{Phase: v1.TaskPreparing}
 			lost := meta.Condition{Type: v1.ConditionReady, Status: meta.False, Reason: "Problem"}
 			health.Get[v1.Volume](in, "db").Status.Conditions = meta.Conditions{lost}

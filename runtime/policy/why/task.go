@@ -15,12 +15,12 @@ import (
 )
 
 func (s *explainer) task(t *v1.Task) {
-	limit := Failing
+	limit := health.Failing
 	if t.Status.Ready && !s.IsLost(t) || t.Status.Phase == v1.TaskComplete { // its status alone looks good
-		limit = Degraded
+		limit = health.Degraded
 	}
 	if s.assessment.Reason == health.ReasonRequirementMissing { // which its status does not show
-		limit = Progressing
+		limit = health.Progressing
 	}
 	if a := s.assessment; a.Reason == v1.ReasonWindow || a.Reason == v1.ReasonUpdateLock {
 		s.setCause("is not running yet: it %s", a.Message)
@@ -29,7 +29,7 @@ func (s *explainer) task(t *v1.Task) {
 		s.addClosedWindow(t)
 	}
 	s.addLogLines(t)
-	if !strings.Contains(s.Cause, strings.Join(s.Explanations[s.key], "")) {
+	if !s.tells(strings.Join(s.Explanations[s.key], "")) {
 		s.addExplanations(s.key)
 	}
 	s.addLostWrites(t)

@@ -24,7 +24,7 @@ func (s *explainer) addUndo(svc *v1.Service, ill []*v1.Task) {
 	isRecent := r.Probation || r.Phase != v1.RolloutComplete
 	blamesChange := r.Failed || isRecent && slices.ContainsFunc(ill, crashes)
 	isOwnFault := s.assessment.Cause == svc.Key() || s.assessment.Cause.Kind == v1.TaskKind.Name
-	if !blamesChange || !isOwnFault || s.assessment.Health < Degraded {
+	if !blamesChange || !isOwnFault || s.assessment.Health < health.Degraded {
 		return
 	}
 	var revisions []*v1.Revision

@@ -8,6 +8,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/policy/health"
 )
 
 func TestWhatAnUpdateLockDefers(t *testing.T) {
@@ -30,7 +31,7 @@ func TestWhatAnUpdateLockDefers(t *testing.T) {
 			e.Metadata.Revision = int64(i + 1)
 			all = append(all, e)
 		}
-		s := explainer{Input: Input{Snapshot: control.NewSnapshot(v1.Kinds, all, 9)}}
+		s := explainer{Input: health.Input{Snapshot: control.NewSnapshot(v1.Kinds, all, 9)}}
 		s.addUpdateLocks(till)
 		got := fmt.Sprint(s.Answer)
 		if !strings.Contains(got, "defers the "+c.want) || strings.Contains(got, "--ignore-locks") != (c.want == "reboot") {

@@ -9,11 +9,11 @@ import (
 
 func (s *explainer) upgrade(u *v1.Upgrade) {
 	st, state := &u.Status, health.DescribeUpgrade(s.Input, u)
-	s.setCauseUpTo(Healthy, "is healthy: %s", state)
+	s.setCauseUpTo(health.Healthy, "is healthy: %s", state)
 	if s.assessment.Reason == string(v1.UpgradeRolledBack) { // it counts as paused, but --resume does not continue it
 		s.setCause("has ended: %s", s.assessment.Message)
 	}
-	if s.assessment.Health != Healthy {
+	if s.assessment.Health != health.Healthy {
 		s.addDetail("%s", strings.TrimSuffix(state, "; "+s.assessment.Message))
 	}
 	switch {

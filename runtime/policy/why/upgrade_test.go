@@ -19,26 +19,26 @@ func TestUpgradeHealth(t *testing.T) {
 		wait            v1.UpgradeWaitReason
 		waited          time.Duration
 		failed, retried bool
-		health, change  Health
+		health, change  health.Health
 	}{
-		{phase: "Upgrading", wait: "Download", waited: time.Hour, health: Progressing, change: Progressing},
-		{phase: "Upgrading", wait: "Download", waited: day, health: Degraded, change: Progressing},
-		{phase: "Upgrading", wait: "Refused", health: Degraded, change: Degraded},
-		{phase: "Upgrading", wait: "Window", waited: day, health: Healthy, change: Progressing},
-		{phase: "Upgrading", wait: "Paused", waited: day, health: Paused, change: Failing},
-		{phase: "Upgrading", wait: "Restart", waited: time.Hour, health: Progressing, change: Progressing},
-		{phase: "Upgrading", wait: "Unhealthy", waited: time.Hour, health: Degraded, change: Progressing},
-		{phase: "Upgrading", wait: "Managers", waited: -day, health: Degraded, change: Progressing},
-		{phase: "Unconfirmed", wait: "Confirmation", waited: day, health: Healthy, change: Healthy},
-		{phase: "Unconfirmed", wait: "Paused", health: Paused, change: Healthy},
-		{phase: "Unconfirmed", wait: "NodeSilent", health: Degraded, change: Degraded},
-		{phase: "Confirmed", wait: "NodeAway", waited: day, health: Healthy, change: Healthy},
-		{phase: "Confirmed", wait: "Restart", health: Progressing, change: Progressing},
-		{phase: "Confirmed", failed: true, health: Failing, change: Failing},
-		{phase: "RollingBack", wait: "Restart", failed: true, health: Failing, change: Progressing},
-		{phase: "RolledBack", failed: true, health: Failing, change: Failing},
-		{phase: "RolledBack", failed: true, retried: true, health: Progressing, change: Progressing},
-		{phase: "RolledBack", health: Paused, change: Failing},
+		{phase: "Upgrading", wait: "Download", waited: time.Hour, health: health.Progressing, change: health.Progressing},
+		{phase: "Upgrading", wait: "Download", waited: day, health: health.Degraded, change: health.Progressing},
+		{phase: "Upgrading", wait: "Refused", health: health.Degraded, change: health.Degraded},
+		{phase: "Upgrading", wait: "Window", waited: day, health: health.Healthy, change: health.Progressing},
+		{phase: "Upgrading", wait: "Paused", waited: day, health: health.Paused, change: health.Failing},
+		{phase: "Upgrading", wait: "Restart", waited: time.Hour, health: health.Progressing, change: health.Progressing},
+		{phase: "Upgrading", wait: "Unhealthy", waited: time.Hour, health: health.Degraded, change: health.Progressing},
+		{phase: "Upgrading", wait: "Managers", waited: -day, health: health.Degraded, change: health.Progressing},
+		{phase: "Unconfirmed", wait: "Confirmation", waited: day, health: health.Healthy, change: health.Healthy},
+		{phase: "Unconfirmed", wait: "Paused", health: health.Paused, change: health.Healthy},
+		{phase: "Unconfirmed", wait: "NodeSilent", health: health.Degraded, change: health.Degraded},
+		{phase: "Confirmed", wait: "NodeAway", waited: day, health: health.Healthy, change: health.Healthy},
+		{phase: "Confirmed", wait: "Restart", health: health.Progressing, change: health.Progressing},
+		{phase: "Confirmed", failed: true, health: health.Failing, change: health.Failing},
+		{phase: "RollingBack", wait: "Restart", failed: true, health: health.Failing, change: health.Progressing},
+		{phase: "RolledBack", failed: true, health: health.Failing, change: health.Failing},
+		{phase: "RolledBack", failed: true, retried: true, health: health.Progressing, change: health.Progressing},
+		{phase: "RolledBack", health: health.Paused, change: health.Failing},
 	} {
 		u := meta.New[v1.Upgrade](v1.UpgradeName)
 		u.Spec.Probation = meta.Duration(time.Hour)
@@ -50,12 +50,12 @@ func TestUpgradeHealth(t *testing.T) {
 		if c.retried {
 			u.Metadata.Annotate(v1.AnnotationUpgradeRetry, "a")
 		}
-		in := Input{Snapshot: control.NewSnapshot(v1.Kinds, []meta.Object{u}, 1), Now: now}
+		in := health.Input{Snapshot: control.NewSnapshot(v1.Kinds, []meta.Object{u}, 1), Now: now}
 		a := health.Assess(in, u)
 		if change := health.AssessChange(in, u).Health; a.Health != c.health || change != c.change {
 			t.Errorf("%+v: health = %s, change = %s", c, a.Health, change)
 		}
-		if a.Failed() != (c.health >= Degraded) {
+		if a.Failed() != (c.health >= health.Degraded) {
 			t.Errorf("%+v: posted = %t", c, a.Failed())
 		}
 		if answer, _ := Explain(in, u.Key()); !strings.Contains(answer.Cause, a.Message) {
@@ -68,8 +68,8 @@ func TestRestartForAnUpgradeRaisesNoAlarm(t *testing.T) {
 	n := meta.New[v1.Node]("n1")
 	n.Status.State = v1.NodeSuspect
 	n.Status.UpgradeOrder = v1.UpgradeOrder{Attempt: "a", Step: v1.UpgradeTry}
-	in := Input{Snapshot: control.NewSnapshot(v1.Kinds, []meta.Object{n}, 1), Now: time.Now()}
-	if got := health.Judge(in, n); got != Progressing {
+	in := health.Input{Snapshot: control.NewSnapshot(v1.Kinds, []meta.Object{n}, 1), Now: time.Now()}
+	if got := health.Judge(in, n); got != health.Progressing {
 		t.Errorf("health = %s, want Progressing", got)
 	}
 }
@@ -80,7 +80,7 @@ func TestAnswerAfterARollback(t *testing.T) {
 	e := meta.New[v1.Event]("e")
 	e.Spec.About, e.Spec.Reason = u.Key(), "RolledBack"
 	e.Status.Count, e.Status.Message = 2, "nodes have gone back from 0.3"
-	answer, _ := Explain(Input{Snapshot: control.NewSnapshot(v1.Kinds, []meta.Object{u, e}, 1)}, u.Key())
+	answer, _ := Explain(health.Input{Snapshot: control.NewSnapshot(v1.Kinds, []meta.Object{u, e}, 1)}, u.Key())
 	for _, want := range []string{"has ended: 0.3 was rolled back on request", "the last of 2: RolledBack"} {
 		if got := strings.Join(answer.Lines(), "\n"); !strings.Contains(got, want) {
 			t.Errorf("answer = %q, want %q in it", got, want)

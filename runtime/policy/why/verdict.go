@@ -12,7 +12,7 @@ import (
 
 // setCauseUpTo sets a cause that would mislead if the object's health were worse than limit. In that case the
 // assessment becomes the cause, and the sentence a detail, unless all it says is that the object is healthy.
-func (s *explainer) setCauseUpTo(limit Health, format string, args ...any) {
+func (s *explainer) setCauseUpTo(limit health.Health, format string, args ...any) {
 	a := s.assessment
 	if a.Health <= limit {
 		s.setCause(format, args...)
@@ -22,14 +22,14 @@ func (s *explainer) setCauseUpTo(limit Health, format string, args ...any) {
 		a = a.Prefixed("it ")
 	}
 	s.setProblem("is "+strings.ToLower(a.Health.String()), a.Message)
-	if limit != Healthy {
+	if limit != health.Healthy {
 		s.addDetail("it %s", fmt.Sprintf(format, args...))
 	}
 }
 
 // addCauses refers to the other objects that the aspects blame.
-func (s *explainer) addCauses(aspects []Assessment) {
-	if a := s.assessment; a.Health >= Degraded && !health.Mentions(s.Cause, a.Cause) {
+func (s *explainer) addCauses(aspects []health.Assessment) {
+	if a := s.assessment; a.Health >= health.Degraded && !health.Mentions(s.Cause, a.Cause) {
 		s.Cause += "; the cause is " + name(a.Cause)
 	}
 	for _, a := range slices.Backward(aspects) {
@@ -53,12 +53,12 @@ func (s *explainer) markStale() {
 	last := s.Answer
 	s.Answer = Answer{}
 	s.setCause("is in an unknown state: %s", health.StaleView.Message)
-	if s.assessment.Health == Healthy {
+	if s.assessment.Health == health.Healthy {
 		s.addDetail("the last known state showed no problem")
 	} else {
 		s.addDetail("last known: %s", last.Cause)
 	}
-	if s.assessment.Health != Healthy || ownNode {
+	if s.assessment.Health != health.Healthy || ownNode {
 		s.More = append(s.More, last.More...)
 		s.Try = last.Try
 	}

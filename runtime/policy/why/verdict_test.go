@@ -16,7 +16,7 @@ var reassuring = regexp.MustCompile(`^\S+ (is healthy|is ready:|is valid|has com
 	`has its data on node \S+$|has no data|has been running on node \S+ for \S+$)`)
 
 // checkAnswers compares the answer about each object with its assessment, in a current and in a stale view.
-func checkAnswers(t *testing.T, in Input) {
+func checkAnswers(t *testing.T, in health.Input) {
 	t.Helper()
 	stale := in
 	stale.Stale = true
@@ -24,7 +24,7 @@ func checkAnswers(t *testing.T, in Input) {
 		in.Snapshot.Each(kind.Name, func(o meta.Object) bool {
 			answer, _ := Explain(in, o.Key())
 			a := health.Assess(in, o)
-			if a.Health >= Degraded && (reassuring.MatchString(answer.Cause) || !health.Mentions(answer.Cause, a.Cause)) {
+			if a.Health >= health.Degraded && (reassuring.MatchString(answer.Cause) || !health.Mentions(answer.Cause, a.Cause)) {
 				t.Errorf("%s is %s because of %s, but the answer is %q", o.Key(), a.Health, a.Cause, answer.Cause)
 			}
 			answer, _ = Explain(stale, o.Key())

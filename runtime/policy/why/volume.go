@@ -16,9 +16,9 @@ func (s *explainer) volume(v *v1.Volume) {
 	waits := cmp.Or(v1.StepReason(v), v1.IndexKept(health.ObjectsOf[v1.Node](&s.Input), health.ObjectsOf[v1.Volume](&s.Input)).Reason(v))
 	switch {
 	case v.Spec.Remote():
-		s.setCauseUpTo(Progressing, "is on the file server %s", v.Spec.Source)
+		s.setCauseUpTo(health.Progressing, "is on the file server %s", v.Spec.Source)
 	case v.Spec.PerSlot:
-		s.setCauseUpTo(Progressing, "has no data of its own: each slot has a volume, such as %s-1", v.Metadata.Name)
+		s.setCauseUpTo(health.Progressing, "has no data of its own: each slot has a volume, such as %s-1", v.Metadata.Name)
 	case s.VolumeFault(v) != "" && node.Status.State == v1.NodeReady:
 		s.setCause("cannot be written on node %s: %s", at, s.VolumeFault(v))
 	case health.DamageOf(v) != "" && node != nil && node.Status.State == v1.NodeReady:
@@ -26,7 +26,7 @@ func (s *explainer) volume(v *v1.Volume) {
 	case waits != "":
 		s.setCause("%s", waits)
 	case at == "":
-		s.setCauseUpTo(Progressing, "has no data yet: it is created when the first task that mounts it starts")
+		s.setCauseUpTo(health.Progressing, "has no data yet: it is created when the first task that mounts it starts")
 	case node == nil:
 		s.setCause("was on node %s, which is gone", at)
 	case node.Status.State != v1.NodeReady:
@@ -38,17 +38,17 @@ func (s *explainer) volume(v *v1.Volume) {
 	case v.Status.Move.To != "" && v.Status.Move.Message != "":
 		s.setCause("is moving from node %s to %s, but the copy is failing: %s", at, v.Status.Move.To, v.Status.Move.Message)
 	case v.Status.Move.To != "":
-		s.setCauseUpTo(Progressing, "is moving from node %s to %s", at, v.Status.Move.To)
+		s.setCauseUpTo(health.Progressing, "is moving from node %s to %s", at, v.Status.Move.To)
 	case !v.Status.Made:
-		s.setCauseUpTo(Progressing, "has no data yet: node %s creates it when the first task that mounts it starts", at)
+		s.setCauseUpTo(health.Progressing, "has no data yet: node %s creates it when the first task that mounts it starts", at)
 	case s.volumeTrouble(v) != "":
 		s.setCause("has its data on node %s, but %s", at, s.volumeTrouble(v))
 	case s.assessment.Topic == v1.TopicVolume:
 		s.setCause("has its data on node %s, but %s", at, s.assessment.Message)
 	default:
-		s.setCauseUpTo(Healthy, "has its data on node %s", at)
+		s.setCauseUpTo(health.Healthy, "has its data on node %s", at)
 	}
-	if c := v.Status.Backup.Conditions.Find(v1.ConditionBackedUp); c.Status == meta.False && !strings.Contains(s.Cause, c.Message) {
+	if c := v.Status.Backup.Conditions.Find(v1.ConditionBackedUp); c.Status == meta.False && !s.tells(c.Message) {
 		s.addDetail("its scheduled backup is failing: %s", c.Message)
 	}
 	s.addTargets(v)
@@ -68,7 +68,7 @@ func (s *explainer) addRestores(t *v1.Task) (lost bool) {
 		}
 		// The node may notice the loss before the task does.
 		problem := cmp.Or(s.VolumeFault(v), v.Status.Conditions.Find(v1.ConditionReady).Message)
-		if v1.DataMissing(v) && !strings.Contains(s.Cause, problem) {
+		if v1.DataMissing(v) && !s.tells(problem) {
 			s.addDetail("volume %s cannot be used: %s", name, problem)
 		}
 		if health.DamageOf(v) != "" {
@@ -127,7 +127,7 @@ func (s *explainer) addNewestBackup(v *v1.Volume) {
 	case series != nil:
 		target := series.Spec.Target
 		s.addDetail("the newest backup of volume %s is on backup target %s, created %s", name, target, s.ago(made))
-		if s.AssessReport(series).Health != Healthy {
+		if s.AssessReport(series).Health != health.Healthy {
 			s.addDetail("that is the last report; no node has checked the target again yet")
 		}
 		s.addCommand("warrenctl volume restore %s --from %s%s", name, target, node)
@@ -179,7 +179,7 @@ func shellWord(s string) string {
 
 // volumeTrouble returns what endangers the data of a volume that tasks can use, or "".
 func (s *explainer) volumeTrouble(x *v1.Volume) string {
-	if a := health.AssessSize(x); a.Health != Healthy {
+	if a := health.AssessSize(x); a.Health != health.Healthy {
 		return "it exceeds its size: " + a.Message
 	}
 	return s.AssessBackup(x).Message

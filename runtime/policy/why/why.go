@@ -16,23 +16,6 @@ import (
 	"warren.io/warren/runtime/policy/health"
 )
 
-// The terms of an answer, which package health documents.
-type (
-	Input      = health.Input
-	Assessment = health.Assessment
-	Health     = health.Health
-)
-
-// The values of Health.
-const (
-	Healthy     = health.Healthy
-	Paused      = health.Paused
-	Progressing = health.Progressing
-	Degraded    = health.Degraded
-	Failing     = health.Failing
-	Unknown     = health.Unknown
-)
-
 // Answer is a sentence with the cause, further details, and commands that show more.
 type Answer struct {
 	Cause string
@@ -60,7 +43,7 @@ func (a Answer) Lines() []string {
 }
 
 // Explain explains the state of an object. It returns false if nothing is known about it.
-func Explain(v Input, key meta.Key) (Answer, bool) {
+func Explain(v health.Input, key meta.Key) (Answer, bool) {
 	s := &explainer{Input: v, key: key}
 	s.Stale = false // first explain the last known state
 	o, there := v.Snapshot.Get(key)
@@ -97,12 +80,12 @@ func Explain(v Input, key meta.Key) (Answer, bool) {
 
 // explainer builds an answer.
 type explainer struct {
-	Input
+	health.Input
 	Answer
 	key   meta.Key
 	depth int // how many services wait for each other so far
 	// assessment is that of the object. The cause must agree with it.
-	assessment Assessment
+	assessment health.Assessment
 	// paraphrased is a message that the cause gives in other words.
 	paraphrased string
 	// remedies is the number of commands that stay first, since they end an outage.
@@ -117,6 +100,16 @@ func (s *explainer) setCause(format string, args ...any) {
 
 func (s *explainer) addDetail(format string, args ...any) {
 	s.More = append(s.More, fmt.Sprintf(format, args...))
+}
+
+// tells reports whether the cause quotes a message. The cause may quote those of conditions and of other objects, too,
+// so its assessment cannot say. It decides only whether a detail would repeat the cause.
+func (s *explainer) tells(message string) bool { return strings.Contains(s.Cause, message) }
+
+func (s *explainer) addUntold(message string) {
+	if !s.tells(message) {
+		s.More = append(s.More, message)
+	}
 }
 
 func (s *explainer) addCommand(format string, args ...any) {
@@ -150,7 +143,7 @@ func (s *explainer) events(toldChanges bool) {
 		all = slices.DeleteFunc(all, func(e *v1.Event) bool { return e.Spec.Source != Source })
 	}
 	for _, e := range all[max(0, len(all)-maxEvents):] {
-		if strings.Contains(s.Cause, e.Status.Message) || e.Status.Message == s.paraphrased || toldChanges && e.Spec.Source == Source {
+		if s.tells(e.Status.Message) || e.Status.Message == s.paraphrased || toldChanges && e.Spec.Source == Source {
 			continue
 		}
 		times := ""

@@ -133,7 +133,7 @@ func (r *rig) ask(kind, name string) string {
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	v := Input{Now: r.now, Decisions: r.trace.All(), Snapshot: control.NewSnapshot(v1.Kinds, all, rev), Explanations: map[meta.Key][]string{}}
+	v := health.Input{Now: r.now, Decisions: r.trace.All(), Snapshot: control.NewSnapshot(v1.Kinds, all, rev), Explanations: map[meta.Key][]string{}}
 	v.LastLogLines = func(string) []string { return r.words }
 	v.ImportsRecovered = r.importsRecovered
 	v.ImageSource = func(*v1.Task) (health.ImageSource, bool) {

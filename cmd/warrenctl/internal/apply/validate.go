@@ -72,9 +72,8 @@ func runValidate(p *ctl.Program, c *cli.Context) error {
 // LoadForNewCluster reads the files of a command with more values, and checks them as a new cluster would.
 func LoadForNewCluster(p *ctl.Program, c *cli.Context, values map[string]string) (*loader.Result, error) {
 	o := ctl.LoadOptions(p, c)
-	o.Values = values
-	keys := sops.NewDecrypter(func() (sops.Keys, error) { return sops.UserKeys(p.Getenv) })
-	read, err := keys.Load(c.Context, o, ctl.FileNames(c)...)
+	o.Values, o.Decrypter = values, ctl.UserDecrypter(p)
+	read, err := loader.Load(c.Context, o, ctl.FileNames(c)...)
 	if err == nil {
 		err = read.CheckAllSet(c.Context)
 	}

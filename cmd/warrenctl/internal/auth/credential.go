@@ -27,8 +27,8 @@ import (
 )
 
 // credentialParams returns what the flags of token create --program ask for.
-func credentialParams(c *cli.Context) (params client.TokenParams, err error) {
-	params = client.TokenParams{Program: c.String("program"), Role: c.String("role")}
+func credentialParams(c *cli.Context) (params rpc.TokenParams, err error) {
+	params = rpc.TokenParams{Program: c.String("program"), Role: c.String("role")}
 	switch why := meta.CheckName(params.Program); {
 	case why != "":
 		return params, ctl.Usagef("--program %s", why)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/contexts"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
@@ -71,7 +72,7 @@ func runLogin(p *ctl.Program, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	var in client.LoginResult
+	var in rpc.LoginResult
 	err = contexts.Change(path, func(cfg *contexts.Config) error {
 		if x, err := cfg.Find(name); err == nil && x.Pin() != token.Pin {
 			return ctl.WithHint(ctl.Usagef("context %q belongs to another cluster", name), "--context with another name")
@@ -106,8 +107,8 @@ func dockerLoginAfter(p *ctl.Program, c *cli.Context, name string) error {
 }
 
 // requestCertificate creates a key and exchanges the token for its certificate.
-func requestCertificate(ctx context.Context, servers []string, token pki.Token, user string) (client.LoginResult, pki.Credentials, error) {
-	var in client.LoginResult
+func requestCertificate(ctx context.Context, servers []string, token pki.Token, user string) (rpc.LoginResult, pki.Credentials, error) {
+	var in rpc.LoginResult
 	a, err := pki.NewJoinRequest(cmp.Or(user, "user"), token.Pin)
 	if err != nil {
 		return in, pki.Credentials{}, err
@@ -121,8 +122,8 @@ func requestCertificate(ctx context.Context, servers []string, token pki.Token, 
 		return in, pki.Credentials{}, ctl.Usagef("%v", err)
 	}
 	defer s.Close()
-	in, err = client.CallWithToken(ctx, func(ctx context.Context) (client.LoginResult, error) {
-		return s.Membership.Login(ctx, client.LoginParams{Token: token.String(), User: user, CSR: csr})
+	in, err = client.CallWithToken(ctx, func(ctx context.Context) (rpc.LoginResult, error) {
+		return s.Membership.Login(ctx, rpc.LoginParams{Token: token.String(), User: user, CSR: csr})
 	})
 	if err != nil {
 		if hint := client.TokenHint(err); hint != "" && ctx.Err() == nil {

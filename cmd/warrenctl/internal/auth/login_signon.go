@@ -18,6 +18,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/contexts"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
@@ -128,7 +129,7 @@ func signOnKey(x contexts.Context) (*ecdsa.PrivateKey, error) {
 }
 
 // signOn gets the credentials of a context, and the addresses of its other managers.
-func signOn(p *ctl.Program, c *cli.Context, x *contexts.Context, pin string, key *ecdsa.PrivateKey) (in client.LoginResult, _ error) {
+func signOn(p *ctl.Program, c *cli.Context, x *contexts.Context, pin string, key *ecdsa.PrivateKey) (in rpc.LoginResult, _ error) {
 	request := pki.NewKeyRequest("user", pin, key)
 	csr, err := request.CSR()
 	if err != nil {
@@ -148,8 +149,8 @@ func signOn(p *ctl.Program, c *cli.Context, x *contexts.Context, pin string, key
 	if err != nil {
 		return in, err
 	}
-	in, err = client.CallWithToken(c.Context, func(ctx context.Context) (client.LoginResult, error) {
-		return s.Membership.Login(ctx, client.LoginParams{IDToken: token, CSR: csr})
+	in, err = client.CallWithToken(c.Context, func(ctx context.Context) (rpc.LoginResult, error) {
+		return s.Membership.Login(ctx, rpc.LoginParams{IDToken: token, CSR: csr})
 	})
 	if err != nil {
 		return in, err

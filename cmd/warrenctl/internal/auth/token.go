@@ -11,6 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
@@ -82,7 +83,7 @@ func createToken(p *ctl.Program, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	params := client.TokenParams{Role: string(role), User: user, Project: project, TTL: c.Duration("ttl"), Uses: c.Int("uses")}
+	params := rpc.TokenParams{Role: string(role), User: user, Project: project, TTL: c.Duration("ttl"), Uses: c.Int("uses")}
 	if c.Bool("link") {
 		return createLink(p, c, s, params, was)
 	}
@@ -112,9 +113,9 @@ func createToken(p *ctl.Program, c *cli.Context) error {
 }
 
 // issueToken creates a token for a user or a machine. Without --ttl, one that lasts for the rest of a single sign-on will do.
-func issueToken(c *cli.Context, s *client.Store, params client.TokenParams) (client.IssuedToken, error) {
+func issueToken(c *cli.Context, s *client.Store, params rpc.TokenParams) (rpc.IssuedToken, error) {
 	if params.TTL == 0 {
-		return client.IssuedToken{}, ctl.Usagef("--ttl must be 1m or more")
+		return rpc.IssuedToken{}, ctl.Usagef("--ttl must be 1m or more")
 	}
 	if c.IsSet("ttl") {
 		return s.Membership.CreateToken(c.Context, params)

@@ -16,7 +16,7 @@ import (
 )
 
 // createLink prints a token as a link to the published page. was is the present spec of its user, or empty.
-func createLink(p *ctl.Program, c *cli.Context, s *client.Store, params client.TokenParams, was v1.UserSpec) error {
+func createLink(p *ctl.Program, c *cli.Context, s *client.Store, params rpc.TokenParams, was v1.UserSpec) error {
 	wanted := v1.UserSpec{Role: v1.Role(params.Role), Project: params.Project, Key: was.Key}
 	wanted.Default()
 	if was.Role != "" && wanted != was { // the user's other logins would get the new rights, too

@@ -8,63 +8,19 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path"
 	"strings"
 
 	"github.com/opencontainers/go-digest"
 	"github.com/opencontainers/image-spec/specs-go"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"warren.io/warren/runtime/host/images/imagetar"
 	"warren.io/warren/runtime/policy/imagechoice"
 )
-
-// saved has the files of an archive of docker save, by name. All builders write that format, and one platform at a time.
-type saved map[string]*io.SectionReader
-
-func readSaved(f *os.File) (saved, error) {
-	archive, err := whole(f)
-	if err != nil {
-		return nil, err
-	}
-	files, links, r := saved{}, map[string]string{}, tar.NewReader(archive)
-	for {
-		h, err := r.Next()
-		if errors.Is(err, io.EOF) {
-			break
-		} else if err != nil {
-			return nil, err
-		}
-		start, _ := archive.Seek(0, io.SeekCurrent) // it cannot fail
-		files[path.Clean(h.Name)] = io.NewSectionReader(archive, start, h.Size)
-		if h.Typeflag == tar.TypeSymlink { // a layer that the image has twice
-			links[path.Clean(h.Name)] = path.Join(path.Dir(h.Name), h.Linkname)
-		}
-	}
-	for name, target := range links {
-		files[name] = files[target]
-	}
-	return files, nil
-}
 
 func whole(f *os.File) (*io.SectionReader, error) {
 	size, err := f.Seek(0, io.SeekEnd)
 	return io.NewSectionReader(f, 0, size), err
-}
-
-func (s saved) open(name string) (*io.SectionReader, error) {
-	f := s[path.Clean(name)]
-	if f == nil {
-		return nil, fmt.Errorf("the builder's archive lacks %s", name)
-	}
-	return io.NewSectionReader(f, 0, f.Size()), nil
-}
-
-func (s saved) decode(name string, into any) error {
-	f, err := s.open(name)
-	if err != nil {
-		return err
-	}
-	return json.NewDecoder(f).Decode(into)
 }
 
 // layout writes images with several platforms as an OCI archive. The digest of one depends only on its configurations and
@@ -83,19 +39,20 @@ func newLayout(to io.Writer) *layout {
 
 // add adds the image of an archive as the variant for a platform.
 func (l *layout) add(f *os.File, platform string) error {
-	files, err := readSaved(f)
+	saved, err := whole(f)
 	if err != nil {
 		return err
 	}
-	var images []struct {
-		Config string
-		Layers []string
+	files, err := imagetar.Read(saved)
+	if err != nil {
+		return err
 	}
-	if err := files.decode("manifest.json", &images); err != nil || len(images) != 1 {
+	var images []imagetar.DockerImage // all builders write that format, and one platform at a time
+	if err := files.Decode(imagetar.DockerManifest, &images); err != nil || len(images) != 1 {
 		return errors.Join(errors.New("the builder's archive does not have one image"), err)
 	}
 	var config ocispec.Platform
-	if err := files.decode(images[0].Config, &config); err != nil {
+	if err := files.Decode(images[0].Config, &config); err != nil {
 		return err
 	}
 	parts := append(strings.Split(platform, "/"), "")
@@ -104,13 +61,14 @@ func (l *layout) add(f *os.File, platform string) error {
 		return fmt.Errorf("the builder has made an image for %s/%s instead", config.OS, config.Architecture)
 	}
 	manifest := ocispec.Manifest{Versioned: version, MediaType: ocispec.MediaTypeImageManifest, Layers: []ocispec.Descriptor{}}
-	manifest.Config = l.blob(ocispec.MediaTypeImageConfig, files[path.Clean(images[0].Config)])
+	configFile, _ := files.Find(images[0].Config) // it was just decoded
+	manifest.Config = l.blob(ocispec.MediaTypeImageConfig, configFile.Open())
 	for _, name := range images[0].Layers {
-		layer, err := files.open(name)
+		layer, err := files.Find(name)
 		if err != nil {
 			return err
 		}
-		manifest.Layers = append(manifest.Layers, l.blob(layerType(layer), layer))
+		manifest.Layers = append(manifest.Layers, l.blob(layerType(layer.Open()), layer.Open()))
 	}
 	variant := l.blob(manifest.MediaType, encoded(manifest))
 	variant.Platform = &wanted

@@ -178,7 +178,8 @@ func bundleContents(ctx context.Context, b *bundle.Reader) (rows [][]string, err
 		images = layoutImageNames(data)
 	}
 	if len(paths) > 0 {
-		read, err := sops.WithoutKeys().Load(ctx, o, paths...)
+		o.Decrypter = sops.WithoutKeys()
+		read, err := loader.Load(ctx, o, paths...)
 		if err != nil {
 			return nil, err
 		}

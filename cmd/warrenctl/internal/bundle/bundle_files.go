@@ -39,7 +39,9 @@ func (x *bundleBuilder) addFiles(c *cli.Context) error {
 		return err
 	}
 	// Reading them as the site will do shows what depends on this machine.
-	if read, err = sops.WithoutKeys().Load(c.Context, loader.BundleOptions(x.Tree, files), x.Tree.Paths...); err != nil {
+	atSite := loader.BundleOptions(x.Tree, files)
+	atSite.Decrypter = sops.WithoutKeys()
+	if read, err = loader.Load(c.Context, atSite, x.Tree.Paths...); err != nil {
 		return err
 	}
 	x.objects = read.Objects()

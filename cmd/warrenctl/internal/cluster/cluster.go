@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
@@ -83,7 +84,7 @@ func managerModes(ctx context.Context, s *client.Store) map[string]v1.MemberMode
 	return modes
 }
 
-func managerRole(m client.MemberStatus, mode v1.MemberMode) string {
+func managerRole(m rpc.MemberStatus, mode v1.MemberMode) string {
 	switch {
 	case mode == v1.ManagerWitness && m.Voter:
 		return "witness" + ctl.When(m.Leader, ",leader")
@@ -131,7 +132,7 @@ func setNodeRoles(p *ctl.Program, c *cli.Context) error {
 	}
 	all, err := s.Membership.Managers(c.Context, false)
 	modes := managerModes(c.Context, s)
-	n := len(slices.DeleteFunc(all, func(m client.MemberStatus) bool {
+	n := len(slices.DeleteFunc(all, func(m rpc.MemberStatus) bool {
 		return changed[m.Name] || modes[m.Name] == v1.ManagerStandby
 	}))
 	if role == v1.RoleManager && mode != v1.ManagerStandby {

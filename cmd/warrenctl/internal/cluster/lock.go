@@ -9,6 +9,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"warren.io/warren/apis/rpc"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/encryption"
@@ -55,7 +56,7 @@ func updateCluster(p *ctl.Program, c *cli.Context) error {
 	case !now.Auto:
 		p.Note("managers already start unattended")
 	default:
-		if _, err := s.Membership.Lock(c.Context, &client.LockParams{}); err != nil {
+		if _, err := s.Membership.Lock(c.Context, &rpc.LockParams{}); err != nil {
 			return err
 		}
 		if !c.Bool("quiet") {
@@ -68,12 +69,12 @@ func updateCluster(p *ctl.Program, c *cli.Context) error {
 // replaceUnlockKey prints the new key before the cluster gets it, so that the valid key is known even if the command is
 // interrupted.
 func replaceUnlockKey(p *ctl.Program, c *cli.Context, s *client.Store) error {
-	if _, err := s.Membership.Lock(c.Context, &client.LockParams{Auto: true}); err != nil { // fails without permission
+	if _, err := s.Membership.Lock(c.Context, &rpc.LockParams{Auto: true}); err != nil { // fails without permission
 		return err
 	}
 	key := encryption.NewUnlockKey()
 	p.Printf("%s\n", key)
-	l, err := s.Membership.Lock(c.Context, &client.LockParams{Auto: true, Key: key})
+	l, err := s.Membership.Lock(c.Context, &rpc.LockParams{Auto: true, Key: key})
 	if err != nil {
 		return ctl.WithHint(fmt.Errorf("%w; the key above may or may not be valid: keep it, and the previous one", err),
 			"warrenctl cluster unlock-key")
@@ -91,7 +92,7 @@ func replaceUnlockKey(p *ctl.Program, c *cli.Context, s *client.Store) error {
 
 // replaceStoredUnlockKey replaces the key of managers that start unattended. Nobody needs to see it.
 func replaceStoredUnlockKey(p *ctl.Program, c *cli.Context, s *client.Store) error {
-	if _, err := s.Membership.Lock(c.Context, &client.LockParams{Key: encryption.NewUnlockKey()}); err != nil {
+	if _, err := s.Membership.Lock(c.Context, &rpc.LockParams{Key: encryption.NewUnlockKey()}); err != nil {
 		return err
 	}
 	if !c.Bool("quiet") {
@@ -129,7 +130,7 @@ func unlockCluster(p *ctl.Program, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	all, err := s.Membership.Unlock(c.Context, client.UnlockParams{Text: key})
+	all, err := s.Membership.Unlock(c.Context, rpc.UnlockParams{Text: key})
 	if errors.Is(err, store.ErrNotFound) {
 		return &ctl.ExitError{Err: errors.New("the cluster has no secrets yet, so nothing is locked"), Code: ctl.CodeNegative}
 	}

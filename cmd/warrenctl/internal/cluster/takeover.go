@@ -60,7 +60,7 @@ func takeOver(p *ctl.Program, c *cli.Context, s *client.Store) error {
 }
 
 func followTakeover(ctx context.Context, p *ctl.Program, s *client.Store, plan *rpc.TakeOverResponse) error {
-	leads := func(m client.MemberStatus) bool { return m.Leader && m.Name == plan.GetNode() }
+	leads := func(m rpc.MemberStatus) bool { return m.Leader && m.Name == plan.GetNode() }
 	err := pollTakeover(ctx, func() bool {
 		all, _ := s.Membership.Managers(ctx, true)
 		return slices.ContainsFunc(all, leads)

@@ -10,7 +10,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/manifest/loader"
 )
 
 // checkDelivered refuses to start services in place after an edit of the files that they mount, which they would see
@@ -20,13 +20,13 @@ func (st *stack) checkDelivered(services []*v1.Service) error {
 	if err != nil || slices.Contains(files, "-") || !slices.ContainsFunc(services, func(s *v1.Service) bool { return len(s.Spec.Mounts) > 0 }) {
 		return nil
 	}
-	o, d := ctl.LoadOptions(st.p, st.c), ctl.UserDecrypter(st.p)
+	o := ctl.LoadOptions(st.p, st.c)
 	o.Project = st.name
 	for _, s := range services {
 		o.Profiles = append(o.Profiles, resource.Profiles(s)...)
 	}
-	d.CompareWith(func() (store.Store, error) { return st.s, nil })
-	read, err := d.Load(st.c.Context, o, files...)
+	o.Decrypter, o.Site = ctl.UserDecrypter(st.p), loader.SiteIn(st.s)
+	read, err := loader.Load(st.c.Context, o, files...)
 	if err != nil {
 		return nil
 	}

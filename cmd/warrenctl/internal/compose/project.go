@@ -87,7 +87,8 @@ func (x *call) loadWith(d *sops.Decrypter, services []string) (*loader.Result, e
 	o := ctl.LoadOptions(x.p, x.c)
 	o.Project, _ = x.givenName()
 	o.Profiles = slices.Concat(o.Profiles, ctl.Collect(services, composename.ProfilesOf))
-	read, err := d.Outline(x.c.Context, o, files...)
+	o.Decrypter = d
+	read, err := loader.Outline(x.c.Context, o, files...)
 	if err == nil && read.Project == nil {
 		err = ctl.WithHint(errors.New(files[0]+" is not a Compose file"), "warrenctl get projects, and -p with one of them")
 	}

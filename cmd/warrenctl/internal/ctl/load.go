@@ -115,9 +115,9 @@ func readFiles(p *Program, c *cli.Context, connect func() (store.Store, error)) 
 	if p.Upload != nil {
 		return p.Upload.load(c.Context, connect)
 	}
-	d := UserDecrypter(p)
-	d.CompareWith(connect)
-	return LoadWith(c, d, LoadOptions(p, c))
+	o := LoadOptions(p, c)
+	o.Site.Connect = connect
+	return LoadWith(c, UserDecrypter(p), o)
 }
 
 // LoadWith reads the files of a command with other options.
@@ -134,7 +134,8 @@ func LoadWith(c *cli.Context, d *sops.Decrypter, o loader.Options) (*loader.Resu
 	if err := checkKustomize(c); err != nil {
 		return nil, err
 	}
-	read, err := d.Load(c.Context, o, files...)
+	o.Decrypter = d
+	read, err := loader.Load(c.Context, o, files...)
 	if errors.Is(err, manifest.ErrEmpty) && !o.Recursive && slices.ContainsFunc(files, IsDir) {
 		err = WithHint(err, "-R, if the files are in subdirectories")
 	}

@@ -41,9 +41,9 @@ func (u *Upload) load(ctx context.Context, connect func() (store.Store, error)) 
 	}
 	o := loader.BundleOptions(&u.Tree, u.Files)
 	o.Values, o.MostBytes, o.ModesUnknown = u.Values, store.MaxCommit, true
-	d := sops.NewDecrypter(func() (sops.Keys, error) { return sops.Keys{}, errNoKeys })
-	d.CompareWith(connect)
-	read, err := d.Load(ctx, o, u.Tree.Paths...)
+	o.Decrypter = sops.NewDecrypter(func() (sops.Keys, error) { return sops.Keys{}, errNoKeys })
+	o.Site.Connect = connect
+	read, err := loader.Load(ctx, o, u.Tree.Paths...)
 	if err != nil {
 		return nil, err
 	}

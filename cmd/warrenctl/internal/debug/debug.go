@@ -15,6 +15,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"warren.io/warren/apis/rpc"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/oneoff"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
@@ -51,7 +52,7 @@ type reportCollector struct {
 	*ctl.Program
 	client  *client.Store
 	archive *reportArchive
-	info    client.Info
+	info    rpc.Info
 	withEnv bool
 	logs    bool
 }

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
-	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/manifest"
@@ -115,7 +115,7 @@ func (v *reportCollector) addNodeReports(ctx context.Context) error {
 		}
 		data = nil
 	}
-	err := v.client.Reports(ctx, func(r client.Report) error {
+	err := v.client.Reports(ctx, func(r rpc.Report) error {
 		if n := fileName(r.Name); n != name {
 			flush()
 			name = n

@@ -6,9 +6,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"warren.io/warren/apis/rpc"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
-	"warren.io/warren/runtime/client"
 )
 
 // AuditCommand returns the verb audit.
@@ -22,7 +22,7 @@ func AuditCommand(p *ctl.Program) *cli.Command {
 			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, Usage: "keep printing new entries"},
 		},
 		Action: func(c *cli.Context) error {
-			q := client.AuditQuery{Tail: c.Int("tail"), Follow: c.Bool("follow")}
+			q := rpc.AuditQuery{Tail: c.Int("tail"), Follow: c.Bool("follow")}
 			if c.Args().Present() {
 				return ctl.WithHint(ctl.Usagef("unexpected argument %q", c.Args().First()), "warrenctl audit --for KIND/NAME")
 			}
@@ -41,7 +41,7 @@ func AuditCommand(p *ctl.Program) *cli.Command {
 				return err
 			}
 			none := true
-			err = s.Audit(c.Context, q, func(x client.Change) error {
+			err = s.Audit(c.Context, q, func(x rpc.Change) error {
 				none = false
 				printAuditEntry(p, x)
 				return nil
@@ -55,7 +55,7 @@ func AuditCommand(p *ctl.Program) *cli.Command {
 }
 
 // printAuditEntry prints one line: time, author, change and revision.
-func printAuditEntry(p *ctl.Program, x client.Change) {
+func printAuditEntry(p *ctl.Program, x rpc.Change) {
 	kind, name, _ := strings.Cut(x.Key, "/")
 	what := ctl.RefName(kind, name) + ctl.When(len(x.Fields) > 0, ": "+strings.Join(x.Fields, ", "))
 	at := "revision " + ctl.CountOrEmpty(x.Revision)

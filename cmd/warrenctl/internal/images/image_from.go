@@ -20,6 +20,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/images/imagetar"
 	"warren.io/warren/runtime/host/images/ociarchive"
 )
 
@@ -137,18 +138,10 @@ func rewound(r *io.SectionReader) io.Reader { return io.NewSectionReader(r, 0, r
 
 // checkTar keeps a wrong file from causing the transfer that the user wants to avoid.
 func checkTar(archive *io.SectionReader) error {
-	files := tar.NewReader(rewound(archive))
-	_, err := files.Next()
-	if err != nil {
-		return tar.ErrHeader
+	if _, err := imagetar.Read(archive); !errors.Is(err, imagetar.ErrSparse) { // which a node can read
+		return explainTruncation(err)
 	}
-	for err == nil {
-		_, err = files.Next()
-	}
-	if errors.Is(err, io.EOF) {
-		return nil
-	}
-	return explainTruncation(err)
+	return nil
 }
 
 func explainTruncation(err error) error {

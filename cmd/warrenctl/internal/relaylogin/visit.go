@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/addons/sites/fleet"
 	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/client"
@@ -29,11 +30,11 @@ func (l *Login) FirstVisit(ctx context.Context, relay *relay.Client, site string
 	}
 	defer s.Close()
 	for _, name := range fleet.UserNames(l.User) {
-		params := client.LoginParams{User: name, CSR: csr}
+		params := rpc.LoginParams{User: name, CSR: csr}
 		if l.SignOn != nil {
 			params.IDToken, params.Browser = l.SignOn.IDToken, l.memory != nil
 		}
-		result, err := client.CallWithToken(ctx, func(ctx context.Context) (client.LoginResult, error) {
+		result, err := client.CallWithToken(ctx, func(ctx context.Context) (rpc.LoginResult, error) {
 			return s.Membership.Login(ctx, params)
 		})
 		if errors.Is(err, store.ErrForbidden) && params.IDToken == "" {

@@ -14,6 +14,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/apply"
 	"warren.io/warren/cmd/warrenctl/internal/auth"
@@ -190,7 +191,7 @@ func (o *office) completeJoiner(c *cli.Context, x candidate, box relay.Box, a *f
 		return err
 	}
 	token, err := resource.CreateTokenWithinSession(c.Context, s.Membership.CreateToken,
-		client.TokenParams{Role: x.role, TTL: joinTokenLifetime, Uses: 1})
+		rpc.TokenParams{Role: x.role, TTL: joinTokenLifetime, Uses: 1})
 	if err != nil {
 		return err
 	}

@@ -90,12 +90,12 @@ func asStranger[T any](ctx context.Context, c *clusterLogins, call func(context.
 }
 
 // certify gets a certificate for a key.
-func (c *clusterLogins) certify(ctx context.Context, key *ecdsa.PrivateKey, params client.LoginParams) (k browserKey, err error) {
+func (c *clusterLogins) certify(ctx context.Context, key *ecdsa.PrivateKey, params rpc.LoginParams) (k browserKey, err error) {
 	params.Browser = true
 	if params.CSR, err = pki.NewKeyRequest("user", "", key).CSR(); err != nil {
 		return k, err
 	}
-	in, err := asStranger(ctx, c, func(ctx context.Context, m client.Membership) (client.LoginResult, error) {
+	in, err := asStranger(ctx, c, func(ctx context.Context, m client.Membership) (rpc.LoginResult, error) {
 		return m.Login(metadata.AppendToOutgoingContext(ctx, rpc.PageHeader, c.host), params)
 	})
 	if err != nil {
@@ -105,7 +105,7 @@ func (c *clusterLogins) certify(ctx context.Context, key *ecdsa.PrivateKey, para
 	return browserKey{certificate, key}, err
 }
 
-func (c *clusterLogins) logIn(ctx context.Context, key *ecdsa.PrivateKey, params client.LoginParams) (string, error) {
+func (c *clusterLogins) logIn(ctx context.Context, key *ecdsa.PrivateKey, params rpc.LoginParams) (string, error) {
 	k, err := c.certify(ctx, key, params)
 	if err != nil {
 		return "", err
@@ -121,7 +121,7 @@ func (c *clusterLogins) redeem(ctx context.Context, secret string) (string, erro
 	if err != nil {
 		return "", err
 	}
-	return c.logIn(ctx, key, client.LoginParams{Token: secret})
+	return c.logIn(ctx, key, rpc.LoginParams{Token: secret})
 }
 
 func (c *clusterLogins) provider(ctx context.Context) (*v1.SingleSignOn, error) {
@@ -131,7 +131,7 @@ func (c *clusterLogins) provider(ctx context.Context) (*v1.SingleSignOn, error) 
 }
 
 func (c *clusterLogins) signOn(ctx context.Context, key *ecdsa.PrivateKey, idToken string) (string, error) {
-	return c.logIn(ctx, key, client.LoginParams{IDToken: idToken})
+	return c.logIn(ctx, key, rpc.LoginParams{IDToken: idToken})
 }
 
 func (c *clusterLogins) holder(token string) string {
@@ -162,7 +162,7 @@ func (c *clusterLogins) withToken(ctx context.Context, token string, use func(ct
 		return use(way)
 	}
 	if err = try(); client.IsUnreachable(err) {
-		if k, err = c.certify(ctx, k.key, client.LoginParams{User: k.certificate.Subject.CommonName}); err == nil {
+		if k, err = c.certify(ctx, k.key, rpc.LoginParams{User: k.certificate.Subject.CommonName}); err == nil {
 			err = try()
 		}
 	}

@@ -21,12 +21,12 @@ import (
 	"github.com/go-logr/logr"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/ctltest"
 	"warren.io/warren/runtime/api/access"
 	api "warren.io/warren/runtime/api/server"
-	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
@@ -57,9 +57,9 @@ func (s *countingStore) Watch(ctx context.Context, after store.Revision) <-chan 
 	return s.Store.Watch(ctx, after)
 }
 
-func (c *testCluster) Login(ctx context.Context, p api.LoginParams) (api.LoginResult, error) {
+func (c *testCluster) Login(ctx context.Context, p rpc.LoginParams) (rpc.LoginResult, error) {
 	certificate, _, err := c.issuer.BrowserLogin(ctx, p.Token, p.User, p.CSR)
-	return api.LoginResult{Certificate: certificate}, err
+	return rpc.LoginResult{Certificate: certificate}, err
 }
 
 func (c *testCluster) Logout(ctx context.Context) error {
@@ -336,7 +336,7 @@ func TestSharedSiteRefusesWiderRights(t *testing.T) {
 		t.Errorf("with the key of an admin: %+v", state)
 	}
 	leave()
-	ctltest.AwaitSite(t, "the list of a viewer", func() bool { return x.State().User == client.Identity{Role: "viewer", User: true} })
+	ctltest.AwaitSite(t, "the list of a viewer", func() bool { return x.State().User == rpc.Identity{Role: "viewer", User: true} })
 }
 
 func TestSessionsEndAtEveryManager(t *testing.T) {

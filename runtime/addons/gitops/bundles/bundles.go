@@ -14,9 +14,9 @@ import (
 	"github.com/go-logr/logr"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/addons/gitops/sets"
-	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/control"
@@ -46,11 +46,11 @@ var errOutdated = errors.New("only newer ones are accepted")
 
 // Apply applies a bundle. Until all of it has been read and verified nothing changes but unused content in the image store; then its
 // manifests are submitted, and it waits until the cluster has them. One that has failed is tried again.
-func (a *Applier) Apply(ctx context.Context, from io.Reader) (server.AppliedBundle, error) {
+func (a *Applier) Apply(ctx context.Context, from io.Reader) (rpc.AppliedBundle, error) {
 	return (&operation{Applier: a, retries: true}).run(ctx, from)
 }
 
-func (x *operation) run(ctx context.Context, from io.Reader) (server.AppliedBundle, error) {
+func (x *operation) run(ctx context.Context, from io.Reader) (rpc.AppliedBundle, error) {
 	err := x.apply(ctx, from)
 	if err != nil && ctx.Err() == nil {
 		x.reject(ctx, err)
@@ -63,7 +63,7 @@ type operation struct {
 	*Applier
 	in     *bundle.Reader
 	source *v1.Bundle // what the cluster allows for bundles of this name
-	out    server.AppliedBundle
+	out    rpc.AppliedBundle
 	files  manifest.Listing
 	// retries is set if somebody asks for the bundle. One that lies on a stick is not applied again after it has failed.
 	retries bool

@@ -19,11 +19,11 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/addons/gitops"
 	setcontroller "warren.io/warren/controllers/addons/gitops/sets"
 	"warren.io/warren/runtime/addons/gitops/sets"
-	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
@@ -94,7 +94,7 @@ func (s shaky) Commit(ctx context.Context, ops ...store.Op) (store.Revision, err
 }
 
 // bring applies a bundle of these manifests.
-func (x *site) bring(number int64, change func(*bundle.Index), manifests ...string) (server.AppliedBundle, error) {
+func (x *site) bring(number int64, change func(*bundle.Index), manifests ...string) (rpc.AppliedBundle, error) {
 	x.t.Helper()
 	i := bundle.Index{Name: "site", Number: number, Made: time.Now(), Prune: true}
 	texts := map[string]string{}
@@ -115,7 +115,7 @@ func (x *site) bring(number int64, change func(*bundle.Index), manifests ...stri
 }
 
 // again applies the last bundle.
-func (x *site) again() (server.AppliedBundle, error) {
+func (x *site) again() (rpc.AppliedBundle, error) {
 	return x.applier.Apply(store.WithAuthor(x.t.Context(), "bob (operator)"), bytes.NewReader(x.file))
 }
 
@@ -338,7 +338,7 @@ func TestBundleLeavesOutKnownFailure(t *testing.T) {
 			own := x.withShortTimeout()
 			db, config := serviceText("db", "db:2"), "apiVersion: warren.io/v1\nkind: Config\nmetadata:\n  name: "
 			own += "---\n" + config + "first"
-			settle := func(number int64, reason string, manifests ...string) server.AppliedBundle {
+			settle := func(number int64, reason string, manifests ...string) rpc.AppliedBundle {
 				t.Helper()
 				done, err := x.bring(number, nil, manifests...)
 				if err != nil {

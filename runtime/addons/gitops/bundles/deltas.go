@@ -7,9 +7,9 @@ import (
 	"io"
 	"slices"
 
-	"warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/images/deltas"
 )
 
 const tryWithoutDeltas = "\ntry: a bundle without deltas, from warrenctl bundle create without --from"

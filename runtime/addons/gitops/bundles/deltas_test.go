@@ -15,10 +15,10 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/addons/deltas"
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/fake"
+	"warren.io/warren/runtime/host/images/deltas"
 )
 
 // layerStore has layers, and counts the archives that it has read to their end.

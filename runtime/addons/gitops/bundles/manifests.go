@@ -15,7 +15,8 @@ func (x *operation) manifests(ctx context.Context) ([]meta.Object, error) {
 		return nil, err
 	}
 	key := x.source.Spec.Decryption.Secret
-	read, err := sops.WithSecret(ctx, x.Store, key, "spec.decryption.secret of the Bundle").Load(ctx, o, paths...)
+	o.Decrypter, o.Site = sops.WithSecret(ctx, x.Store, key, "spec.decryption.secret of the Bundle"), loader.SiteIn(x.Store)
+	read, err := loader.Load(ctx, o, paths...)
 	if err == nil {
 		err = sops.CheckOwnKey(ctx, x.Store, x.source.Key(), key, read)
 	}

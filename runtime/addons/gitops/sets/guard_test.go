@@ -22,7 +22,7 @@ func newStore() Store {
 
 func requestOf(t *testing.T, set, text string) Request {
 	t.Helper()
-	read, err := loader.Load(t.Context(), loader.Options{FS: fstest.MapFS{"a.yaml": {Data: []byte(text)}}, Name: "shop"}, ".")
+	read, err := loader.Read(t.Context(), loader.Options{FS: fstest.MapFS{"a.yaml": {Data: []byte(text)}}, Name: "shop"}, ".")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/addons/upgrades/upgrade"
+	"warren.io/warren/runtime/node/api"
 )
 
 // child is a process of the program on trial, as its guard sees it.
@@ -139,12 +140,12 @@ func (c *child) start(path string) (*exec.Cmd, *os.File, error) {
 	cmd := &exec.Cmd{
 		Path: path, Args: os.Args, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr,
 		ExtraFiles:  []*os.File{to, c.socket},
-		Env:         append(os.Environ(), c.self.variable(c.self.Base, 3), SocketVariable+"=4", RestartedVariable+"=1"),
+		Env:         append(os.Environ(), c.self.variable(c.self.Base, 3), api.SocketVariable+"=4", api.RestartedVariable+"=1"),
 		SysProcAttr: &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL},
 	}
 	if c.key != "" {
 		cmd.ExtraFiles = append(cmd.ExtraFiles, key)
-		cmd.Env = append(cmd.Env, KeyVariable+"=5")
+		cmd.Env = append(cmd.Env, api.KeyVariable+"=5")
 	}
 	if err := cmd.Start(); err != nil {
 		return nil, nil, errors.Join(err, from.Close())
@@ -267,7 +268,7 @@ func shorten(text string) string {
 
 // passOn leaves the socket and the unlock key where whatever runs next looks for them.
 func (c *child) passOn() error {
-	err := errors.Join(os.Setenv(RestartedVariable, "1"), export(SocketVariable, c.socket))
+	err := errors.Join(os.Setenv(api.RestartedVariable, "1"), export(api.SocketVariable, c.socket))
 	if err != nil || c.key == "" {
 		return err
 	}
@@ -276,7 +277,7 @@ func (c *child) passOn() error {
 		return err
 	}
 	defer key.Close()
-	return export(KeyVariable, key)
+	return export(api.KeyVariable, key)
 }
 
 // export sets a variable to a copy of a descriptor that survives exec.
@@ -298,17 +299,4 @@ func keyPipe(key string) (*os.File, error) {
 		return nil, errors.Join(err, r.Close())
 	}
 	return r, nil
-}
-
-// TakeKey returns the unlock key that the process before has left, or "".
-func TakeKey() string {
-	fd, err := strconv.Atoi(os.Getenv(KeyVariable))
-	if err != nil {
-		return ""
-	}
-	_ = os.Unsetenv(KeyVariable)
-	f := os.NewFile(uintptr(fd), KeyVariable)
-	defer f.Close()
-	key, _ := io.ReadAll(io.LimitReader(f, 1<<10)) // without it, the node says that it is locked
-	return string(key)
 }

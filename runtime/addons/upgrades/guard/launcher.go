@@ -12,6 +12,7 @@ import (
 	"github.com/go-logr/logr"
 
 	"warren.io/warren/runtime/addons/upgrades/upgrade"
+	"warren.io/warren/runtime/node/api"
 )
 
 // Config is what a launch works with.
@@ -90,7 +91,7 @@ func (l *launcher) guard(ctx context.Context) (stopped bool, err error) {
 	defer lock.Close()
 	defer socket.Close()
 	trial := l.state.Trial
-	c := &child{launcher: l, trial: trial, socket: socket, key: TakeKey()}
+	c := &child{launcher: l, trial: trial, socket: socket, key: api.TakeKey()}
 	v := l.countBoot()
 	if v == nil {
 		v = c.run(ctx)

@@ -14,6 +14,7 @@ import (
 	"warren.io/warren/runtime/addons/upgrades/upgrade"
 	"warren.io/warren/runtime/bundle/release"
 	"warren.io/warren/runtime/bundle/release/releasetest"
+	"warren.io/warren/runtime/node/api"
 )
 
 func TestBadProgramsAreReplaced(t *testing.T) {
@@ -185,7 +186,7 @@ func TestKeyOutlastsRestartAndCrash(t *testing.T) {
 	r.putOnTrial(`if [ -z "$WARREN_HANDOVER" ]; then say restart ',"key":"first"'; exit; fi
 		cat <&"$WARREN_HANDOVER" >got; say alive ',"key":"second"'; say alive`)
 	r.start()
-	if child, old := r.read("got"), TakeKey(); child != "first" || old != "second" {
+	if child, old := r.read("got"), api.TakeKey(); child != "first" || old != "second" {
 		t.Errorf("the child got %q and the old program %q, want first and second", child, old)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"warren.io/warren/runtime/addons/upgrades/upgrade"
 	"warren.io/warren/runtime/bundle/release"
 	"warren.io/warren/runtime/internal/stall"
+	"warren.io/warren/runtime/node/api"
 )
 
 // Process is this process, as an installed, a confirmed or a guarded program.
@@ -76,7 +77,7 @@ func (p *Process) Replace(key string, variables []string) error {
 		p.send(message{Event: eventRestart, Key: &key})
 		syscall.Exit(0)
 	}
-	env := slices.Concat(os.Environ(), variables, []string{RestartedVariable + "=1"})
+	env := slices.Concat(os.Environ(), variables, []string{api.RestartedVariable + "=1"})
 	err := p.execve(p.Installed, os.Args, env)
 	if p.Base.Dir != "" { // a stored program can do without the installed one
 		err = p.execve("/proc/self/exe", os.Args, append(env, p.variable(p.Base, 0)))

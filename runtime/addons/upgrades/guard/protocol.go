@@ -6,19 +6,8 @@ import "warren.io/warren/runtime/addons/upgrades/upgrade"
 
 // The names in this file are a contract between the programs of all releases. They can be added to, but not changed.
 
-// Variables that one process of a node sets for the next.
-const (
-	// KeyVariable is the end of a pipe with the unlock key. An environment can be read as long as the process lives,
-	// a pipe once.
-	KeyVariable = "WARREN_HANDOVER"
-	// SocketVariable is the node's socket, which stays open between the two processes: a command waits, and is not
-	// told that warren is not running.
-	SocketVariable = "WARREN_SOCKET_LEFT"
-	// RestartedVariable says that this process is not the first one: a machine that has joined does not join again.
-	RestartedVariable = "WARREN_STARTED_ANEW"
-	// launchVariable has a launch in JSON.
-	launchVariable = "WARREN_LAUNCH"
-)
+// launchVariable has a launch in JSON.
+const launchVariable = "WARREN_LAUNCH"
 
 const protocolVersion = 1
 

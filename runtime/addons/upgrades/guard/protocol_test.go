@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+
+	"warren.io/warren/runtime/node/api"
 )
 
 // Installed programs of every age read and write these. Add to the texts, but never change them.
@@ -24,7 +26,7 @@ func TestFormatsAreFrozen(t *testing.T) {
 		}
 	}
 	got := strings.Join([]string{
-		DirIn("").path(stateName), markerName, launchVariable, KeyVariable, SocketVariable, RestartedVariable,
+		DirIn("").path(stateName), markerName, launchVariable, api.KeyVariable, api.SocketVariable, api.RestartedVariable,
 		string(eventAlive), string(eventConfirmed), string(eventRestart), string(eventStop), string(eventError),
 	}, " ")
 	const want = "programs/state.json upgraded WARREN_LAUNCH WARREN_HANDOVER WARREN_SOCKET_LEFT WARREN_STARTED_ANEW " +

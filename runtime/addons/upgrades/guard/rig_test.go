@@ -17,6 +17,7 @@ import (
 	"warren.io/warren/runtime/addons/upgrades/upgrade"
 	"warren.io/warren/runtime/bundle/release"
 	"warren.io/warren/runtime/bundle/release/releasetest"
+	"warren.io/warren/runtime/node/api"
 )
 
 // prelude spells the protocol out for the programs of the tests, as a later release speaks it.
@@ -37,7 +38,7 @@ type rig struct {
 func newRig(t *testing.T) *rig {
 	top := t.TempDir()
 	t.Setenv("RIG", top)
-	for _, name := range []string{KeyVariable, SocketVariable, RestartedVariable} {
+	for _, name := range []string{api.KeyVariable, api.SocketVariable, api.RestartedVariable} {
 		t.Setenv(name, "")
 	}
 	r := &rig{T: t}

@@ -24,16 +24,13 @@ import (
 // unrecorded has the methods of which this package records only refusals, by the reason.
 var unrecorded = map[string]string{
 	"its commit is recorded": `Warren.Commit Membership.CreateToken Membership.Login SignOn.BrowserLogin`,
-	"it records itself":      `NodeOperations.Log NodeOperations.Check NodeOperations.Restart NodeOperations.Reboot`,
-	"it changes nothing, and reads neither volumes nor keys": `Warren.Get Warren.List Warren.Watch Warren.Preview
-		Warren.Logs Warren.ListImages Warren.WatchPulls Warren.Usage Warren.Info Warren.Graph Warren.Why
-		TaskLogs.ListLogs TaskLogs.LastLines Membership.Whoami Membership.Managers Volumes.ListSnapshots
-		VolumeData.HasData VolumeRestores.List BackupObjects.List Tags.ResolveImage Bundles.Export Audit.Read
-		NodeOperations.Process Fences.Refusals UsageHistory.History SignOn.IdentityProvider SignOn.Session Docker.Connect`,
+	"it records itself":      `NodeOperations.Restart NodeOperations.Reboot`,
+	"it changes nothing, and reads neither volumes nor keys": `Warren.Preview Volumes.ListSnapshots VolumeData.HasData
+		VolumeRestores.List BackupObjects.List Bundles.Export SignOn.IdentityProvider Docker.Connect`,
 	"the call that uses the upload is recorded": `Blobs.Upload Deltas.FindBlobs Deltas.ApplyDelta Layers.Find Layers.Hold`,
 	"it gives the same key the same rights":     `Membership.Renew`,
 	"only machines can use it": `Membership.Join Membership.Heartbeat Membership.Reach Membership.Place
-		Membership.Relay Images.Locate ImageRelay.Connect TaskAPI.Connect Tags.ResolveElsewhere`,
+		Membership.Relay ImageRelay.Connect TaskAPI.Connect`,
 }
 
 func TestEveryMethodHasDecided(t *testing.T) {
@@ -50,8 +47,8 @@ func TestEveryMethodHasDecided(t *testing.T) {
 				m := methods.Get(j)
 				name := fmt.Sprintf("/%s/%s", m.Parent().FullName(), m.Name())
 				describe, isRecorded := recorded[name]
-				if isRecorded == exempt[name] {
-					t.Errorf("%s must be either in recorded or in unrecorded", name)
+				if isRecorded == (exempt[name] || rpc.OnlyReads(name)) {
+					t.Errorf("%s must be either in recorded, or in unrecorded, or without side effects", name)
 				}
 				delete(exempt, name)
 				if request, _ := protoregistry.GlobalTypes.FindMessageByName(m.Input().FullName()); isRecorded {
@@ -125,7 +122,7 @@ func TestRefusalsAreBounded(t *testing.T) {
 		flood := func(name string) (entries int) {
 			before := len(got)
 			for i := range 200 {
-				a.Refused(access.Caller{Name: name}, "Warren.Get", task(fmt.Sprint(i, strings.Repeat("x", 9999))))
+				a.Refused(access.Caller{Name: name}, "", task(fmt.Sprint(i, strings.Repeat("x", 9999))))
 			}
 			return len(got) - before
 		}

@@ -48,7 +48,7 @@ func volumeOf(data string) meta.Key {
 }
 
 // recorded are the methods that change something beside the store, enter a task, or hand out data.
-// TestEveryMethodHasDecided has all others, with the reasons.
+// TestEveryMethodHasDecided has the others with side effects, with the reasons.
 var recorded = map[string]describer{
 	rpc.SignOn_Logout_FullMethodName: always("log out at"), // its commit changes only a status, which is not recorded
 	rpc.Warren_Exec_FullMethodName: from(func(r *rpc.ExecRequest) action {

@@ -12,7 +12,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"warren.io/warren/runtime/addons/deltas"
+	"warren.io/warren/runtime/host/images/deltas"
 )
 
 // The deltas to an image are the layers of a manifest of their own, the delta index. Its tag follows from the image's

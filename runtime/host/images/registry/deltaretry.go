@@ -15,7 +15,7 @@ import (
 	remoteerrors "github.com/containerd/containerd/v2/core/remotes/errors"
 	"github.com/containerd/errdefs"
 
-	"warren.io/warren/runtime/addons/deltas"
+	"warren.io/warren/runtime/host/images/deltas"
 	"warren.io/warren/runtime/internal/delay"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"warren.io/warren/runtime/addons/deltas"
+	"warren.io/warren/runtime/host/images/deltas"
 )
 
 // history is what a repository remembers. It has the layers of each version, since Quay and others forget a manifest

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/jobs"
 	"warren.io/warren/controllers/reconciler"
@@ -35,7 +36,7 @@ type Explainer struct {
 	Hosts  *hosts.Hosts
 	Logs   logs.Finder
 	Store  store.Store // as people see it
-	Checks func(context.Context) []server.Check
+	Checks func(context.Context) []rpc.Check
 	// ImportsRecovered reports whether this node is importing the images of a backup. It may be nil.
 	ImportsRecovered func() bool
 }

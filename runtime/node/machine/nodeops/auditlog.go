@@ -8,8 +8,8 @@ import (
 
 	"github.com/go-logr/logr"
 
+	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/api/audit"
-	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/policy/why"
@@ -48,26 +48,26 @@ func (l *AuditLog) Append(c why.UserChange) {
 }
 
 // AppendCall records a call of the API.
-func (l *AuditLog) AppendCall(c server.Change) {
+func (l *AuditLog) AppendCall(c rpc.Change) {
 	if own := l.own.Load(); own != nil {
 		own.Append(audit.Entry(c))
 	}
 }
 
-type emitFunc = func(server.Change) error
+type emitFunc = func(rpc.Change) error
 
 // ReadOwn emits what was changed through this manager.
-func (l *AuditLog) ReadOwn(ctx context.Context, q server.AuditQuery, emit emitFunc) error {
+func (l *AuditLog) ReadOwn(ctx context.Context, q rpc.AuditQuery, emit emitFunc) error {
 	own := l.own.Load()
 	if own == nil {
 		return store.ErrUnavailable
 	}
-	return own.Read(ctx, audit.Query(q), func(e audit.Entry) error { return emit(server.Change(e)) })
+	return own.Read(ctx, audit.Query(q), func(e audit.Entry) error { return emit(rpc.Change(e)) })
 }
 
 // Read emits what was changed through any manager, in the order of the changes, or with q.Follow as they come. A manager that cannot be
 // asked is left out.
-func (l *AuditLog) Read(ctx context.Context, q server.AuditQuery, emit emitFunc) error {
+func (l *AuditLog) Read(ctx context.Context, q rpc.AuditQuery, emit emitFunc) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	others := l.Others()
@@ -75,7 +75,7 @@ func (l *AuditLog) Read(ctx context.Context, q server.AuditQuery, emit emitFunc)
 		return l.merge(ctx, q, others, emit)
 	}
 	var mu sync.Mutex
-	locked := func(c server.Change) error {
+	locked := func(c rpc.Change) error {
 		mu.Lock()
 		defer mu.Unlock()
 		return emit(c)
@@ -90,10 +90,10 @@ func (l *AuditLog) Read(ctx context.Context, q server.AuditQuery, emit emitFunc)
 	return err
 }
 
-func (l *AuditLog) readOther(ctx context.Context, name string, dial func() (*client.Store, error), q server.AuditQuery, emit emitFunc) {
+func (l *AuditLog) readOther(ctx context.Context, name string, dial func() (*client.Store, error), q rpc.AuditQuery, emit emitFunc) {
 	s, err := dial()
 	if err == nil {
-		err = s.Audit(client.WithNode(ctx, name), client.AuditQuery(q), func(c client.Change) error { return emit(server.Change(c)) })
+		err = s.Audit(client.WithNode(ctx, name), rpc.AuditQuery(q), func(c rpc.Change) error { return emit(rpc.Change(c)) })
 	}
 	if err != nil && !errors.Is(err, context.Canceled) {
 		l.Log.Info("cannot read what was changed through another manager", "manager", name, "cause", err.Error())
@@ -101,13 +101,13 @@ func (l *AuditLog) readOther(ctx context.Context, name string, dial func() (*cli
 }
 
 // merge emits the changes of all managers in order.
-func (l *AuditLog) merge(ctx context.Context, q server.AuditQuery, others map[string]func() (*client.Store, error), emit emitFunc) error {
+func (l *AuditLog) merge(ctx context.Context, q rpc.AuditQuery, others map[string]func() (*client.Store, error), emit emitFunc) error {
 	var failed error
 	logs := []*auditCursor{newAuditCursor(ctx, func(emit emitFunc) { failed = l.ReadOwn(ctx, q, emit) })}
 	for name, dial := range others {
 		logs = append(logs, newAuditCursor(ctx, func(emit emitFunc) { l.readOther(ctx, name, dial, q, emit) }))
 	}
-	var tail []server.Change
+	var tail []rpc.Change
 	for {
 		var first *auditCursor
 		for _, c := range logs {
@@ -138,17 +138,17 @@ func (l *AuditLog) merge(ctx context.Context, q server.AuditQuery, others map[st
 
 // auditCursor stands at the next change of one manager.
 type auditCursor struct {
-	rest chan server.Change
-	head server.Change
+	rest chan rpc.Change
+	head rpc.Change
 	ok   bool
 	at   int64 // the revision of head, or if that is unknown, of the change before
 }
 
 func newAuditCursor(ctx context.Context, read func(emitFunc)) *auditCursor {
-	c := &auditCursor{rest: make(chan server.Change)}
+	c := &auditCursor{rest: make(chan rpc.Change)}
 	go func() {
 		defer close(c.rest)
-		read(func(change server.Change) error {
+		read(func(change rpc.Change) error {
 			if !chans.Send(ctx, c.rest, change) {
 				return ctx.Err()
 			}

@@ -7,7 +7,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/runtime/policy/health"
-	"warren.io/warren/runtime/policy/why"
 )
 
 // backupTile has the age of the newest backup. Its detail is the worst case, which that age would otherwise hide.
@@ -45,10 +44,10 @@ func (v *view) backupTile() []tile {
 		t.Detail = ctl.Plural(without, "volume") + " without one"
 	}
 	if len(made) == 0 {
-		t.Health = max(t.Health, why.Paused)
+		t.Health = max(t.Health, health.Paused)
 	}
 	if v.in.Stale {
-		t.Health, t.Detail = why.Unknown, "last known"
+		t.Health, t.Detail = health.Unknown, "last known"
 	}
 	return []tile{t}
 }

@@ -12,7 +12,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ui/site"
 	"warren.io/warren/runtime/addons/sites/fleet"
 	"warren.io/warren/runtime/addons/sites/relay"
-	"warren.io/warren/runtime/policy/why"
+	"warren.io/warren/runtime/policy/health"
 )
 
 // WithFleet adds the sites behind a relay, if there is one.
@@ -55,14 +55,14 @@ func (r Route) addFleet(p *page, list site.List, now time.Time) []row {
 func boxesSection(boxes []fleet.BoxStatus, now time.Time) section {
 	t := &table{Head: []string{"Box", "State", "Serial number", "MAC address", "From", "Since", "Site", "Message"}}
 	for _, b := range boxes {
-		health := why.Progressing
+		state := health.Progressing
 		switch b.State {
 		case relay.BoxWaiting:
-			health = why.Paused
+			state = health.Paused
 		case relay.BoxFailed:
-			health = why.Failing
+			state = health.Failing
 		}
-		t.Rows = append(t.Rows, row{Key: "box " + b.Code, Health: &health, Cells: []cell{
+		t.Rows = append(t.Rows, row{Key: "box " + b.Code, Health: &state, Cells: []cell{
 			{Text: b.Code},
 			{Text: string(b.State)},
 			{Text: b.Serial},
@@ -90,14 +90,14 @@ func (r Route) fleetRow(s fleet.Status, now time.Time) row {
 	if slices.ContainsFunc(r.sites, func(x *site.Site) bool { return x.Name == s.Name }) {
 		context = relaylogin.Prefix + s.Name
 	}
-	health := why.Healthy
-	for health < why.Unknown && health.String() != s.Verdict {
-		health++
+	state := health.Healthy
+	for state < health.Unknown && state.String() != s.Verdict {
+		state++
 	}
 	if s.State == fleet.Pending { // nothing is wrong with a shop that opens next month
-		health = why.Paused
+		state = health.Paused
 	}
-	return row{Key: context, Health: &health, Cells: []cell{
+	return row{Key: context, Health: &state, Cells: []cell{
 		{Text: s.Name, URL: "/" + url.PathEscape(context) + "/"},
 		{Text: s.DescribeVerdict()},
 		{Text: string(s.Serving)},

@@ -7,7 +7,7 @@ import (
 
 	"warren.io/warren/cmd/warrenctl/internal/ui/site"
 	"warren.io/warren/runtime/addons/sites/fleet"
-	"warren.io/warren/runtime/policy/why"
+	"warren.io/warren/runtime/policy/health"
 )
 
 func TestTextOfASiteStaysText(t *testing.T) {
@@ -22,7 +22,7 @@ func TestTextOfASiteStaysText(t *testing.T) {
 	if strings.Count(html, "&lt;b&gt;") != 4 || strings.Contains(html, "\u202e") {
 		t.Errorf("the text is not escaped:\n%s", html)
 	}
-	if *rows[0].Health != why.Unknown {
+	if *rows[0].Health != health.Unknown {
 		t.Errorf("health = %s, want Unknown for a verdict that this release does not know", rows[0].Health)
 	}
 	if !strings.Contains(html, `href="/site:shop/"`) {

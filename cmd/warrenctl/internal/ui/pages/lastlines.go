@@ -5,7 +5,6 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/policy/health"
-	"warren.io/warren/runtime/policy/why"
 )
 
 // lastLinesSection has the end of the log of the latest revision that was rolled back before the current update. The
@@ -20,7 +19,7 @@ func (v *view) lastLinesSection(svc *v1.Service) []section {
 		if len(answer.More) == 0 {
 			return nil
 		}
-		f := v.finding(health.Finding{Key: r.Key(), Health: why.Paused}, answer)
+		f := v.finding(health.Finding{Key: r.Key(), Health: health.Paused}, answer)
 		f.Subject = link{Text: fmt.Sprintf("revision %d", r.Spec.Number)}
 		return []section{{ID: "failure", Title: "Earlier failure", Findings: []finding{f}}}
 	}

@@ -16,7 +16,6 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/cmd/warrenctl/internal/ui/site"
 	"warren.io/warren/runtime/policy/health"
-	"warren.io/warren/runtime/policy/why"
 )
 
 // pageSize is the number of rows of a table that are shown at once.
@@ -225,7 +224,7 @@ func (v *view) fullTable(k *meta.Kind, objects []meta.Object) *table {
 
 // cause returns the first line of why without its subject, or "" for a healthy object and on a stale page.
 func (v *view) cause(o meta.Object) string {
-	if v.in.Stale || *v.health(o) == why.Healthy {
+	if v.in.Stale || *v.health(o) == health.Healthy {
 		return ""
 	}
 	return strings.TrimPrefix(site.Explain(v.in, o.Key()).Cause, ctl.RefName(o.Key().Kind, o.Key().Name)+" ")

@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/runtime/policy/why"
+	"warren.io/warren/runtime/policy/health"
 )
 
 // Frame is a page at one moment. The zero value means that the page has not changed.
@@ -34,7 +34,7 @@ type page struct {
 
 	Parent   link
 	Title    string
-	Health   *why.Health
+	Health   *health.Health
 	Verdict  *verdict
 	Buttons  []button
 	Editors  []editor
@@ -49,7 +49,7 @@ type tab struct {
 	Key     string // after g
 	Current bool
 	Count   int // of problems
-	Health  why.Health
+	Health  health.Health
 }
 
 type notice struct{ Title, Text string }
@@ -90,7 +90,7 @@ type section struct {
 
 // finding is an answer of why.
 type finding struct {
-	Health  why.Health
+	Health  health.Health
 	Subject link
 	Cause   string // without the subject
 	// Effects are the objects that it has brought down, or degraded.
@@ -105,7 +105,7 @@ type finding struct {
 type tile struct {
 	link
 	Value, Detail string
-	Health        why.Health
+	Health        health.Health
 }
 
 type table struct {
@@ -120,7 +120,7 @@ type table struct {
 type row struct {
 	Key    string
 	Group  link // the heading above the first row of a group
-	Health *why.Health
+	Health *health.Health
 	Cells  []cell
 }
 
@@ -138,7 +138,7 @@ var files embed.FS
 // templates are parsed on first use, since every start of the program would pay for it otherwise.
 var templates = sync.OnceValue(func() *template.Template {
 	return template.Must(template.New("").Funcs(template.FuncMap{
-		"class": func(h why.Health) string { return strings.ToLower(h.String()) },
+		"class": func(h health.Health) string { return strings.ToLower(h.String()) },
 	}).ParseFS(files, "templates/*.html"))
 })
 

@@ -13,12 +13,12 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/get"
 	"warren.io/warren/cmd/warrenctl/internal/ui/site"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/policy/why"
+	"warren.io/warren/runtime/policy/health"
 )
 
 type nodeCard struct {
 	link
-	Health               why.Health
+	Health               health.Health
 	State, Detail, Cause string
 	Count, Disk          string
 	Tasks                []square
@@ -33,7 +33,7 @@ type mesh struct {
 
 type meshNode struct {
 	link
-	Health               why.Health
+	Health               health.Health
 	X, Y, LabelX, LabelY int
 	Anchor               string
 }
@@ -56,20 +56,20 @@ type tunnel struct {
 	state    host.PeerState
 }
 
-func (t tunnel) health() why.Health {
+func (t tunnel) health() health.Health {
 	switch {
 	case t.state.Silent:
-		return why.Failing
+		return health.Failing
 	case t.state.Relayed:
-		return why.Progressing
+		return health.Progressing
 	case t.state.Handshake.IsZero():
-		return why.Paused
+		return health.Paused
 	}
-	return why.Healthy
+	return health.Healthy
 }
 
 func (t tunnel) way() string {
-	return map[why.Health]string{why.Failing: "silent", why.Progressing: "relayed", why.Paused: "unused", why.Healthy: "direct"}[t.health()]
+	return map[health.Health]string{health.Failing: "silent", health.Progressing: "relayed", health.Paused: "unused", health.Healthy: "direct"}[t.health()]
 }
 
 func (v *view) upgradeSections() []section {
@@ -155,7 +155,7 @@ func (v *view) tunnelsSection(tunnels []tunnel, all bool) section {
 	t := &table{Head: []string{"Between", "And", "Way", "RTT", "Handshake"}}
 	ways := map[string]int{}
 	for _, x := range tunnels {
-		if ways[x.way()]++; len(t.Rows) < pageSize && (all || x.health() > why.Paused) {
+		if ways[x.way()]++; len(t.Rows) < pageSize && (all || x.health() > health.Paused) {
 			t.Rows = append(t.Rows, row{Key: x.from + " " + x.to, Health: new(x.health()), Cells: []cell{{Text: x.from, URL: v.urlOf(v1.NodeKind.Name, x.from)},
 				{Text: x.to, URL: v.urlOf(v1.NodeKind.Name, x.to)}, {Text: x.way()},
 				{Text: ctl.When(x.state.RTT > 0 && !x.state.Silent, x.state.RTT.Round(10*time.Microsecond).String())}, {Text: v.ago(x.state.Handshake)}}})

@@ -44,7 +44,7 @@ func (v *view) object(p *page, key meta.Key) {
 	p.Health = v.health(o)
 	answer := why.Answer{Cause: site.Explain(v.in, key).Cause}
 	hasRestored := o.Meta().Annotations[v1.AnnotationRestoredSources] != ""
-	if *p.Health != why.Healthy || hasRestored || v.wasKilledForMemory(o) { // only the leader compares Secrets, and judges memory
+	if *p.Health != health.Healthy || hasRestored || v.wasKilledForMemory(o) { // only the leader compares Secrets, and judges memory
 		answer = v.site.Why(v.in, key)
 	}
 	own := v.finding(health.Finding{Key: key, Health: *p.Health}, answer)
@@ -219,24 +219,24 @@ func (v *view) versionsSection(title, name string) section {
 	all := slices.DeleteFunc(v1.SetVersions(set), func(x v1.SetVersion) bool { return x.Number == 0 })
 	slices.SortStableFunc(all, func(a, b v1.SetVersion) int { return cmp.Compare(b.Number, a.Number) })
 	for _, x := range slices.CompactFunc(all, func(a, b v1.SetVersion) bool { return a.Number == b.Number }) {
-		st, health, cause := &set.Status, why.Paused, ""
+		st, verdict, cause := &set.Status, health.Paused, ""
 		var states []string
 		if x.Number == set.Spec.Wanted.Number && x.Number != st.Applied.Number {
-			states, health = append(states, "wanted"), why.Progressing
+			states, verdict = append(states, "wanted"), health.Progressing
 		}
 		if x.Number == st.Applied.Number {
 			states = append(states, "applied "+v.ago(st.AppliedAt))
 		}
 		if x.Number == st.Good.Number {
-			states, health = append(states, "last good"), why.Healthy
+			states, verdict = append(states, "last good"), health.Healthy
 		}
 		if x.Number == st.Applied.Number { // having been good says nothing about the present
-			health = v.appliedHealth(set)
+			verdict = v.appliedHealth(set)
 		}
 		if i := slices.IndexFunc(st.Failed, func(f v1.SetFailure) bool { return f.Version.Number == x.Number }); i >= 0 {
-			states, health, cause = append(states, "failed"), why.Failing, st.Failed[i].Message
+			states, verdict, cause = append(states, "failed"), health.Failing, st.Failed[i].Message
 		}
-		t.Rows = append(t.Rows, row{Key: fmt.Sprint(x.Number), Health: &health, Cells: []cell{{Text: cmp.Or(x.Title, x.Name), Class: "text"},
+		t.Rows = append(t.Rows, row{Key: fmt.Sprint(x.Number), Health: &verdict, Cells: []cell{{Text: cmp.Or(x.Title, x.Name), Class: "text"},
 			{Text: cmp.Or(strings.Join(states, ", "), "replaced"), Class: "text"}, {Text: x.Subject, Class: "text"}, {Text: x.Author},
 			{Text: ctl.When(!x.Made.IsZero(), v.ago(x.Made))}, {Text: cause, Class: "text"}}})
 	}
@@ -245,7 +245,7 @@ func (v *view) versionsSection(title, name string) section {
 }
 
 // appliedHealth returns the health of the revision that a set runs, whatever has become of a newer one.
-func (v *view) appliedHealth(set *v1.Set) why.Health {
+func (v *view) appliedHealth(set *v1.Set) health.Health {
 	if v.in.Stale || set.Status.Applied.Number == set.Spec.Wanted.Number {
 		return *v.health(set)
 	}
@@ -255,7 +255,7 @@ func (v *view) appliedHealth(set *v1.Set) why.Health {
 func (v *view) ingressSections(x *v1.Ingress) []section {
 	routes := &table{Head: []string{"Route", "Service", "Ready"}}
 	for _, r := range x.Spec.Rules {
-		health, ready := new(why.Failing), "does not exist"
+		health, ready := new(health.Failing), "does not exist"
 		if svc, ok := v.get(v1.ServiceKind, r.Service).(*v1.Service); ok {
 			health, ready = v.health(svc), fmt.Sprintf("%d/%d", svc.Status.Ready, svc.Status.Desired)
 		}

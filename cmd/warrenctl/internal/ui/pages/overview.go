@@ -27,7 +27,7 @@ func (v *view) problems() (problems, changes []health.Problem) { return byCause(
 
 func byCause(findings []health.Finding) (problems, changes []health.Problem) {
 	for _, f := range findings {
-		if f.Health < why.Degraded {
+		if f.Health < health.Degraded {
 			changes = append(changes, health.Problem{Finding: f})
 		}
 	}
@@ -78,7 +78,7 @@ func (v *view) findingsSection(id, title string, all []health.Problem) section {
 	for i, f := range all[:min(len(all), maxFindings)] {
 		var a why.Answer
 		switch {
-		case f.Health < why.Degraded:
+		case f.Health < health.Degraded:
 			a.Cause = site.Explain(v.lastKnown(), f.Key).Cause
 		case i < site.MaxQueries && !v.in.Stale:
 			a = v.site.Why(v.in, f.Key)
@@ -124,7 +124,7 @@ func (v *view) trials(of meta.Key) (out []finding) {
 	for _, o := range v.all(v1.TrialKind) {
 		if t := o.(*v1.Trial); v1.TrialPending(t) && (of == meta.Key{} || slices.ContainsFunc(t.Spec.Before, changes)) {
 			left := meta.Duration(v1.TrialTimeLeft(t, v.in.Now).Round(time.Second))
-			out = append(out, finding{Health: why.Progressing, Subject: link{Text: "trial/" + t.Metadata.Name},
+			out = append(out, finding{Health: health.Progressing, Subject: link{Text: "trial/" + t.Metadata.Name},
 				Cause: fmt.Sprintf("is rolled back in %s unless it is confirmed", left), Try: []string{"warrenctl confirm " + t.Metadata.Name}})
 		}
 	}
@@ -147,14 +147,14 @@ func (v *view) tiles() (out []tile) {
 		default:
 			good = len(objects)
 			for _, f := range v.findings {
-				if f.Health >= why.Degraded && slices.ContainsFunc(l.kinds, func(k *meta.Kind) bool { return k.Name == f.Key.Kind }) {
+				if f.Health >= health.Degraded && slices.ContainsFunc(l.kinds, func(k *meta.Kind) bool { return k.Name == f.Key.Kind }) {
 					good, t.Health = max(good-1, 0), max(t.Health, f.Health)
 					t.Detail = fmt.Sprintf("%d affected", len(objects)-good) // one problem may affect several
 				}
 			}
 		}
 		if v.in.Stale {
-			t.Health, t.Detail = why.Unknown, "last known"
+			t.Health, t.Detail = health.Unknown, "last known"
 		}
 		if t.Value = fmt.Sprintf("%d/%d", good, len(objects)); len(objects) > 0 || l.path == "services" {
 			out = append(out, t)
@@ -201,7 +201,7 @@ func (r Route) sitesPage(now time.Time) *page {
 	for _, x := range rows {
 		if x.Health == nil {
 			connecting++
-		} else if *x.Health >= why.Degraded {
+		} else if *x.Health >= health.Degraded {
 			troubled++
 		}
 	}
@@ -222,13 +222,13 @@ func (r Route) sitesPage(now time.Time) *page {
 
 func (v *view) siteRow() row {
 	x := row{Key: v.site.Name}
-	health, reachable, cause := "Unknown", "connecting…", ""
+	summary, reachable, cause := "Unknown", "connecting…", ""
 	commit, nodes, services := "", "", ""
 	if v.state.Snapshot != nil {
 		problems, _ := v.problems()
-		x.Health, health, reachable, commit = new(why.Healthy), "Healthy", "yes", v.commits()
+		x.Health, summary, reachable, commit = new(health.Healthy), "Healthy", "yes", v.commits()
 		if len(problems) > 0 {
-			x.Health, health, cause = new(problems[0].Worst()), ctl.Plural(len(problems), "problem"), site.Explain(v.in, problems[0].Key).Cause
+			x.Health, summary, cause = new(problems[0].Worst()), ctl.Plural(len(problems), "problem"), site.Explain(v.in, problems[0].Key).Cause
 		}
 		all := v.all(v1.NodeKind)
 		total := len(all)
@@ -236,13 +236,13 @@ func (v *view) siteRow() row {
 		nodes, services = fmt.Sprintf("%d/%d", len(ready), total), strconv.Itoa(len(v.all(v1.ServiceKind)))
 	}
 	if s := v.state; s.Stale != "" || s.OnWorker() {
-		x.Health, health = new(why.Failing), "Unknown"
+		x.Health, summary = new(health.Failing), "Unknown"
 		cause, _, _ = strings.Cut(cmp.Or(s.Stale, "this is a worker, which knows only its own tasks"), "\n")
 		if reachable = "yes"; !s.Reachable {
 			reachable = "no" + ctl.When(!s.Seen.IsZero(), "; seen "+v.ago(s.Seen))
 		}
 	}
-	x.Cells = []cell{{Text: v.site.Name, URL: v.url("")}, {Text: health}, {Text: reachable}, {Text: commit, Class: "text"}, {Text: nodes, Class: "minor"},
+	x.Cells = []cell{{Text: v.site.Name, URL: v.url("")}, {Text: summary}, {Text: reachable}, {Text: commit, Class: "text"}, {Text: nodes, Class: "minor"},
 		{Text: services, Class: "minor"}, {Text: v.state.User.Role, Class: "minor"}, {Text: cause, Class: "text minor"}}
 	return x
 }

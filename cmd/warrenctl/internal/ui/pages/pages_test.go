@@ -19,7 +19,6 @@ import (
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy/health"
-	"warren.io/warren/runtime/policy/why"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
 )
@@ -179,7 +178,7 @@ func TestRefusedCommitIsNamed(t *testing.T) {
 func TestSitesShowTheManifestsOfAKiosk(t *testing.T) {
 	set := meta.New[v1.Set](v1.KioskSet)
 	set.Status.Applied = v1.SetVersion{Number: 2, Title: "the manifests of noon"}
-	v := &view{in: why.Input{Snapshot: control.NewSnapshot(v1.Kinds, []meta.Object{set}, 1)}}
+	v := &view{in: health.Input{Snapshot: control.NewSnapshot(v1.Kinds, []meta.Object{set}, 1)}}
 	if got := v.commits(); got != "the manifests of noon" {
 		t.Errorf("got %q", got)
 	}
@@ -207,11 +206,11 @@ func TestStalePageCallsNothingHealthy(t *testing.T) {
 	node.Status.State = v1.NodeReady
 	state := site.State{Snapshot: control.NewSnapshot(v1.Kinds, []meta.Object{node}, 1), Stale: "no quorum"}
 	v := &view{Route: Route{site: &site.Site{}}, state: state, in: state.Input(time.Now())}
-	if got := *v.health(node); got != why.Unknown {
+	if got := *v.health(node); got != health.Unknown {
 		t.Errorf("health of the node = %s, want Unknown", got)
 	}
 	for _, tile := range v.tiles() {
-		if tile.Health != why.Unknown {
+		if tile.Health != health.Unknown {
 			t.Errorf("health of the tile %s = %s, want Unknown", tile.Text, tile.Health)
 		}
 	}

@@ -14,7 +14,6 @@ import (
 	"warren.io/warren/runtime/policy/composename"
 	"warren.io/warren/runtime/policy/health"
 	"warren.io/warren/runtime/policy/projects"
-	"warren.io/warren/runtime/policy/why"
 )
 
 // projectOf returns the stack of an object, or "".
@@ -77,13 +76,13 @@ func (v *view) findingsOf(project string) []health.Finding {
 	})
 }
 
-func (v *view) projectHealth(project string) *why.Health {
-	worst := why.Healthy
+func (v *view) projectHealth(project string) *health.Health {
+	worst := health.Healthy
 	for _, f := range v.findingsOf(project) {
 		worst = max(worst, f.Health)
 	}
 	if v.in.Stale {
-		worst = why.Unknown
+		worst = health.Unknown
 	}
 	return &worst
 }

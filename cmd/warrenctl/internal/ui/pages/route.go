@@ -15,7 +15,6 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ui/site"
 	"warren.io/warren/runtime/policy/health"
 	"warren.io/warren/runtime/policy/projects"
-	"warren.io/warren/runtime/policy/why"
 )
 
 // Route is the address of a page: /, /SITE/, /SITE/LIST or /SITE/KIND/NAME, with ?q=FILTER, ?page=N and ?range=TIME.
@@ -110,7 +109,7 @@ func listOf(match func(*meta.Kind) bool) (list, *meta.Kind) {
 type view struct {
 	Route
 	state    site.State
-	in       why.Input
+	in       health.Input
 	findings []health.Finding
 	projects *projects.Index // made when it is first needed
 }
@@ -125,7 +124,7 @@ func newView(r Route, s *site.Site, now time.Time) *view {
 }
 
 // lastKnown returns the input for what the page presents as the last known state, even while that is stale.
-func (v *view) lastKnown() why.Input {
+func (v *view) lastKnown() health.Input {
 	in := v.in
 	in.Stale = false
 	return in
@@ -172,7 +171,7 @@ func (v *view) tabs(current list) []tab {
 	return ctl.Collect(shown, func(l list) tab {
 		t := tab{link: link{l.title, v.url(l.path)}, Key: l.key, Current: l.title == current.title}
 		for _, f := range v.findings {
-			if f.Health >= why.Degraded && (l.path == "" || slices.ContainsFunc(l.kinds, func(k *meta.Kind) bool { return k.Name == f.Key.Kind })) {
+			if f.Health >= health.Degraded && (l.path == "" || slices.ContainsFunc(l.kinds, func(k *meta.Kind) bool { return k.Name == f.Key.Kind })) {
 				t.Count, t.Health = t.Count+1, max(t.Health, f.Health)
 			}
 		}
@@ -231,6 +230,6 @@ func (v *view) where(kind *meta.Kind, index, value string) (out []meta.Object) {
 	return out
 }
 
-func (v *view) health(o meta.Object) *why.Health { return new(health.Judge(v.in, o)) }
+func (v *view) health(o meta.Object) *health.Health { return new(health.Judge(v.in, o)) }
 
 func (v *view) ago(t time.Time) string { return ctl.Ago(t, v.in.Now) }

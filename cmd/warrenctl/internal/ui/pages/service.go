@@ -12,13 +12,14 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/get"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/policy"
+	"warren.io/warren/runtime/policy/health"
 	"warren.io/warren/runtime/policy/why"
 )
 
 // rolloutBox shows the tasks of a service by revision.
 type rolloutBox struct {
 	Phase, Text string
-	Health      why.Health
+	Health      health.Health
 	Done, Total int
 	Lanes       []lane
 }
@@ -32,7 +33,7 @@ type lane struct {
 // square is a task as a small coloured link.
 type square struct {
 	link
-	Health why.Health
+	Health health.Health
 }
 
 // maxSquares limits the squares of a lane or a node.
@@ -41,7 +42,7 @@ const maxSquares = 120
 type revision struct {
 	Number            int64
 	Runs              bool
-	Health            why.Health
+	Health            health.Health
 	State, Age, Cause string
 	Failure           string
 	Changes           []manifest.FieldDiff
@@ -60,7 +61,7 @@ func (v *view) serviceSections(svc *v1.Service) []section {
 	all := []section{{ID: "rollout", Title: "Rollout", Half: true, Rollout: v.rollout(svc, tasks, related)}, usage, list,
 		{ID: "revisions", Title: "Revisions", Revisions: v.revisions(svc, revisions), Empty: "This is the first revision."}}
 	logs := v.logsSection(svc.Key(), len(tasks))
-	if health := *v.health(svc); health == why.Degraded || health == why.Failing { // its last lines usually say why
+	if state := *v.health(svc); state == health.Degraded || state == health.Failing { // its last lines usually say why
 		if logs.Logs != nil {
 			logs.Logs.Fold = true
 		}
@@ -122,7 +123,7 @@ func (v *view) rollout(svc *v1.Service, tasks, related []meta.Object) *rolloutBo
 		number, _ := of(t)
 		byRevision[number] = append(byRevision[number], t)
 		started := t.Status.Ready || t.Status.Phase == v1.TaskComplete
-		if started && policy.IsCurrent(svc, t) && *v.health(t) != why.Failing {
+		if started && policy.IsCurrent(svc, t) && *v.health(t) != health.Failing {
 			out.Done++
 		}
 	}
@@ -170,19 +171,19 @@ func (v *view) revisionsOf(svc *v1.Service) (all []*v1.Revision) {
 func (v *view) revisions(svc *v1.Service, all []*v1.Revision) (out []revision) {
 	for i, r := range all {
 		x := revision{Number: r.Spec.Number, Runs: r.Spec.Hash == svc.Status.Image.Template, Age: v.ago(r.Metadata.Created), Cause: r.Spec.Cause,
-			Failure: r.Status.Failure, State: "new", Health: why.Progressing, Note: "The oldest revision that is kept: " + r.Spec.Template.Image}
+			Failure: r.Status.Failure, State: "new", Health: health.Progressing, Note: "The oldest revision that is kept: " + r.Spec.Template.Image}
 		if x.Number == 1 { // it is recorded only when there is a second one
 			x.Age = v.ago(svc.Metadata.Created)
 		}
 		switch {
 		case r.Status.Failure != "":
-			x.State, x.Health = "rolled back", why.Failing
+			x.State, x.Health = "rolled back", health.Failing
 		case r.Status.Good:
-			x.State, x.Health = "good", why.Healthy
+			x.State, x.Health = "good", health.Healthy
 		case !x.Runs:
-			x.State, x.Health = "replaced", why.Paused
+			x.State, x.Health = "replaced", health.Paused
 		}
-		if x.Runs && *v.health(svc) >= why.Failing { // having been good says nothing about the present
+		if x.Runs && *v.health(svc) >= health.Failing { // having been good says nothing about the present
 			x.Health = *v.health(svc)
 		}
 		if i+1 < len(all) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
@@ -16,8 +17,8 @@ import (
 
 // probeResult is the answer of a node to a probe.
 type probeResult struct {
-	user  client.Identity
-	info  client.Info
+	user  rpc.Identity
+	info  rpc.Info
 	stale string
 	// technicianOf is State.TechnicianOf.
 	technicianOf []string
@@ -57,7 +58,7 @@ func probe(ctx context.Context, conn *client.Store) (r probeResult, err error) {
 }
 
 // technicianOf reads the projects of a technician from their User, since Whoami lacks them.
-func technicianOf(ctx context.Context, from store.Store, who client.Identity) []string {
+func technicianOf(ctx context.Context, from store.Store, who rpc.Identity) []string {
 	if v1.Role(who.Role) != v1.RoleTechnician {
 		return nil
 	}

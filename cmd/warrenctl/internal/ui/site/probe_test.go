@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
 )
@@ -18,7 +18,7 @@ func TestProjectsOfATechnician(t *testing.T) {
 		if _, err := mem.Commit(t.Context(), store.CreateOp(tom)); err != nil {
 			t.Fatal(err)
 		}
-		got := technicianOf(t.Context(), mem, client.Identity{Name: "tom", Role: string(v1.RoleTechnician)})
+		got := technicianOf(t.Context(), mem, rpc.Identity{Name: "tom", Role: string(v1.RoleTechnician)})
 		if strings.Join(got, " ") != want {
 			t.Errorf("%s: got %q", project, got)
 		}

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/runtime/api/access"
-	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/policy/health"
 	"warren.io/warren/runtime/policy/projects"
@@ -80,11 +80,11 @@ type State struct {
 	Seen  time.Time
 	// Reachable is true while a node answers, if only with its own outdated copy.
 	Reachable bool
-	User      client.Identity
+	User      rpc.Identity
 	// TechnicianOf has the projects to which a technician is limited, if that is known.
 	TechnicianOf []string
 	// Info is about the node that answers.
-	Info client.Info
+	Info rpc.Info
 }
 
 // MayWrite reports whether the user's role may change an object that the user sees. The cluster enforces that, whatever a page offers.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/ctltest"
@@ -64,7 +65,7 @@ func TestWatchThatFallsBehindIsReplaced(t *testing.T) {
 	t.Parallel()
 	mem := memstore.New()
 	var revision atomic.Int64
-	s, _ := open(t, server.Config{Store: deafStore{mem}, Info: func(context.Context) (server.Info, error) { return server.Info{Revision: revision.Load()}, nil }})
+	s, _ := open(t, server.Config{Store: deafStore{mem}, Info: func(context.Context) (rpc.Info, error) { return rpc.Info{Revision: revision.Load()}, nil }})
 	revision.Store(put(t, mem, ctltest.Service("web", 1, 1, 1, 0)))
 	ctltest.AwaitSite(t, "the service appears", func() bool { return has(s, web) && s.State().Stale == "" })
 }
@@ -91,7 +92,7 @@ func TestWatchThatLagsIsStale(t *testing.T) {
 	t.Parallel()
 	mem := memstore.New()
 	var revision atomic.Int64
-	s, _ := open(t, server.Config{Store: slowStore{mem}, Info: func(context.Context) (server.Info, error) { return server.Info{Revision: revision.Load()}, nil }})
+	s, _ := open(t, server.Config{Store: slowStore{mem}, Info: func(context.Context) (rpc.Info, error) { return rpc.Info{Revision: revision.Load()}, nil }})
 	for i := range 100 {
 		revision.Store(put(t, mem, meta.New[v1.VIP](fmt.Sprint("v", i))))
 	}

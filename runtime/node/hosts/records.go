@@ -2,8 +2,10 @@ package hosts
 
 import (
 	"context"
+	"fmt"
 
 	"warren.io/warren/apis/rpc"
+	"warren.io/warren/runtime/policy/fence"
 	"warren.io/warren/runtime/policy/usage"
 )
 
@@ -14,4 +16,16 @@ func (h *Hosts) History(ctx context.Context, node string, r *rpc.HistoryRequest)
 		return nil, err
 	}
 	return machine.(usage.Source).History(ctx, "", r)
+}
+
+// Refusals implements fence.Recorder for the tasks of any node.
+func (h *Hosts) Refusals(ctx context.Context, task string) ([]fence.Refusal, error) {
+	machine, err := h.OfTask(ctx, task)
+	if err != nil {
+		return nil, err
+	}
+	if recorder, ok := machine.(fence.Recorder); ok {
+		return recorder.Refusals(ctx, task)
+	}
+	return nil, fmt.Errorf("refusals: %w", rpc.ErrNotServed)
 }

@@ -1,11 +1,12 @@
 package deltas
 
 import (
-	"archive/tar"
 	"io"
 	"slices"
 
 	"github.com/opencontainers/go-digest"
+
+	"warren.io/warren/runtime/host/images/imagetar"
 )
 
 // File is a blob in an archive.
@@ -14,28 +15,33 @@ type File struct {
 	Start int64 // of its data in the archive
 }
 
+// FileOf hashes a file of an archive.
+func FileOf(f imagetar.File) (File, error) {
+	sum, err := digest.FromReader(f.Open())
+	return File{Blob{sum, f.Size, f.Open()}, f.Start}, err
+}
+
 // Files returns some files of a plain tar archive. It leaves the judgement of anything else to the importer.
-func Files(archive *io.SectionReader, isWanted func(*tar.Header) bool) (all []File) {
-	in := io.NewSectionReader(archive, 0, archive.Size())
-	for files := tar.NewReader(in); ; {
-		h, err := files.Next()
-		if err != nil {
-			return all
-		}
-		if !isWanted(h) {
+func Files(plain *io.SectionReader, isWanted func(imagetar.File) bool) (all []File) {
+	archive, err := imagetar.Read(plain)
+	if err != nil {
+		return nil
+	}
+	for _, f := range archive.Files {
+		if !isWanted(f) {
 			continue
 		}
-		start, _ := in.Seek(0, io.SeekCurrent)
-		sum, err := digest.FromReader(files)
-		if end, _ := in.Seek(0, io.SeekCurrent); err != nil || end != start+h.Size { // truncated or sparse
+		blob, err := FileOf(f)
+		if err != nil {
 			return nil
 		}
-		all = append(all, File{Blob{sum, h.Size, io.NewSectionReader(archive, start, h.Size)}, start})
+		all = append(all, blob)
 	}
+	return all
 }
 
 // MayBeLayer reports whether a file of an image archive is worth a delta. Each tool has its own names for layers.
-func MayBeLayer(h *tar.Header) bool { return h.Size >= MinLayer }
+func MayBeLayer(f imagetar.File) bool { return f.Size >= MinLayer }
 
 // Bases returns what may be the layers of some archives, each once.
 func Bases(archives []*io.SectionReader) (all []Blob) {

@@ -1,10 +1,12 @@
-package fake
+// Package upgradetest upgrades a fake machine.
+package upgradetest
 
 import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/addons/upgrades/upgrade"
+	"warren.io/warren/runtime/host/fake"
 )
 
 // Release says how a version of Warren behaves on a machine. The zero value works.
@@ -27,7 +29,7 @@ type Upgrader struct {
 	// OnChange is called when the report or the Facts may have changed.
 	OnChange func()
 
-	machine    *Machine
+	machine    *fake.Machine
 	node       upgrade.Node
 	disk       upgrade.State
 	order      v1.UpgradeOrder
@@ -40,7 +42,7 @@ type Upgrader struct {
 const upgradeStepTime = time.Second
 
 // NewUpgrader returns the Upgrader of a machine, whose present version is the installed one.
-func NewUpgrader(m *Machine) *Upgrader {
+func NewUpgrader(m *fake.Machine) *Upgrader {
 	installed := upgrade.Program{Version: m.Info.Version}
 	return &Upgrader{Releases: map[string]Release{}, machine: m, node: upgrade.Node{Base: installed}}
 }

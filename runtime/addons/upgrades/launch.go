@@ -1,4 +1,4 @@
-package node
+package upgrades
 
 import (
 	"context"
@@ -15,19 +15,14 @@ import (
 	"warren.io/warren/runtime/bundle/release"
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/host/machine/diskhealth"
+	"warren.io/warren/runtime/node"
 	"warren.io/warren/runtime/node/api"
 	"warren.io/warren/runtime/node/logs"
 	"warren.io/warren/runtime/node/volumes"
 )
 
-// Built is the time of the newest change in this program. It orders the builds of one release.
-var Built time.Time
-
-// ErrProgramTooOld means that a node has lost the program to which it was upgraded, and this one cannot replace it.
-var ErrProgramTooOld = guard.ErrTooOld
-
 var process = sync.OnceValue(func() *guard.Process {
-	return guard.Attach(release.Build{Version: Version, Built: Built})
+	return guard.Attach(release.Build{Version: node.Version, Built: node.Built})
 })
 
 // handOverTimeout is how long a command waits for the disk that has the node's program.
@@ -51,22 +46,44 @@ func UpgradedTo(data string) string {
 	return ""
 }
 
-// UpgradedDataDir returns the data directory of the node with a run directory, if it has upgraded itself and has run
-// since the machine booted, and else "". It does not touch the data disk, which may hang.
-func UpgradedDataDir(run string) string { return guard.UpgradedDataDir(run) }
-
-// launch returns the Upgrader if this process has to run the node, and nil if it has guarded one that has stopped.
-func launch(ctx context.Context, cfg Config) (*guard.Upgrader, error) {
-	return process().Launch(ctx, guard.Config{
+// Launch implements node.Program. A process that does not run the node guards the one that does.
+func (r *Runner) Launch(ctx context.Context) (isOwn bool, err error) {
+	cfg := r.Node.Config
+	r.Upgrader, err = process().Launch(ctx, guard.Config{
 		DataDir: cfg.DataDir, RunDir: cfg.RunDir, KeysFile: cfg.ReleaseKeys, Log: cfg.Log.WithName("upgrade"),
 		Claim:       func() (*os.File, io.Closer, error) { return claimForGuard(cfg) },
 		DiskBroken:  func(ctx context.Context) bool { return diskhealth.Broken(diskhealth.Examine(ctx, cfg.DataDir)) },
 		LeaseEnding: func() bool { return volumes.IsLeaseEnding(cfg.RunDir) },
 	})
+	return r.Upgrader != nil, err
 }
 
+// Watch implements node.Program.
+func (r *Runner) Watch(stopped context.Context) (end func(error)) {
+	return r.Upgrader.Watch(stopped, guard.Vitals{Probe: r.probe, Key: r.Node.API.Socket.UnlockKey})
+}
+
+// CheckData implements node.Program.
+func (r *Runner) CheckData() error {
+	if r.Upgrader.MissedState() {
+		return programChange{}
+	}
+	return nil
+}
+
+// Replace implements node.Program.
+func (r *Runner) Replace(unlockKey string, variables []string) error {
+	return process().Replace(unlockKey, variables)
+}
+
+// Installed implements node.Program.
+func (r *Runner) Installed() string { return process().Installed }
+
+// Fallback implements node.Program.
+func (r *Runner) Fallback() string { return r.Upgrader.Fallback() }
+
 // claimForGuard makes sure that the new program will not fail merely because warren is running already.
-func claimForGuard(cfg Config) (socket *os.File, _ io.Closer, err error) {
+func claimForGuard(cfg node.Config) (socket *os.File, _ io.Closer, err error) {
 	for _, dir := range []string{cfg.RunDir, cfg.DataDir} {
 		lock, err := membership.LockDir(dir, 0o755)
 		if errors.Is(err, membership.ErrLocked) {
@@ -91,6 +108,3 @@ func claimForGuard(cfg Config) (socket *os.File, _ io.Closer, err error) {
 	}
 	return socket, lock, nil
 }
-
-// Installed returns the path of the installed program, which outlasts those of upgrades.
-func Installed() string { return process().Installed }
