@@ -27,7 +27,6 @@ import (
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/pki"
-	"warren.io/warren/runtime/pki/signature"
 	"warren.io/warren/runtime/store"
 )
 
@@ -98,12 +97,12 @@ func (s *someBundles) ExportImages(_ context.Context, w io.Writer, images, _ []s
 }
 
 func (s *someBundles) ApplyBundle(ctx context.Context, from io.Reader) (out rpc.AppliedBundle, err error) {
-	b, err := bundle.Open(from, func(name string) ([]signature.Key, error) {
+	b, err := bundle.Open(from, func(name string) ([]pki.SigningKey, error) {
 		o, err := s.Get(ctx, meta.Key{Kind: v1.BundleKind.Name, Name: name})
 		if err != nil {
 			return nil, err
 		}
-		return signature.ParseKeys(strings.Join(o.(*v1.Bundle).Spec.Verify, "\n"))
+		return pki.ParseSigningKeys(strings.Join(o.(*v1.Bundle).Spec.Verify, "\n"))
 	})
 	if err != nil {
 		return out, err
@@ -186,11 +185,11 @@ func TestKeyOfAgent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	text, err := signature.Sign([]byte("x"), key, bundle.Namespace)
+	text, err := pki.SignSSH([]byte("x"), key, bundle.Namespace)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := signature.Verify([]byte("x"), text, bundle.Namespace, []signature.Key{{PublicKey: key.PublicKey()}}); err != nil {
+	if _, err := pki.VerifySSH([]byte("x"), text, bundle.Namespace, []pki.SigningKey{{PublicKey: key.PublicKey()}}); err != nil {
 		t.Error(err)
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/cmd/warrenctl/internal/taskflags"
+	"warren.io/warren/cmd/warrenctl/internal/oneoff"
 )
 
 const changeFlags = "file recursive kustomize pull on-conflict force confirm build builder set prune profile env-file"
@@ -51,9 +51,9 @@ const notPreviewed = "dry-run server-dry-run output quiet wait timeout wait-time
 
 // templateFlags only fill in the object that both runs send.
 var templateFlags = map[string][]cli.Flag{
-	"run":            taskflags.Run.Flags(),
-	"service create": taskflags.Create.Flags(),
-	"service update": taskflags.Update.Flags(),
+	"run":            oneoff.ForRun.Flags(),
+	"service create": oneoff.ForCreate.Flags(),
+	"service update": oneoff.ForUpdate.Flags(),
 }
 
 func TestDryRunsKnowEveryFlag(t *testing.T) {

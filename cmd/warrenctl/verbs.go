@@ -22,7 +22,6 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/network"
 	"warren.io/warren/cmd/warrenctl/internal/oneoff"
 	"warren.io/warren/cmd/warrenctl/internal/rollout"
-	"warren.io/warren/cmd/warrenctl/internal/service"
 	"warren.io/warren/cmd/warrenctl/internal/sites"
 	"warren.io/warren/cmd/warrenctl/internal/tasks"
 	"warren.io/warren/cmd/warrenctl/internal/ui"
@@ -37,7 +36,7 @@ func allVerbs(p *ctl.Program) []*cli.Command {
 		group("Files", apply.ValidateCommand(p), apply.DiffCommand(p), apply.ConvertCommand(p), get.ExplainCommand(p),
 			get.SchemaCommand(p), compose.Command(p, runLine), gitops.Command(p), bundle.Command(p)),
 		group("Change", edit.CreateCommand(p), edit.Command(p), edit.PatchCommand(p), edit.SetCommand(p), edit.ScaleCommand(p),
-			edit.ExposeCommand(p), edit.LabelCommand(p), edit.AnnotateCommand(p), service.Command(p), edit.SecretCommand(p)),
+			edit.ExposeCommand(p), edit.LabelCommand(p), edit.AnnotateCommand(p), oneoff.ServiceCommand(p), edit.SecretCommand(p)),
 		group("Updates", rollout.RestartCommand(p), rollout.Command(p), rollout.WaitCommand(p), rollout.ConfirmCommand(p)),
 		group("Inspect", ui.Command(p, execute), get.TopCommand(p), get.EventsCommand(p), get.AuditCommand(p), oneoff.Command(p),
 			tasks.CopyCommand(p), tasks.PortForwardCommand(p), network.Command(p), debug.Command(p), get.GraphCommand(p)),

@@ -20,7 +20,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/host/network/netif"
 )
 
 const erpByName, plcAddress = "erp.example.com:443", "192.168.10.7:502"
@@ -188,7 +188,7 @@ func (f *workshop) expectPackets(when string, nodeRED, poller v1.Task) {
 }
 
 func (f *workshop) dial(from v1.Task, address string) (conn net.Conn, err error) {
-	err = netns.Do(filepath.Join(f.gateway.RunDir, "netns", from.Metadata.Name), func() error {
+	err = netif.InNamespace(filepath.Join(f.gateway.RunDir, "netns", from.Metadata.Name), func() error {
 		conn, err = net.DialTimeout("tcp", address, harness.Timeout)
 		return err
 	})

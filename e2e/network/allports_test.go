@@ -22,7 +22,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/testbed"
-	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/host/network/netif"
 )
 
 const shopProject = `name: shop
@@ -110,7 +110,7 @@ func mirror(c *harness.Cluster, task v1.Task, port int) {
 	c.T.Helper()
 	var stream net.Listener
 	var packets net.PacketConn
-	err := netns.Do(netNS(c, task), func() (err error) {
+	err := netif.InNamespace(netNS(c, task), func() (err error) {
 		if stream, err = net.Listen("tcp4", fmt.Sprint(":", port)); err == nil {
 			packets, err = net.ListenPacket("udp4", fmt.Sprint(":", port))
 		}

@@ -9,7 +9,7 @@ import (
 
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/host/network"
-	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/host/network/netif"
 )
 
 // TestFullConnectionTable lets a task fill the table of its node. The kernel counts for each network namespace.
@@ -18,7 +18,7 @@ func TestFullConnectionTable(t *testing.T) {
 	r.Run("600", "tee", "/proc/sys/net/netfilter/nf_conntrack_udp_timeout").Must()
 	const firstPort, ports = 10000, 20000
 	_, size := network.ConnectionTable()
-	err := netns.Do(r.netns, func() error {
+	err := netif.InNamespace(r.netns, func() error {
 		for range size/ports + 1 {
 			conn, err := net.ListenUDP("udp4", nil)
 			if err != nil {

@@ -20,7 +20,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/host/network/netif"
 )
 
 const lanAddress = "198.51.100.210"
@@ -48,7 +48,7 @@ func (p *plant) answeringLinks() (found []string) {
 	for _, m := range p.Nodes {
 		paths, _ := filepath.Glob(filepath.Join(m.RunDir, "netns", "*"))
 		for _, path := range paths {
-			_ = netns.Do(path, func() error { // it may be gone
+			_ = netif.InNamespace(path, func() error { // it may be gone
 				link, err := netlink.LinkByName("eth1")
 				if err != nil || link.Attrs().OperState != netlink.OperUp {
 					return err

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/host/network/netif"
 )
 
 const discoveryServices = `apiVersion: warren.io/v1
@@ -35,7 +35,7 @@ func TestDiscovery(t *testing.T) {
 	namespaceOf := func(task int) string { return fmt.Sprintf("/proc/%d/ns/net", tasks[task].Status.PID) }
 	const port = 47808
 	open := func(namespace string, port int) (conn *net.UDPConn) {
-		err := netns.Do(namespace, func() (err error) {
+		err := netif.InNamespace(namespace, func() (err error) {
 			conn, err = net.ListenUDP("udp4", &net.UDPAddr{Port: port})
 			return err
 		})

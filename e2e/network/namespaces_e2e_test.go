@@ -23,7 +23,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/testbed"
-	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/host/network/netif"
 )
 
 // namespaceOf returns the path of a task's network namespace.
@@ -97,7 +97,7 @@ func TestInternalNetwork(t *testing.T) {
 
 	// A task with NET_ADMIN can set a default route. The rule holds all the same, and returns after a reload of the firewall.
 	gateway := db.Status.Address[:strings.LastIndexByte(db.Status.Address, '.')] + ".1"
-	if err := netns.Do(namespaceOf(c, db), func() error { return netlink.RouteAdd(&netlink.Route{Gw: net.ParseIP(gateway)}) }); err != nil {
+	if err := netif.InNamespace(namespaceOf(c, db), func() error { return netlink.RouteAdd(&netlink.Route{Gw: net.ParseIP(gateway)}) }); err != nil {
 		t.Fatal(err)
 	}
 	if connects(c, db, outside+":8080") == nil {
@@ -120,7 +120,7 @@ func TestInternalNetwork(t *testing.T) {
 // keepsSettings checks that the restart of a task leaves alone what others have set up in the namespace that it shares.
 func keepsSettings(t *testing.T, m *harness.Node, task v1.Task) {
 	t.Helper()
-	inside, err := netns.NewHandle(fmt.Sprintf("/proc/%d/ns/net", task.Status.PID))
+	inside, err := netif.NamespaceHandle(fmt.Sprintf("/proc/%d/ns/net", task.Status.PID))
 	if err != nil {
 		t.Fatal(err)
 	}

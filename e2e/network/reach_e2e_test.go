@@ -22,7 +22,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/host/network/netif"
 	"warren.io/warren/runtime/policy/fence"
 	"warren.io/warren/runtime/policy/fence/reach"
 )
@@ -319,9 +319,9 @@ func (w *works) echoAt(ns, word, address string, byNetworks bool) (all []endpoin
 		var stream net.Listener
 		var packets net.PacketConn
 		w.Await("an address to listen at "+at, func() bool {
-			return netns.Do(ns, func() (err error) { stream, err = net.Listen("tcp", at); return err }) == nil
+			return netif.InNamespace(ns, func() (err error) { stream, err = net.Listen("tcp", at); return err }) == nil
 		})
-		if err := netns.Do(ns, func() (err error) { packets, err = net.ListenPacket("udp", at); return err }); err != nil {
+		if err := netif.InNamespace(ns, func() (err error) { packets, err = net.ListenPacket("udp", at); return err }); err != nil {
 			w.T.Fatal(err)
 		}
 		w.T.Cleanup(func() { _, _ = stream.Close(), packets.Close() })

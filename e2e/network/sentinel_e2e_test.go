@@ -11,7 +11,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/host/network/netif"
 )
 
 const peersProject = `name: p
@@ -52,7 +52,7 @@ func TestSourceOfConnections(t *testing.T) {
 
 	// Peers that gossip use one port in both directions, so the flow that the old task has begun never pauses.
 	gossip := func(from v1.Task, to string) (conn *net.UDPConn) {
-		if err := netns.Do(netNS(c, from), func() (err error) {
+		if err := netif.InNamespace(netNS(c, from), func() (err error) {
 			conn, err = net.DialUDP("udp4", &net.UDPAddr{Port: 7946}, &net.UDPAddr{IP: net.ParseIP(to), Port: 7946})
 			return err
 		}); err != nil {

@@ -17,7 +17,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/load"
-	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/host/network/netif"
 )
 
 const reached = `apiVersion: warren.io/v1
@@ -104,7 +104,7 @@ func awaitVIP(m *harness.Node, service string, backends int) (address string) {
 // dial connects from a network namespace.
 func dial(ns string) func(context.Context, string, string) (net.Conn, error) {
 	return func(ctx context.Context, network, address string) (conn net.Conn, err error) {
-		err = netns.Do(ns, func() error { conn, err = (&net.Dialer{}).DialContext(ctx, network, address); return err })
+		err = netif.InNamespace(ns, func() error { conn, err = (&net.Dialer{}).DialContext(ctx, network, address); return err })
 		return conn, err
 	}
 }

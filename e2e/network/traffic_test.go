@@ -18,7 +18,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/host/network/netif"
 )
 
 // secret is the content of the traffic between tasks.
@@ -26,7 +26,7 @@ const secret = "it was the best of times"
 
 // inTask runs f on a thread in the network of a task: sockets that f opens belong to the task.
 func inTask(c *harness.Cluster, t v1.Task, f func() error) error {
-	return netns.Do(filepath.Join(c.Named(t.Spec.Node).RunDir, "netns", t.Metadata.Name), f)
+	return netif.InNamespace(filepath.Join(c.Named(t.Spec.Node).RunDir, "netns", t.Metadata.Name), f)
 }
 
 // echoPort is the port at which startEcho lets a task answer by TCP and UDP.

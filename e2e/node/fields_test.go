@@ -24,7 +24,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/testbed"
-	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/host/network/netif"
 	"warren.io/warren/runtime/manifest"
 )
 
@@ -126,7 +126,7 @@ ports: [{port: 80, targetPort: 8080}]`, func(s *fieldCheck) {
 		s.equal("address", s.task.Status.Address, "10.0.1.1")
 		s.answersAt(s.w.Address.Addr().String()+":8080", harness.Item[v1.VIP](s.w, "vips", "host-network").Spec.Address+":80")
 		var answer []byte
-		err := netns.Do(fmt.Sprintf("/proc/%d/ns/net", s.w.AwaitTask("reached", "runs", ready).Status.PID), func() error {
+		err := netif.InNamespace(fmt.Sprintf("/proc/%d/ns/net", s.w.AwaitTask("reached", "runs", ready).Status.PID), func() error {
 			c, err := net.DialTimeout("tcp4", harness.Item[v1.VIP](s.w, "vips", "host-network").Spec.Address+":80", 30*time.Second)
 			if err != nil {
 				return err
@@ -160,7 +160,7 @@ lan: [{address: 203.0.113.50/24, parent: eth0, gateway: 203.0.113.1, mac: "02:00
 	}},
 	"sysctls": {"sysctls", "sysctls: {net.core.somaxconn: 1234, kernel.sem: 250 32000 100 77}", func(s *fieldCheck) {
 		var data []byte
-		err := netns.Do(fmt.Sprintf("/proc/%d/ns/net", s.task.Status.PID), func() (err error) {
+		err := netif.InNamespace(fmt.Sprintf("/proc/%d/ns/net", s.task.Status.PID), func() (err error) {
 			data, err = os.ReadFile("/proc/sys/net/core/somaxconn")
 			return err
 		})
@@ -233,7 +233,7 @@ ports: [{port: 80, targetPort: 8080, publish: Host, hostPort: 8099}, {port: 81, 
 		_, server, _ := strings.Cut(s.file("/etc/resolv.conf"), "nameserver ")
 		s.w.Await("the alias leads to the service", func() bool {
 			var answer *dns.Msg
-			err := netns.Do(fmt.Sprintf("/proc/%d/ns/net", s.task.Status.PID), func() (err error) {
+			err := netif.InNamespace(fmt.Sprintf("/proc/%d/ns/net", s.task.Status.PID), func() (err error) {
 				answer, err = dns.Exchange(new(dns.Msg).SetQuestion("also_named.warren.", dns.TypeA), strings.Fields(server)[0]+":53")
 				return err
 			})
@@ -242,7 +242,7 @@ ports: [{port: 80, targetPort: 8080, publish: Host, hostPort: 8099}, {port: 81, 
 	}},
 	"apart": {"networks", "networks: [red]", func(s *fieldCheck) {
 		other := s.w.AwaitTask("reached", "runs", ready)
-		err := netns.Do(fmt.Sprintf("/proc/%d/ns/net", other.Status.PID), func() error {
+		err := netif.InNamespace(fmt.Sprintf("/proc/%d/ns/net", other.Status.PID), func() error {
 			c, err := net.DialTimeout("tcp4", s.task.Status.Address+":8080", 30*time.Second)
 			if err == nil {
 				c.Close()

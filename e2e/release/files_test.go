@@ -20,7 +20,6 @@ import (
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/pki"
-	"warren.io/warren/runtime/pki/signature"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/etcd"
 	"warren.io/warren/runtime/volumebackup"
@@ -179,7 +178,7 @@ func TestStoredVolumeBackup(t *testing.T) {
 
 func TestStoredBundle(t *testing.T) {
 	forFiles(t, "site.bundle", func(t *testing.T, dir string) {
-		signers := func(string) ([]signature.Key, error) { return signature.ParseKeys(readFile(t, dir, "signer.pub")) }
+		signers := func(string) ([]pki.SigningKey, error) { return pki.ParseSigningKeys(readFile(t, dir, "signer.pub")) }
 		b, err := bundle.Open(strings.NewReader(readFile(t, dir, "site.bundle")), signers)
 		must(t, err)
 		var texts []manifest.Text

@@ -10,7 +10,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/host/network/netif"
 )
 
 // dropTable is the switch's table for one-way faults. A table of the bridge family sees all frames of a port, also those to and from the
@@ -43,7 +43,7 @@ func (h *Host) dropNothing() error {
 // nft runs commands on the switch, all or none.
 func (h *Host) nft(commands string) error {
 	hub, _, _ := h.hub()
-	if !netns.IsMounted(hub) {
+	if !netif.IsNamespace(hub) {
 		return nil // a network whose creation failed
 	}
 	if err := nft(h.network.dir, hub, commands); err != nil {
@@ -75,7 +75,7 @@ func (h *Host) ChangeAddress() error {
 	if err := h.RemoveAddress(); err != nil {
 		return err
 	}
-	inside, err := netns.NewHandle(h.NetNS)
+	inside, err := netif.NamespaceHandle(h.NetNS)
 	if err != nil {
 		return err
 	}
@@ -93,7 +93,7 @@ func (h *Host) ChangeAddress() error {
 
 // RemoveAddress removes the host's address, as on a machine that waits for a lease. ChangeAddress assigns another.
 func (h *Host) RemoveAddress() error {
-	inside, err := netns.NewHandle(h.NetNS)
+	inside, err := netif.NamespaceHandle(h.NetNS)
 	if err != nil {
 		return err
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/host/network/netif"
 )
 
 // Host is a simulated machine.
@@ -82,13 +82,13 @@ func (h *Host) hub() (ns, bridge, address string) {
 
 // plug creates the host's network namespace and its cable to the switch or router.
 func (h *Host) plug() error {
-	inside, _, err := netns.Open(h.NetNS)
+	inside, _, err := netif.OpenNamespace(h.NetNS)
 	if err != nil {
 		return err
 	}
 	defer inside.Close()
 	hub, name, gateway := h.hub()
-	sw, err := netns.NewHandle(hub)
+	sw, err := netif.NamespaceHandle(hub)
 	if err != nil {
 		return err
 	}
@@ -129,7 +129,7 @@ func (h *Host) Command(ctx context.Context, program string, args ...string) *exe
 }
 
 // Do runs f on a thread in the host's network namespace: sockets that f opens belong to the host.
-func (h *Host) Do(f func() error) error { return netns.Do(h.NetNS, f) }
+func (h *Host) Do(f func() error) error { return netif.InNamespace(h.NetNS, f) }
 
 // Dial connects from the host.
 func (h *Host) Dial(ctx context.Context, network, address string) (c net.Conn, err error) {
@@ -154,7 +154,7 @@ func setPort(h *Host, up bool) error {
 // changePort calls f with the other end of the host's cable.
 func changePort(h *Host, f func(*netlink.Handle, netlink.Link) error) error {
 	hub, _, _ := h.hub()
-	sw, err := netns.NewHandle(hub)
+	sw, err := netif.NamespaceHandle(hub)
 	if err != nil {
 		return err
 	}
@@ -194,7 +194,7 @@ func (h *Host) powerOff() error {
 	if err := (&Disk{h}).Thaw(); err != nil { // nothing that waits for the disk can be killed
 		return err
 	}
-	errs := []error{h.Kill(Warren), h.Kill(), unmountBelow(h.DataDir), unmountBelow(h.RunDir), removeCgroups(h.Instance), removeSockets(h.Instance), h.dropNothing(), h.unplug(), netns.Remove(h.NetNS)}
+	errs := []error{h.Kill(Warren), h.Kill(), unmountBelow(h.DataDir), unmountBelow(h.RunDir), removeCgroups(h.Instance), removeSockets(h.Instance), h.dropNothing(), h.unplug(), netif.RemoveNamespace(h.NetNS)}
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
@@ -203,7 +203,7 @@ func (h *Host) powerOff() error {
 
 // unplug removes the cable at once; the kernel would take its time after the namespace is gone.
 func (h *Host) unplug() error {
-	if hub, _, _ := h.hub(); !netns.IsMounted(hub) {
+	if hub, _, _ := h.hub(); !netif.IsNamespace(hub) {
 		return nil
 	}
 	err := changePort(h, (*netlink.Handle).LinkDel)

@@ -28,7 +28,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/host/network/netif"
 )
 
 const (
@@ -101,7 +101,7 @@ func (b *Network) Close() error {
 	for _, h := range b.hosts {
 		errs = append(errs, h.remove())
 	}
-	errs = append(errs, netns.Remove(b.nsPath(switchName)))
+	errs = append(errs, netif.RemoveNamespace(b.nsPath(switchName)))
 	if err := errors.Join(errs...); err != nil {
 		return err // the directory stays for another attempt
 	}
@@ -147,7 +147,7 @@ func (b *Network) makeSwitch() error {
 	if err := os.MkdirAll(filepath.Dir(nsPrefix), 0o755); err != nil {
 		return err
 	}
-	ns, _, err := netns.Open(b.nsPath(switchName))
+	ns, _, err := netif.OpenNamespace(b.nsPath(switchName))
 	if err != nil {
 		return err
 	}

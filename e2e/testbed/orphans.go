@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/host/network/netif"
 )
 
 // Orphans lists what is on the machine for this host and belongs to none of the tasks: links, namespaces, mounts, cgroups, task
@@ -36,7 +36,7 @@ func (h *Host) FindOrphans(tasks ...string) ([]string, error) {
 }
 
 func orphanLinks(h *Host, tasks []string) (found []string, err error) {
-	ns, err := netns.NewHandle(h.NetNS)
+	ns, err := netif.NamespaceHandle(h.NetNS)
 	if err != nil {
 		return nil, err
 	}

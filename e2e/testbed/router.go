@@ -8,7 +8,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/host/network/netif"
 )
 
 // NAT is the way in which a router translates the addresses of the hosts behind it.
@@ -47,7 +47,7 @@ func (b *Network) AddRouter(name string, nat NAT) (*Router, error) {
 }
 
 func (r *Router) makeLAN() error {
-	inside, err := netns.NewHandle(r.NetNS)
+	inside, err := netif.NamespaceHandle(r.NetNS)
 	if err != nil {
 		return err
 	}
@@ -58,7 +58,7 @@ func (r *Router) makeLAN() error {
 		return err
 	}
 	forward := func() error { return os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1\n"), 0) }
-	return errors.Join(bringUp(inside, lanName, r.lanAddress(1)), netns.Do(r.NetNS, forward))
+	return errors.Join(bringUp(inside, lanName, r.lanAddress(1)), netif.InNamespace(r.NetNS, forward))
 }
 
 // lanAddress returns an address behind the router.
@@ -77,7 +77,7 @@ table ip router {
 	chain through { type filter hook forward priority 0; iifname "eth0" ct state != { established, related } drop; }
 }
 `, nat)
-	return errors.Join(nft(r.network.dir, r.NetNS, rules), netns.Do(r.NetNS, func() error { return netlink.ConntrackTableFlush(netlink.ConntrackTable) }))
+	return errors.Join(nft(r.network.dir, r.NetNS, rules), netif.InNamespace(r.NetNS, func() error { return netlink.ConntrackTableFlush(netlink.ConntrackTable) }))
 }
 
 // AddHost makes a host that reaches others only through the router.

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/host/network/netif"
 )
 
 // idPattern matches the results of randomID.
@@ -55,7 +55,7 @@ func removeStaleNamespaces() error {
 	for _, path := range paths {
 		id, _, _ := strings.Cut(strings.TrimPrefix(path, nsPrefix), "-")
 		if _, err := os.Stat(dirPrefix + id); errors.Is(err, os.ErrNotExist) {
-			errs = append(errs, netns.Remove(path))
+			errs = append(errs, netif.RemoveNamespace(path))
 		}
 	}
 	return errors.Join(errs...)

@@ -12,7 +12,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/runtime/policy/usage"
+	"warren.io/warren/runtime/explain/usage"
 )
 
 func TestHistory(t *testing.T) {

@@ -19,7 +19,7 @@ var committers = struct {
 }{
 	wrappers: []string{"runtime/api/access/reports.go", "runtime/manifest/customkinds/guard.go",
 		"runtime/control/engine.go", "runtime/store", "runtime/client/store.go", "runtime/api/admission/guard.go", "runtime/api/access/kinds.go",
-		"runtime/api/access/policy.go", "runtime/policy/why/recorder.go", "runtime/manifest/plan.go", "runtime/cluster/uplink/uplink.go",
+		"runtime/api/access/policy.go", "runtime/explain/why/recorder.go", "runtime/manifest/plan.go", "runtime/cluster/uplink/uplink.go",
 		"runtime/client/deltas.go", "runtime/api/access/technician.go", "runtime/api/access/serviceview.go", "runtime/manifest/cleanup.go",
 		"runtime/cluster/removal/store.go", "runtime/manifest/unfilled/guard.go", "runtime/api/boundary",
 		"runtime/api/admission",

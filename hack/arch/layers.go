@@ -29,7 +29,7 @@ var layers = []struct {
 const addonFolders packages = "runtime/addons/... controllers/addons/..."
 
 // policyForPeople works on the store and on answers of nodes, unlike the rest of runtime/policy.
-const policyForPeople packages = "runtime/policy/why runtime/policy/rollouts runtime/policy/usage"
+const policyForPeople packages = "runtime/explain/why runtime/explain/rollouts runtime/explain/usage"
 
 // bans lists the imports that are wrong although they do not run upward.
 var bans = []struct {
@@ -51,8 +51,8 @@ var bans = []struct {
 	},
 	{
 		importers: "controllers/... runtime/policy/...",
-		exempt:    "runtime/policy/why",
-		banned:    "runtime/policy/why runtime/policy/rollouts",
+		exempt:    "runtime/explain/why",
+		banned:    "runtime/explain/why runtime/explain/rollouts",
 		reason:    "that package only words and judges what has been decided",
 	},
 	{

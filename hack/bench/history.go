@@ -16,7 +16,7 @@ func measureHistory(ctx context.Context, b *bench) {
 		services = 100
 		pause    = 2200 * time.Millisecond // after which a call causes a new sample
 	)
-	day := must(output(exec.CommandContext(ctx, "go", "test", "-count=1", "-v", "-run", "TestMemoryBound", "./runtime/host/machine/history")))
+	day := must(output(exec.CommandContext(ctx, "go", "test", "-count=1", "-v", "-run", "TestMemoryBound", "./runtime/host/machine/gauge")))
 	b.report.add(row{Name: "memory of the history", Value: numberAfter([]byte(day), "the history takes KiB: ") / 1024, Unit: "MiB", Max: 2, Hard: true,
 		Note: "live heap in a simulated day of 100 services that are killed every hour, and 10,000 jobs"})
 

@@ -13,7 +13,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/testbed"
-	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/host/network/netif"
 	"warren.io/warren/runtime/host/network/wireguard"
 )
 
@@ -42,7 +42,7 @@ func vethPair(ns1, address1, ns2, address2 string) error {
 	attrs.Name = "plain"
 	pair := netlink.NewVeth(attrs)
 	pair.PeerName, pair.PeerNamespace = attrs.Name, netlink.NsFd(f.Fd())
-	if err := netns.Do(ns1, func() error { return netlink.LinkAdd(pair) }); err != nil {
+	if err := netif.InNamespace(ns1, func() error { return netlink.LinkAdd(pair) }); err != nil {
 		return err
 	}
 	up := func(address string) func() error {
@@ -55,7 +55,7 @@ func vethPair(ns1, address1, ns2, address2 string) error {
 			return errors.Join(netlink.AddrAdd(l, a), netlink.LinkSetUp(l))
 		}
 	}
-	return errors.Join(netns.Do(ns1, up(address1)), netns.Do(ns2, up(address2)))
+	return errors.Join(netif.InNamespace(ns1, up(address1)), netif.InNamespace(ns2, up(address2)))
 }
 
 // compare measures throughput and latency of a route relative to a plain one.

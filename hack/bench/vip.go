@@ -15,7 +15,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/network"
 	"warren.io/warren/runtime/host/network/loadbalancer"
-	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/host/network/netif"
 )
 
 // vipHost is a host with the network of a node, a task that answers and a task that asks, without containers.
@@ -114,7 +114,7 @@ const dials = 200
 
 // dial returns how long a new connection takes.
 func (s *vipHost) dial(address string) (took time.Duration) {
-	check(netns.Do(s.client.NetNS, func() error {
+	check(netif.InNamespace(s.client.NetNS, func() error {
 		began := time.Now()
 		for range dials {
 			c, err := net.Dial("tcp4", address+":80")
@@ -184,7 +184,7 @@ func serve(ctx context.Context, ns string) error {
 
 func listen(ctx context.Context, ns, port string, f func(net.Conn)) error {
 	var l net.Listener
-	if err := netns.Do(ns, func() (err error) { l, err = net.Listen("tcp4", port); return err }); err != nil {
+	if err := netif.InNamespace(ns, func() (err error) { l, err = net.Listen("tcp4", port); return err }); err != nil {
 		return err
 	}
 	context.AfterFunc(ctx, func() { _ = l.Close() })
@@ -204,7 +204,7 @@ func listen(ctx context.Context, ns, port string, f func(net.Conn)) error {
 type route struct{ ns, address string }
 
 func (w route) dial(port string) (c net.Conn) {
-	check(netns.Do(w.ns, func() (err error) { c, err = net.DialTimeout("tcp4", w.address+port, patience); return err }))
+	check(netif.InNamespace(w.ns, func() (err error) { c, err = net.DialTimeout("tcp4", w.address+port, patience); return err }))
 	return c
 }
 

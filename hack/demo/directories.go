@@ -12,7 +12,7 @@ import (
 	"strings"
 	"syscall"
 
-	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/host/network/netif"
 )
 
 const (
@@ -166,7 +166,7 @@ func (d *directories) remove(log io.Writer) error {
 	if d.Run != "" {
 		namespaces, _ := filepath.Glob(filepath.Join(d.Run, "*"+namespaceSuffix))
 		for _, path := range namespaces {
-			if err := netns.Remove(path); err != nil {
+			if err := netif.RemoveNamespace(path); err != nil {
 				return err
 			}
 		}

@@ -14,7 +14,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/host/network/netif"
 )
 
 const (
@@ -28,7 +28,7 @@ type hub struct{ *netlink.Handle }
 
 func newHub(dirs *directories, nodes []*node) (*hub, error) {
 	path := filepath.Join(dirs.Run, "switch"+namespaceSuffix)
-	handle, _, err := netns.Open(path)
+	handle, _, err := netif.OpenNamespace(path)
 	if err != nil {
 		return nil, err
 	}
@@ -42,7 +42,7 @@ func newHub(dirs *directories, nodes []*node) (*hub, error) {
 			return nil, fmt.Errorf("%s: %w", n.name, err)
 		}
 	}
-	return h, netns.Do(path, func() error {
+	return h, netif.InNamespace(path, func() error {
 		l, err := net.Listen("tcp", proxyAddress)
 		if err == nil {
 			go serve(l, tunnel)
@@ -53,7 +53,7 @@ func newHub(dirs *directories, nodes []*node) (*hub, error) {
 
 // plug makes the node's namespace and its cable.
 func (h *hub) plug(n *node, bridge netlink.Link) error {
-	inside, _, err := netns.Open(n.namespace)
+	inside, _, err := netif.OpenNamespace(n.namespace)
 	if err != nil {
 		return err
 	}

@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/host/network/netif"
 )
 
 const namespaceSuffix = ".net"
@@ -39,8 +39,8 @@ func (d *directories) node(i int) *node {
 
 // inside runs f in the node's network.
 func (n *node) inside(f func() error) error {
-	if netns.IsMounted(n.namespace) {
-		return netns.Do(n.namespace, f)
+	if netif.IsNamespace(n.namespace) {
+		return netif.InNamespace(n.namespace, f)
 	}
 	return f()
 }
@@ -54,7 +54,7 @@ func (n *node) socket() string { return filepath.Join(n.run, "warren.sock") }
 
 func (n *node) warren(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := command(ctx, "bin/warren", slices.Concat(args, []string{"--data-dir", n.data, "--run-dir", n.run})...)
-	if netns.IsMounted(n.namespace) {
+	if netif.IsNamespace(n.namespace) {
 		cmd.Env = append(cmd.Env, proxyVariables...)
 	}
 	return cmd

@@ -21,7 +21,7 @@ import (
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/control"
-	"warren.io/warren/runtime/policy/why"
+	"warren.io/warren/runtime/explain/why"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
 )

@@ -53,7 +53,7 @@ func TestGuide(t *testing.T) {
 	run(t, dir, "test", "-trimpath", unoptimized, "-vet=off", "./runtime/policy/kinds", "-update")
 	const aboutAllKinds = "^Test(Cases|Every.*Kind.*|HelpHasTheRolesOfKinds|FieldsNameTheirRelease|ReadmeListsEveryExample|ExamplesAreAdmitted)$"
 	run(t, dir, "test", "-trimpath", unoptimized, "-vet=off", "-run", aboutAllKinds, "./controllers/teams", "./apis/v1", "./runtime/api/access",
-		"./runtime/policy/health", "./runtime/policy/why", "./cmd/warrenctl/internal/get", "./hack/examples")
+		"./runtime/policy/health", "./runtime/explain/why", "./cmd/warrenctl/internal/get", "./hack/examples")
 	run(t, dir, "vet", "-trimpath", unoptimized, "-tags", "e2e,grpcnotrace,no_rdt,urfave_cli_no_docs", "./controllers/registry", "./runtime/host/containers", "./e2e/node")
 }
 

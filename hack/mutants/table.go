@@ -387,7 +387,7 @@ var mutants = []mutant{
 		"title = latest", "title = r.revisionOfOutdated(svc, t)", "RestartThatWaitsForLockKeepsRevision$"},
 
 	// what runs can start again
-	{"requirements: nothing is ever missing", "runtime/policy/requirements/requirements.go",
+	{"requirements: nothing is ever missing", "runtime/policy/health/requirements_check.go",
 		"if !slices.Contains(c.missing, r) {", "if slices.Contains(c.missing, r) {", "RemovedPermissionFailsNoCommit$"},
 	{"cleanup: a controller goes with its objects", "runtime/manifest/cleanup.go",
 		"if len(o.Meta().Finalizers) == 0 {", "if len(o.Meta().Finalizers) >= 0 {", "CommitRemovesObjectsBeforeTheirController$"},

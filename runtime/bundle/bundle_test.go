@@ -18,12 +18,12 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"warren.io/warren/runtime/pki/signature"
+	"warren.io/warren/runtime/pki"
 )
 
 var noon = time.Date(2026, 11, 1, 12, 0, 0, 0, time.UTC)
 
-func newKey(t *testing.T) (ssh.Signer, signature.Key) {
+func newKey(t *testing.T) (ssh.Signer, pki.SigningKey) {
 	t.Helper()
 	_, private, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
@@ -33,7 +33,7 @@ func newKey(t *testing.T) (ssh.Signer, signature.Key) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return s, signature.Key{PublicKey: s.PublicKey(), Comment: "anna"}
+	return s, pki.SigningKey{PublicKey: s.PublicKey(), Comment: "anna"}
 }
 
 func fileOf(name, text string) File {
@@ -64,8 +64,8 @@ func small(t *testing.T, key ssh.Signer) []byte {
 }
 
 // readAll is what somebody who reads a bundle to its end gets to see of it.
-func readAll(data []byte, keys ...signature.Key) (string, error) {
-	b, err := Open(bytes.NewReader(data), func(string) ([]signature.Key, error) { return keys, nil })
+func readAll(data []byte, keys ...pki.SigningKey) (string, error) {
+	b, err := Open(bytes.NewReader(data), func(string) ([]pki.SigningKey, error) { return keys, nil })
 	if err != nil {
 		return "", err
 	}
@@ -200,7 +200,7 @@ func TestTampering(t *testing.T) {
 		"the signature is of another one": func(e entries) entries { e[1].text = take(t, other)[1].text; return e },
 		"somebody else has signed it":     func(entries) entries { return take(t, other) },
 		"it is signed for something else": func(e entries) entries {
-			sign, err := signature.Sign(e[0].text, anna, "git")
+			sign, err := pki.SignSSH(e[0].text, anna, "git")
 			if err != nil {
 				t.Fatal(err)
 			}

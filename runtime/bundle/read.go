@@ -12,14 +12,14 @@ import (
 	"io"
 	"strings"
 
-	"warren.io/warren/runtime/pki/signature"
+	"warren.io/warren/runtime/pki"
 )
 
 // Reader reads a bundle with a valid signature.
 type Reader struct {
 	Index
 	// Signer is the key that signed it.
-	Signer signature.Key
+	Signer pki.SigningKey
 	// Digest is the SHA-256 of the index, in hex. It identifies the whole bundle, since the index contains the digests of all files.
 	Digest string
 
@@ -31,7 +31,7 @@ type Reader struct {
 
 // Open reads the index of a bundle and checks its signature. signers returns the accepted keys for a bundle of a name, which is not
 // verified yet.
-func Open(r io.Reader, signers func(name string) ([]signature.Key, error)) (*Reader, error) {
+func Open(r io.Reader, signers func(name string) ([]pki.SigningKey, error)) (*Reader, error) {
 	in := bufio.NewReader(r)
 	if start, _ := in.Peek(len(IndexName)); !strings.HasPrefix(IndexName, string(start)) { // a short text would look like a truncated bundle
 		return nil, fmt.Errorf("%w: it does not begin with %s", ErrNotBundle, IndexName)
@@ -56,8 +56,8 @@ func Open(r io.Reader, signers func(name string) ([]signature.Key, error)) (*Rea
 	if err != nil {
 		return nil, err
 	}
-	b.Signer, err = signature.Verify(text, sign, Namespace, keys)
-	if errors.Is(err, signature.ErrMismatch) {
+	b.Signer, err = pki.VerifySSH(text, sign, Namespace, keys)
+	if errors.Is(err, pki.ErrMismatch) {
 		return nil, ErrModified
 	}
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"warren.io/warren/runtime/pki/signature"
+	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store/durable"
 )
 
@@ -90,7 +90,7 @@ func (r Receipt) Sign(cert *x509.Certificate, key crypto.Signer) ([]byte, error)
 	if err != nil {
 		return nil, err
 	}
-	sign, err := signature.Sign(text, signer, receiptNamespace)
+	sign, err := pki.SignSSH(text, signer, receiptNamespace)
 	if err != nil {
 		return nil, err
 	}
@@ -120,7 +120,7 @@ func OpenReceipt(data []byte, vouched func(*x509.Certificate, time.Time) error) 
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNotReceipt, err)
 	}
-	if _, err := signature.Verify(text.Bytes, rest, receiptNamespace, []signature.Key{{PublicKey: key}}); err != nil {
+	if _, err := pki.VerifySSH(text.Bytes, rest, receiptNamespace, []pki.SigningKey{{PublicKey: key}}); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNotReceipt, err)
 	}
 	r := &Receipt{}

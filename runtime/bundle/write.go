@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"warren.io/warren/runtime/pki/signature"
+	"warren.io/warren/runtime/pki"
 )
 
 // Write writes a bundle with the files of an index. open returns the content of a file.
@@ -32,7 +32,7 @@ func Write(w io.Writer, x Index, key ssh.Signer, open func(File) (io.ReadCloser,
 	if len(text) > maxIndex {
 		return fmt.Errorf("a bundle of %d files is too large", len(x.Files))
 	}
-	sign, err := signature.Sign(text, key, Namespace)
+	sign, err := pki.SignSSH(text, key, Namespace)
 	if err != nil {
 		return fmt.Errorf("sign the bundle: %w", err)
 	}

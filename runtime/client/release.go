@@ -12,11 +12,11 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
-	"warren.io/warren/runtime/policy/skew"
+	"warren.io/warren/runtime/policy"
 )
 
 // ErrTooOld means that a node runs a release from before the last one. It has not got the call.
-var ErrTooOld = skew.ErrTooOld
+var ErrTooOld = policy.ErrTooOld
 
 // probeMethod is a call that the last release has added. That release does not name itself without its store.
 const probeMethod = rpc.SignOn_IdentityProvider_FullMethodName
@@ -80,7 +80,7 @@ func (c *Conn) checkRelease(ctx context.Context, waitForReady bool) error {
 		c.isRecent.Store(true)
 		return nil
 	case codes.Unimplemented, codes.PermissionDenied: // strangers get the latter for all calls that a node lacks
-		return skew.Refuse("warren at " + c.target)
+		return policy.RefuseOld("warren at " + c.target)
 	}
 	return err
 }

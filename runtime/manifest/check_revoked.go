@@ -6,8 +6,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/policy/health"
 	"warren.io/warren/runtime/policy/nodesettings"
-	"warren.io/warren/runtime/policy/requirements"
 )
 
 // removedRequirements finds what a plan takes from objects that need it. Their tasks keep running, so nothing else
@@ -18,16 +18,16 @@ func (c *checker) removedRequirements(o Options) {
 	if !changesNodes && !c.byKey[clusterKey].changesExisting() && !c.stopsService(o) {
 		return
 	}
-	var losses []requirements.Requirement
-	users := map[requirements.Requirement][]string{}
+	var losses []health.Requirement
+	users := map[health.Requirement][]string{}
 	for _, user := range after.all(v1.ServiceKind, v1.JobKind, v1.CronJobKind) {
 		var tasks []*v1.Task
 		if changesNodes { // all other requirements are in the user's spec, and listing tasks is expensive
 			tasks = c.tasksAfter(user, before, after)
 		}
-		known := requirements.Missing(before, user, tasks)
-		for _, r := range requirements.Missing(after, user, tasks) {
-			if slices.Contains(known, r) || r.Type == requirements.Dependency && !wantsTasks(user) {
+		known := health.MissingRequirements(before, user, tasks)
+		for _, r := range health.MissingRequirements(after, user, tasks) {
+			if slices.Contains(known, r) || r.Type == health.NeedsDependency && !wantsTasks(user) {
 				continue
 			}
 			if len(users[r]) == 0 {
@@ -46,20 +46,20 @@ func (c *checker) removedRequirements(o Options) {
 	c.orphanedObjects(o, before, after)
 }
 
-func (c *checker) addLoss(r requirements.Requirement, users string) {
+func (c *checker) addLoss(r health.Requirement, users string) {
 	about := meta.Key{Kind: v1.NodeKind.Name, Name: r.Node}
 	switch r.Type {
-	case requirements.Permission:
+	case health.NeedsPermission:
 		c.addAbout(GrantRevoked, clusterKey, "revokes %s, without which %s cannot start again; to keep it, %s",
 			r.Name, users, howToList(v1.NodeSetting{Name: nodesettings.Allow}))
 		return
-	case requirements.APIAccess:
+	case health.NeedsAPIAccess:
 		c.addAbout(GrantRevoked, clusterKey, "revokes the API access of %s; to keep it, add it to spec.apiAccess in the Cluster's file", users)
 		return
-	case requirements.DockerAccess:
+	case health.NeedsDockerAccess:
 		c.addAbout(GrantRevoked, clusterKey, "revokes the Docker socket of %s; to keep it, add it to spec.dockerAccess in the Cluster's file", users)
 		return
-	case requirements.Dependency:
+	case health.NeedsDependency:
 		about = meta.Key{Kind: v1.ServiceKind.Name, Name: r.Name}
 		if c.serviceStep(r.Name).Action == Deleted { // a broken reference
 			return

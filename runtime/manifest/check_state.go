@@ -3,11 +3,11 @@ package manifest
 import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/policy/health"
 	"warren.io/warren/runtime/policy/nodesettings"
-	"warren.io/warren/runtime/policy/requirements"
 )
 
-// planState is the cluster before or after a plan, as a requirements.State. It reads each kind when it is first needed.
+// planState is the cluster before or after a plan, as a health.RequirementState. It reads each kind when it is first needed.
 type planState struct {
 	list    func(*meta.Kind) []meta.Object
 	byKind  map[string][]meta.Object
@@ -60,7 +60,7 @@ func (c *checker) withSettingsAfter(n *v1.Node) *v1.Node {
 	if from, ok := c.byKey[n.Key()].From.(*v1.Node); ok {
 		was = from
 	}
-	return requirements.WithSettings(n, nodesettings.Declared(rules, was), nodesettings.Declared(after.NodeSettings, n))
+	return health.WithSettings(n, nodesettings.Declared(rules, was), nodesettings.Declared(after.NodeSettings, n))
 }
 
 func (s *planState) all(of ...*meta.Kind) (all []meta.Object) {
@@ -91,7 +91,7 @@ func (s *planState) tasksOf(owner meta.Key) []*v1.Task {
 	return s.byOwner[owner]
 }
 
-// Object implements requirements.State. It leaves out Secrets, whose keys missingKeys checks.
+// Object implements health.RequirementState. It leaves out Secrets, whose keys missingKeys checks.
 func (s *planState) Object(key meta.Key) meta.Object {
 	if kind, ok := v1.Kinds.ByName(key.Kind); ok && kind != v1.SecretKind {
 		s.read(kind)
@@ -99,7 +99,7 @@ func (s *planState) Object(key meta.Key) meta.Object {
 	return s.byKey[key]
 }
 
-// Nodes implements requirements.State.
+// Nodes implements health.RequirementState.
 func (s *planState) Nodes() (nodes []*v1.Node) {
 	for _, o := range s.all(v1.NodeKind) {
 		nodes = append(nodes, o.(*v1.Node))
@@ -107,7 +107,7 @@ func (s *planState) Nodes() (nodes []*v1.Node) {
 	return nodes
 }
 
-// TasksOn implements requirements.State.
+// TasksOn implements health.RequirementState.
 func (s *planState) TasksOn(node string) []*v1.Task {
 	return s.tasksOf(meta.Key{Kind: v1.NodeKind.Name, Name: node})
 }

@@ -9,7 +9,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/policy/requirements"
+	"warren.io/warren/runtime/policy/health"
 	"warren.io/warren/runtime/store"
 )
 
@@ -111,8 +111,8 @@ func (p Plan) awaitedByCleanup(state State) (awaited []meta.Object) {
 // whether any writes it afterwards.
 func controllersOf(o meta.Object, before, after *planState) (leaving []string, remains bool) {
 	kind := o.Key().Unwrap().Kind
-	_, was := requirements.Controllers(before, kind)
-	_, is := requirements.Controllers(after, kind)
+	_, was := health.ControllersOf(before, kind)
+	_, is := health.ControllersOf(after, kind)
 	return slices.DeleteFunc(was, func(service string) bool { return slices.Contains(is, service) }), len(is) > 0
 }
 

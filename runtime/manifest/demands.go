@@ -9,8 +9,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/policy/health"
 	"warren.io/warren/runtime/policy/nodesettings"
-	"warren.io/warren/runtime/policy/requirements"
 )
 
 // demand is what an object needs of nodes, and of which.
@@ -123,7 +123,7 @@ func permissionsOf(o meta.Object, asked []Grant) (all []v1.NodeSetting) {
 	if t == nil {
 		return all
 	}
-	needed := requirements.Permissions(t)
+	needed := health.NeededPermissions(t)
 	for _, p := range []v1.Permission{v1.AllowPrivileged, v1.AllowHostNetwork} {
 		if slices.Contains(needed, p) || slices.Contains(asked, Grant{Permission: p, LeftOutOf: o.Key()}) {
 			all = append(all, v1.NodeSetting{Name: nodesettings.Allow, Value: string(p)})

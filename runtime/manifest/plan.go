@@ -13,8 +13,8 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/manifest/customkinds"
+	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/policy/projects"
-	"warren.io/warren/runtime/policy/rights"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/records"
 )
@@ -387,7 +387,7 @@ func compare(want, have meta.Object, how Options) (Step, error) {
 		c.Spec.Prepare(have.SpecOf(), nil)
 	}
 	if u, ok := o.(*v1.User); ok {
-		rights.KeepProject(have.(*v1.User), u)
+		policy.KeepProject(have.(*v1.User), u)
 		step.op = store.UpdateOp(u.Clone()) // with the "*" that lifts a limit
 		u.Spec.Prepare(have.SpecOf(), nil)
 		step.changes()

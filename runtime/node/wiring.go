@@ -24,7 +24,6 @@ import (
 	"warren.io/warren/runtime/host/volumes/pool"
 	"warren.io/warren/runtime/node/agent"
 	"warren.io/warren/runtime/node/api"
-	"warren.io/warren/runtime/node/api/explain"
 	"warren.io/warren/runtime/node/cluster"
 	"warren.io/warren/runtime/node/controlplane"
 	"warren.io/warren/runtime/node/images"
@@ -113,7 +112,7 @@ func (n *Node) newServer(ownLog *logs.NodeLog) *server.Server {
 		Host: func() (logs.DebugHost, error) { return n.Hosts.Local() }}
 	answers := cluster.OwnTasks{Store: n.Store, IsWorker: n.Self.IsWorker, Host: func() (host.Tasks, error) { return n.Hosts.Local() }}
 	watched := cluster.LiveWatches{Store: answers, AwaitCutOff: n.Link.AwaitCutOff}
-	why := explain.Explainer{Link: n.Link, Leader: n.Leader, Hosts: &n.Hosts, Logs: n.Logs, Store: answers, Checks: n.Parts.Checks}
+	why := api.Explainer{Link: n.Link, Leader: n.Leader, Hosts: &n.Hosts, Logs: n.Logs, Store: answers, Checks: n.Parts.Checks}
 	why.ImportsRecovered = n.ImportsRecovered
 	m := n.ControlPlane
 	c := server.Config{

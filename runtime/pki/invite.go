@@ -7,8 +7,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/policy/projects"
-	"warren.io/warren/runtime/policy/rights"
 	"warren.io/warren/runtime/store"
 )
 
@@ -44,7 +44,7 @@ func (d *Issuer) withLimit(ctx context.Context, spec v1.TokenSpec) (v1.TokenSpec
 	}
 	u := meta.New[v1.User](spec.User)
 	u.Spec.Role = spec.Role
-	rights.KeepProject(old, u)
+	policy.KeepProject(old, u)
 	if u.Spec.Role.IsLimited() {
 		spec.Role, spec.Project = u.Spec.Role, u.Spec.Project
 	}

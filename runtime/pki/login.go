@@ -8,7 +8,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/policy/rights"
+	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/store"
 )
 
@@ -83,7 +83,7 @@ func (d *Issuer) admitUser(ctx context.Context, token Token, name string, key *e
 	}
 	before := meta.CloneOf(u)
 	u.Spec = v1.UserSpec{Role: t.Spec.Role, Project: t.Spec.Project}
-	rights.KeepProject(before, u)
+	policy.KeepProject(before, u)
 	// A stored technician without a project must not get all of them by default.
 	if staysTechnician := before.Spec.Role == v1.RoleTechnician && u.Spec.Role == v1.RoleTechnician; !staysTechnician {
 		u.Spec.Default()

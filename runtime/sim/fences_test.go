@@ -12,11 +12,11 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/explain/rollouts"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/policy/fence"
 	"warren.io/warren/runtime/policy/health"
-	"warren.io/warren/runtime/policy/rollouts"
 	"warren.io/warren/runtime/store"
 )
 

@@ -11,10 +11,10 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/explain/why"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/policy/health"
-	"warren.io/warren/runtime/policy/why"
 )
 
 // The promises, as a failure names them.

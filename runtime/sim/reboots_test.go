@@ -12,9 +12,9 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	agentnode "warren.io/warren/controllers/agent/node"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/explain/why"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/policy/health"
-	"warren.io/warren/runtime/policy/why"
 	"warren.io/warren/runtime/store"
 )
 

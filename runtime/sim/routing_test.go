@@ -14,7 +14,6 @@ import (
 	agentnetwork "warren.io/warren/controllers/agent/network"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/network"
-	"warren.io/warren/runtime/host/network/neighbours"
 )
 
 // routingSite is a cluster whose nodes reserve addresses, and exchange reports over metered links.
@@ -30,7 +29,7 @@ type router struct {
 	*node
 	disk     memLedger
 	pool     *network.AddressPool
-	exchange *neighbours.Exchange
+	exchange *network.Neighbours
 	blocked  []v1.Blockage
 }
 
@@ -69,7 +68,7 @@ func (s *routingSite) addRouter(n *node) {
 	}
 	n.equip = func(a *equipment) {
 		r.pool = network.OpenAddressPool(&r.disk, logr.Discard())
-		r.exchange = &neighbours.Exchange{OnChange: reroute, Send: func(to netip.Addr, m []byte) { s.send(r, to, m) }}
+		r.exchange = &network.Neighbours{OnChange: reroute, Send: func(to netip.Addr, m []byte) { s.send(r, to, m) }}
 		n.machine.ChooseAddress = r.pool.Choose
 		a.Admission.Addresses, a.Neighbours, a.Firewall = r.pool, r.exchange, r
 	}
@@ -77,10 +76,10 @@ func (s *routingSite) addRouter(n *node) {
 	var tick func()
 	tick = func() {
 		if !n.off {
-			r.exchange.Tick(n.cut, func(string) neighbours.Path { return neighbours.Remote })
+			r.exchange.Tick(n.cut, func(string) network.Path { return network.Remote })
 			_ = r.pool.Save(&r.disk) // fails while the disk is full
 		}
-		s.timers.set(s.now.Add(neighbours.TickInterval), tick)
+		s.timers.set(s.now.Add(network.NeighboursInterval), tick)
 	}
 	tick()
 }

@@ -10,8 +10,8 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/policy/health"
-	"warren.io/warren/runtime/policy/skew"
 )
 
 // Controller has a single work item, since nodes may have to go back when there is no Upgrade any more.
@@ -212,7 +212,7 @@ func awaitReturn(n *v1.Node, then string) v1.UpgradeWait {
 	if n == nil {
 		return v1.UpgradeWait{}
 	}
-	if err := skew.CheckNode(n); err != nil { // it would get no order
+	if err := policy.CheckRelease(n); err != nil { // it would get no order
 		return v1.UpgradeWait{Reason: v1.UpgradeWaitNodeAway, Node: n.Metadata.Name, Message: err.Error()}
 	}
 	return waitFor(v1.UpgradeWaitNodeAway, n, "is away, and %s when it returns", then)

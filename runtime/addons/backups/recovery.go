@@ -19,7 +19,7 @@ import (
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/host/volumes/pool"
 	"warren.io/warren/runtime/internal/dial"
-	"warren.io/warren/runtime/pki/succession"
+	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store/etcd"
 )
 
@@ -148,7 +148,7 @@ func (r SiteRecovery) review(ctx context.Context, plan *restore.RecoveryPlan, ar
 			return err
 		}
 	}
-	if r.Standing == succession.Rehearsal {
+	if r.Standing == pki.StoreRehearsal {
 		plan.LeaveNodesAlone(plan.Objects)
 	}
 	if err := plan.Review(ctx, machine, dial.Answers); err != nil {

@@ -14,7 +14,6 @@ import (
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/pki"
-	"warren.io/warren/runtime/pki/succession"
 	"warren.io/warren/runtime/policy/nodesettings"
 	"warren.io/warren/runtime/store/durable"
 )
@@ -125,7 +124,7 @@ func (r SiteRecovery) succeed(id membership.Identity) (err error) {
 	if s == nil {
 		return nil
 	}
-	n := succession.Notice{Cluster: id.Cluster, Node: id.Name, Epoch: id.Epoch, Restored: s.restored}
+	n := pki.SuccessionNotice{Cluster: id.Cluster, Node: id.Name, Epoch: id.Epoch, Restored: s.restored}
 	if n.Signature, err = pki.SignDigest(r.KeysDir(), n.Digest()); err != nil {
 		return fmt.Errorf("sign the notice for the machine that is replaced: %w", err)
 	}
@@ -142,6 +141,6 @@ func (r SiteRecovery) succeed(id membership.Identity) (err error) {
 		return err
 	}
 	id.Succession, id.Listen = &n, s.listen
-	id.Origin = membership.Origin{Standing: succession.TakesOver, Epoch: id.Epoch}
+	id.Origin = membership.Origin{Standing: pki.StoreTakesOver, Epoch: id.Epoch}
 	return id.Save(r.DataDir)
 }

@@ -23,7 +23,6 @@ import (
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/pki"
-	"warren.io/warren/runtime/pki/succession"
 	"warren.io/warren/runtime/policy/nodesettings"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/etcd"
@@ -138,15 +137,18 @@ func TestOnlyThePredecessorStandsDown(t *testing.T) {
 	if now, before := successor.SuccessorEpoch(), old.SuccessorEpoch(); now != notice.Epoch || before != 0 {
 		t.Errorf("workers are told the epochs %d and %d, want %d and 0", now, before, notice.Epoch)
 	}
-	for _, change := range []func(*succession.Notice){
-		func(n *succession.Notice) { n.Epoch++ },
-		func(n *succession.Notice) { n.Signature = nil },
-		func(n *succession.Notice) { n.Node = "n2"; n.Signature, _ = pki.SignDigest(old.KeysDir(), n.Digest()) },
-		func(n *succession.Notice) {
+	for _, change := range []func(*pki.SuccessionNotice){
+		func(n *pki.SuccessionNotice) { n.Epoch++ },
+		func(n *pki.SuccessionNotice) { n.Signature = nil },
+		func(n *pki.SuccessionNotice) {
+			n.Node = "n2"
+			n.Signature, _ = pki.SignDigest(old.KeysDir(), n.Digest())
+		},
+		func(n *pki.SuccessionNotice) {
 			n.Cluster = "Y"
 			n.Signature, _ = pki.SignDigest(old.KeysDir(), n.Digest())
 		},
-		func(n *succession.Notice) { n.Signature, _ = pki.SignDigest(t.TempDir(), n.Digest()) },
+		func(n *pki.SuccessionNotice) { n.Signature, _ = pki.SignDigest(t.TempDir(), n.Digest()) },
 	} {
 		other := notice
 		change(&other)

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/addons/logship/export"
 	"warren.io/warren/runtime/api/audit"
 	"warren.io/warren/runtime/host/containers/tasklog"
 )
@@ -14,7 +13,7 @@ import (
 // auditID is the ID of the audit log, and its name in records. No workload can have a name with an underscore.
 const auditID = "warren_audit"
 
-var auditSource = export.Source{Workload: meta.Key{Kind: "Audit", Name: auditID}, Container: auditID}
+var auditSource = recordSource{Workload: meta.Key{Kind: "Audit", Name: auditID}, Container: auditID}
 
 // countAudit is like countLog.
 func (s *shipper) countAudit() {

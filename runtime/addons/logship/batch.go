@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/addons/logship/export"
 )
 
 // maxBatch bounds the memory of a shipper, in bytes before compression.
@@ -16,7 +15,7 @@ const maxBatch = 256 << 10
 
 // batch is the lines that are under way. Their cursors move when the receiver has answered.
 type batch struct {
-	records    []export.Record
+	records    []logRecord
 	progress   map[*segment]progress
 	free       map[*cursor]time.Time // the next value of Free
 	size       int64
@@ -76,7 +75,7 @@ func (s *shipper) fill(b *batch, c *cursor, file *segment, f *os.File) error {
 		s.lose(lossDeleted, missing)
 	}
 	workload := c.workload()
-	err := file.read(f, c.parse, func(r export.Record, end int64) bool {
+	err := file.read(f, c.parse, func(r logRecord, end int64) bool {
 		r.Source = c.source
 		if !r.Partial {
 			r.Text = strings.TrimSuffix(r.Text, "\r") // of a terminal

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"warren.io/warren/runtime/addons/logship/export"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containers/logstore"
 )
@@ -88,7 +87,7 @@ func (s *shipper) countLog(l host.LogInfo) {
 		}
 		s.Cursors[l.ID] = c
 	}
-	c.source = export.Source{Workload: logstore.Owner(l), Container: l.Name}
+	c.source = recordSource{Workload: logstore.Owner(l), Container: l.Name}
 	if c.Final {
 		return
 	}

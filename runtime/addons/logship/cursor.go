@@ -12,7 +12,6 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"warren.io/warren/runtime/addons/logship/export"
 	"warren.io/warren/runtime/host/containers/tasklog"
 )
 
@@ -23,10 +22,10 @@ type cursor struct {
 	Final bool `json:"final,omitempty"`
 	// Since leaves out older lines. It applies to the first count only, after which no clock matters.
 	Since time.Time `json:"since,omitzero"`
-	// Free is the earliest time for the next line that is sent; see export.Record.Stamp.
+	// Free is the earliest time for the next line that is sent; see logRecord.Stamp.
 	Free time.Time `json:"free,omitzero"`
 
-	source   export.Source
+	source   recordSource
 	unsynced bool // lines were counted that a power cut could take back
 	gone     bool
 }
@@ -192,20 +191,20 @@ func (s *segment) skip() int64 {
 }
 
 // read visits the waiting lines that the file still has, with the offsets of their ends, until visit returns false.
-func (s *segment) read(f *os.File, parse parser, visit func(r export.Record, end int64) bool) error {
+func (s *segment) read(f *os.File, parse parser, visit func(r logRecord, end int64) bool) error {
 	return eachRecord(f, max(s.Sent-s.Cut, 0), func(record []byte, end int64) bool {
 		if end += s.Cut; end > s.Counted {
 			return false
 		}
 		line, partial, ok := parse(record)
-		return !ok || visit(export.Record{Time: line.Time, Stream: line.Stream, Text: line.Text, Partial: partial}, end)
+		return !ok || visit(logRecord{Time: line.Time, Stream: line.Stream, Text: line.Text, Partial: partial}, end)
 	})
 }
 
 // recount returns how many of the waiting lines are no longer in the file, and forgets them.
 func (s *segment) recount(f *os.File, parse parser) (missing int64, err error) {
 	var left int64
-	err = s.read(f, parse, func(export.Record, int64) bool {
+	err = s.read(f, parse, func(logRecord, int64) bool {
 		left++
 		return true
 	})

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"warren.io/warren/runtime/addons/logship/export"
 	"warren.io/warren/runtime/host/containers/tasklog"
 )
 
@@ -23,7 +22,7 @@ func TestEqualLines(t *testing.T) {
 		stopAt   = lines / 2
 		received int
 	)
-	s.setAnswer(func(ctx context.Context, batch []export.Record) (result export.Result) {
+	s.setAnswer(func(ctx context.Context, batch []logRecord) (result exportResult) {
 		s.locked(func() {
 			if received >= stopAt {
 				result = refuse(ctx, batch)

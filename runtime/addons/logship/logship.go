@@ -14,7 +14,6 @@ import (
 	"github.com/go-logr/logr"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/addons/logship/export"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containers/logstore"
 )
@@ -37,7 +36,7 @@ type Node struct {
 	// Tests replace these.
 	second      time.Duration
 	uptime      func() uptime
-	newExporter func(export.Config) (export.Exporter, error)
+	newExporter func(exportConfig) (exporter, error)
 
 	mu       sync.Mutex
 	shippers map[string]*shipper // nil before the first call of Ship; replaced, never changed
@@ -46,7 +45,7 @@ type Node struct {
 
 // New returns a Node that does nothing until it gets shippers.
 func New(c Config) *Node {
-	n := &Node{config: c, second: time.Second, uptime: readUptime, newExporter: export.New}
+	n := &Node{config: c, second: time.Second, uptime: readUptime, newExporter: newExporter}
 	c.Logs.BeforePrune(n.countNow)
 	return n
 }

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/addons/logship/export"
 )
 
 func TestRotationRestartAndRemoval(t *testing.T) {
@@ -65,13 +64,13 @@ func TestOldLinesAndChangedSettings(t *testing.T) {
 
 func TestHangingReceiver(t *testing.T) {
 	taken, release := make(chan int, 100), make(chan struct{})
-	s := newSite(t, func(ctx context.Context, batch []export.Record) export.Result {
+	s := newSite(t, func(ctx context.Context, batch []logRecord) exportResult {
 		taken <- len(batch)
 		select {
 		case <-release:
 		case <-ctx.Done():
 		}
-		return export.Result{}
+		return exportResult{}
 	})
 	s.fileSize = 5000
 	s.write("web", 10)
@@ -172,11 +171,11 @@ func TestBudgetHoldsAcrossCrashes(t *testing.T) {
 }
 
 func TestTooLargeAndRejected(t *testing.T) {
-	s := newSite(t, func(_ context.Context, batch []export.Record) export.Result {
+	s := newSite(t, func(_ context.Context, batch []logRecord) exportResult {
 		if len(batch) > 0 && batch[0].Text == "000000001" && len(batch) <= 30 {
-			return export.Result{Rejected: 2}
+			return exportResult{Rejected: 2}
 		}
-		return export.Result{TooLarge: len(batch) > 30}
+		return exportResult{TooLarge: len(batch) > 30}
 	})
 	s.write("web", 500)
 	s.start()
@@ -187,7 +186,7 @@ func TestTooLargeAndRejected(t *testing.T) {
 func TestRetryAfter(t *testing.T) {
 	for asked, want := range map[time.Duration]time.Duration{5 * time.Minute: 5 * time.Minute, day: time.Hour} {
 		s := &shipper{inFlight: &batch{}, batchSize: maxBatch}
-		if got := s.finish(export.Result{Err: errors.New("429"), RetryAfter: asked}); got != want || s.batchSize != 0 {
+		if got := s.finish(exportResult{Err: errors.New("429"), RetryAfter: asked}); got != want || s.batchSize != 0 {
 			t.Errorf("pause = %s before a batch of %d, want %s before one line", got, s.batchSize, want)
 		}
 	}
@@ -225,7 +224,7 @@ func TestIdleShipperSleeps(t *testing.T) {
 
 func TestFailingProbesSaveNothing(t *testing.T) {
 	s := newSite(t, refuse)
-	s.setAnswer(func(ctx context.Context, batch []export.Record) export.Result {
+	s.setAnswer(func(ctx context.Context, batch []logRecord) exportResult {
 		s.node.current()["office-n1"].traffic.Add(1)
 		return refuse(ctx, batch)
 	})
@@ -274,7 +273,7 @@ func TestRestoreSendsNoExcludedLines(t *testing.T) {
 
 func TestBatchesGrowAgainOnTheNextDay(t *testing.T) {
 	s := &shipper{inFlight: &batch{size: 200}, node: &Node{uptime: func() uptime { return uptime{Since: day} }}}
-	s.finish(export.Result{TooLarge: true})
+	s.finish(exportResult{TooLarge: true})
 	s.advanceClock()
 	if s.batchLimit != maxBatch {
 		t.Errorf("batchLimit = %d, want %d", s.batchLimit, maxBatch)

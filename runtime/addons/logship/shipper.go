@@ -8,7 +8,6 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/addons/logship/export"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/delay"
 )
@@ -38,7 +37,7 @@ type shipper struct {
 	state
 	saved    []byte
 	watcher  watcher
-	exporter export.Exporter // nil with setupErr
+	exporter exporter // nil with setupErr
 
 	inFlight *batch
 	// batchSize starts again with one line after a failure, so that retries cost little, and grows to batchLimit.
@@ -61,7 +60,7 @@ func (s *shipper) run(ctx context.Context) {
 	defer s.end()
 	exportCtx, abort := context.WithCancel(context.WithoutCancel(ctx))
 	defer abort()
-	results := make(chan export.Result)
+	results := make(chan exportResult)
 	var countDue, sendDue, saveDue <-chan time.Time
 	justSaved := false
 	for {
@@ -122,9 +121,9 @@ func (s *shipper) begin() {
 	s.save()
 }
 
-func (s *shipper) openExporter() (_ export.Exporter, err error) {
+func (s *shipper) openExporter() (_ exporter, err error) {
 	spec := &s.object.Spec
-	config := export.Config{URL: spec.Settings.URL, Site: spec.Settings.Site, Node: spec.Node, Traffic: &s.traffic}
+	config := exportConfig{URL: spec.Settings.URL, Site: spec.Settings.Site, Node: spec.Node, Traffic: &s.traffic}
 	if spec.Settings.Credentials != "" {
 		if config.Credentials, err = s.Decrypt(host.Source{Source: spec.Source(), Sealed: spec.Sealed}); err != nil {
 			return nil, err
@@ -168,7 +167,7 @@ func (s *shipper) untilExpiry() time.Duration {
 }
 
 // send starts the export of a batch, if there are lines or the receiver is not known to work.
-func (s *shipper) send(ctx context.Context, results chan<- export.Result) {
+func (s *shipper) send(ctx context.Context, results chan<- exportResult) {
 	if s.setupErr != nil || s.Budget.isSpent(s.limit()) {
 		return
 	}
@@ -190,7 +189,7 @@ func (s *shipper) send(ctx context.Context, results chan<- export.Result) {
 }
 
 // finish takes the result of the batch that was under way, and returns the pause before the next.
-func (s *shipper) finish(r export.Result) time.Duration {
+func (s *shipper) finish(r exportResult) time.Duration {
 	b := s.inFlight
 	s.inFlight = nil
 	traffic := s.traffic.Swap(0)

@@ -16,7 +16,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/addons/logship/export"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containers/logstore"
 	"warren.io/warren/runtime/host/containers/tasklog"
@@ -42,12 +41,12 @@ type site struct {
 	received map[string][]string // by container
 }
 
-type answer func(context.Context, []export.Record) export.Result
+type answer func(context.Context, []logRecord) exportResult
 
-func accept(context.Context, []export.Record) export.Result { return export.Result{} }
+func accept(context.Context, []logRecord) exportResult { return exportResult{} }
 
-func refuse(context.Context, []export.Record) export.Result {
-	return export.Result{Err: errors.New("connection refused")}
+func refuse(context.Context, []logRecord) exportResult {
+	return exportResult{Err: errors.New("connection refused")}
 }
 
 type receiver struct {
@@ -55,11 +54,11 @@ type receiver struct {
 	traffic *atomic.Int64
 }
 
-func (receiver) Size(export.Record) int64 { return lineCost }
-func (receiver) Overhead() int64          { return 0 }
-func (receiver) Close()                   {}
+func (receiver) Size(logRecord) int64 { return lineCost }
+func (receiver) Overhead() int64      { return 0 }
+func (receiver) Close()               {}
 
-func (r receiver) Export(ctx context.Context, batch []export.Record) export.Result {
+func (r receiver) Export(ctx context.Context, batch []logRecord) exportResult {
 	var answer answer
 	r.locked(func() { answer = r.answer })
 	result := answer(ctx, batch)
@@ -104,7 +103,7 @@ func (s *site) start() {
 	s.node = New(Config{Logs: s.logs, Dir: filepath.Dir(s.stateFile()), OnChange: func() {}})
 	s.node.config.AuditDir = filepath.Join(s.dir, "audit")
 	s.node.second = time.Millisecond
-	s.node.newExporter = func(c export.Config) (export.Exporter, error) { return receiver{s, c.Traffic}, nil }
+	s.node.newExporter = func(c exportConfig) (exporter, error) { return receiver{s, c.Traffic}, nil }
 	s.node.uptime = func() (now uptime) {
 		s.wakeups.Add(1)
 		s.locked(func() { now = s.now })

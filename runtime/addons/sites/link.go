@@ -17,7 +17,7 @@ import (
 	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/pki/succession"
+	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 )
 
@@ -42,8 +42,8 @@ type connector struct {
 	// Revoke carries out a revocation that has waited at the relay.
 	Revoke func(ctx context.Context, site string, r relay.Revocation) error
 	// Succession is nil unless this machine has replaced another. StandDown gets the notice of one that has replaced this.
-	Succession *succession.Notice
-	StandDown  func(context.Context, succession.Notice)
+	Succession *pki.SuccessionNotice
+	StandDown  func(context.Context, pki.SuccessionNotice)
 }
 
 const (

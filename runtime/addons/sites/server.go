@@ -14,7 +14,6 @@ import (
 	"github.com/go-logr/logr"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/addons/sites/notifier"
 	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/addons/sites/relayserver"
 	"warren.io/warren/runtime/cluster/membership"
@@ -99,15 +98,15 @@ func startNotifier(ctx context.Context, cfg RelayConfig, relay *relayserver.Serv
 	if cfg.Alerts.Dir == "" {
 		return func() {}, nil
 	}
-	send, err := notifier.OpenWebhook(cfg.Alerts.Dir, cfg.Alerts.Format)
+	send, err := openWebhook(cfg.Alerts.Dir, cfg.Alerts.Format)
 	if err != nil {
 		return nil, part.UsageError{Err: fmt.Errorf("--notify-dir: %w", err)}
 	}
-	n := notifier.Notifier{
+	n := notifier{
 		Relay: relay, Name: cfg.Advertise, Send: send, Delay: cfg.Alerts.Delay,
 		File: filepath.Join(cfg.DataDir, "posted.json"), Log: cfg.Log,
 	}
-	reboots := notifier.Reboots{
+	reboots := rebootNotices{
 		Stop: relay.RebootStop, Changed: relay.Changed, Name: cfg.Advertise, Send: send, Retry: cfg.Alerts.Delay,
 		File: filepath.Join(cfg.DataDir, "posted-reboots.json"), Log: cfg.Log,
 	}

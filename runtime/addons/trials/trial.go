@@ -14,12 +14,12 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/addons/gitops/sets"
 	runtimesets "warren.io/warren/runtime/addons/gitops/sets"
+	"warren.io/warren/runtime/explain/rollouts"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/manifest/customkinds"
 	"warren.io/warren/runtime/manifest/undo"
 	"warren.io/warren/runtime/policy/fence"
 	"warren.io/warren/runtime/policy/health"
-	"warren.io/warren/runtime/policy/rollouts"
 	"warren.io/warren/runtime/store"
 )
 

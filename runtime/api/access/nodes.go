@@ -12,7 +12,7 @@ import (
 	"warren.io/warren/runtime/cluster/removal"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/pki"
-	"warren.io/warren/runtime/policy/skew"
+	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/store"
 )
 
@@ -166,7 +166,7 @@ func (n *Nodes) set(name string, o meta.Object) {
 		key, machine = node.Status.Identity, v1.ActiveMachine(node)
 		n.keys[name] = key
 		if node.Status.Version != "" {
-			n.suspects[name] = skew.IsSuspect(node)
+			n.suspects[name] = policy.MayBeTooOld(node)
 		}
 		if machine != "" {
 			n.machines[name] = machine

@@ -11,8 +11,8 @@ import (
 	"warren.io/warren/runtime/store"
 )
 
-// policy is what a node may see and write.
-type policy struct {
+// restriction is what a node may see and write.
+type restriction struct {
 	kinds []string // of which it sees anything
 	// filter returns what it sees of an object: the object, a copy with less in it, or nil.
 	filter func(meta.Object) meta.Object
@@ -25,7 +25,7 @@ type policy struct {
 // restricted is a store under a policy. What is hidden is not found; a write against the policy is ErrForbidden, and nothing of its commit is done.
 type restricted struct {
 	inner store.Store
-	policy
+	restriction
 }
 
 func (r restricted) visible(o meta.Object) meta.Object {

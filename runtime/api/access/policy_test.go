@@ -11,7 +11,7 @@ import (
 )
 
 // ofN1 may see tasks of n1 and write their status.
-var ofN1 = policy{
+var ofN1 = restriction{
 	kinds: []string{"Task"},
 	filter: func(o meta.Object) meta.Object {
 		if belongsTo("n1", o) {

@@ -7,14 +7,14 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/policy/skew"
+	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/store"
 )
 
 // checkRelease refuses a node that is too old. One of the last release does not name itself in most calls either, so
 // the node is asked while its last report speaks against it.
 func (n *Nodes) checkRelease(ctx context.Context, c Caller) error {
-	if !skew.IsTooOld(c.Release) {
+	if !policy.IsTooOld(c.Release) {
 		return nil
 	}
 	n.mu.RLock()
@@ -26,18 +26,18 @@ func (n *Nodes) checkRelease(ctx context.Context, c Caller) error {
 		if err != nil {
 			return fmt.Errorf("look up node %s: %w", c.Name, err)
 		}
-		isSuspect = skew.IsSuspect(o.(*v1.Node))
+		isSuspect = policy.MayBeTooOld(o.(*v1.Node))
 	}
 	if !isSuspect || n.AskRelease(ctx, c.Name) == nil {
 		return nil
 	}
 	// The node keeps its tasks, as if it were cut off. A manager would take ErrForbidden for its removal.
-	return fmt.Errorf("%w: %w", store.ErrUnavailable, skew.Refuse("node "+c.Name))
+	return fmt.Errorf("%w: %w", store.ErrUnavailable, policy.RefuseOld("node "+c.Name))
 }
 
 // noteCall records the time of a node's call that does not name a recent release.
 func (n *Nodes) noteCall(c Caller) {
-	if c.IsNode() && skew.IsTooOld(c.Release) {
+	if c.IsNode() && policy.IsTooOld(c.Release) {
 		n.unnamed.Store(c.Name, time.Now())
 	}
 }

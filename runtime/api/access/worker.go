@@ -23,7 +23,7 @@ var workerKinds = kinds.Cached(kinds.InMemory, kinds.OnDisk, kinds.Erased)
 // allow. It sees these, how all services and other nodes are reached, and which images services need, since those are kept.
 func (n *Nodes) workerView(node string) store.Store {
 	f := n.workerFeed()
-	return workerStore{node: node, feed: f, restricted: restricted{groupingStore{n.Store, &n.reports, node}, policy{
+	return workerStore{node: node, feed: f, restricted: restricted{groupingStore{n.Store, &n.reports, node}, restriction{
 		kinds: workerKinds, recent: f.get,
 		filter: func(o meta.Object) meta.Object { return visibleTo(node, o) },
 		checkWrite: func(old, new meta.Object, find func(meta.Key) (meta.Object, error)) error {
@@ -90,7 +90,7 @@ func (w workerStore) Encode(o meta.Object) ([]byte, error) { return w.feed.encod
 
 // removedView returns the store as a removed node sees it: what it saw before disappears. It writes nothing.
 func (n *Nodes) removedView() store.Store {
-	return restricted{n.Store, policy{
+	return restricted{n.Store, restriction{
 		kinds:  []string{v1.ClusterKind.Name},
 		filter: func(o meta.Object) meta.Object { return o },
 		checkWrite: func(_, _ meta.Object, _ func(meta.Key) (meta.Object, error)) error {

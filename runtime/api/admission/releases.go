@@ -11,7 +11,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/policy/skew"
+	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/store"
 )
 
@@ -89,7 +89,7 @@ func limitingManagers(ctx context.Context, s store.Store, node string) ([]*v1.No
 		silent := ""
 		for _, n := range all {
 			// The last report of this node names the release to which it may go back, unless that is too old.
-			counts := n.Metadata.Name != node || !skew.IsTooOld(n.Status.Version)
+			counts := n.Metadata.Name != node || !policy.IsTooOld(n.Status.Version)
 			if n.Status.Role == v1.RoleManager && counts {
 				managers = append(managers, n)
 				if n.Status.Version == "" {

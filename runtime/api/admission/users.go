@@ -7,7 +7,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/policy/rights"
+	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/store"
 )
 
@@ -39,7 +39,7 @@ func (g Guard) keepLimits(ctx context.Context, ops []store.Op) ([]store.Op, erro
 		if op.Guard == store.Any {
 			ops[i].Guard = old.Metadata.Revision
 		}
-		if !rights.Includes(u.Spec, old.Spec) {
+		if !policy.IncludesRights(u.Spec, old.Spec) {
 			reduced[op.Key.Name] = u.Spec
 		}
 	}
@@ -49,7 +49,7 @@ func (g Guard) keepLimits(ctx context.Context, ops []store.Op) ([]store.Op, erro
 	tokens, _, err := store.ListOf[*v1.Token](ctx, g.Store, v1.TokenKind.Name)
 	for _, t := range tokens {
 		left, isReduced := reduced[t.Spec.User]
-		givesMore := isReduced && !rights.Includes(left, v1.UserSpec{Role: t.Spec.Role, Project: t.Spec.Project})
+		givesMore := isReduced && !policy.IncludesRights(left, v1.UserSpec{Role: t.Spec.Role, Project: t.Spec.Project})
 		inCommit := slices.ContainsFunc(ops, func(op store.Op) bool { return op.Key == t.Key() })
 		if givesMore && !v1.TokenUsedUp(t) && !inCommit {
 			ops = append(ops, store.Op{Verb: store.Delete, Key: t.Key(), Guard: store.Any})
@@ -73,6 +73,6 @@ func (g Guard) withProject(ctx context.Context, o meta.Object) (old, u *v1.User,
 		return nil, nil, err
 	}
 	old, u = stored.(*v1.User), meta.CloneOf(u)
-	rights.KeepProject(old, u)
+	policy.KeepProject(old, u)
 	return old, u, nil
 }

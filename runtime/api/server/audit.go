@@ -10,13 +10,13 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/api/access"
-	"warren.io/warren/runtime/api/server/auditing"
+	"warren.io/warren/runtime/api/audit"
 )
 
 // auditedStream shows its messages to the auditor.
 type auditedStream struct {
 	grpc.ServerStream
-	call *auditing.Call
+	call *audit.Call
 }
 
 // RecvMsg implements grpc.ServerStream.
@@ -57,7 +57,7 @@ func (s interceptors) auditRefusal(c access.Caller, r *http.Request) {
 	var details []string
 	value := r.URL.Query().Get("dryRun")
 	if isTrue, _ := strconv.ParseBool(value); isTrue || value == "All" {
-		details = []string{auditing.DryRun}
+		details = []string{audit.DryRun}
 	}
 	s.auditor.Refused(c, r.Method+" "+r.URL.Path, meta.Key{}, details...)
 }

@@ -25,7 +25,7 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/api/access"
-	"warren.io/warren/runtime/api/server/auditing"
+	"warren.io/warren/runtime/api/audit"
 	"warren.io/warren/runtime/store"
 )
 
@@ -122,7 +122,7 @@ func newAnonymousGRPC(s *Server) *grpc.Server {
 type interceptors struct {
 	callers    callers
 	lookups    lookups
-	auditor    *auditing.Auditor
+	auditor    *audit.Auditor
 	life       *lifetime
 	log        logr.Logger
 	membership bool // is served
@@ -152,8 +152,8 @@ func (s interceptors) rejectAnonymous(_ any, stream grpc.ServerStream) error {
 func (s interceptors) unary(ctx context.Context, r any, info *grpc.UnaryServerInfo, do grpc.UnaryHandler) (out any, err error) {
 	defer s.recoverPanic(info.FullMethod, &err)
 	request := r.(proto.Message)
-	denied := func(call *auditing.Call) { call.Denied(request) }
-	err = s.intercept(ctx, info.FullMethod, denied, func(m metadata.MD) { _ = grpc.SetTrailer(ctx, m) }, func(ctx context.Context, call *auditing.Call) error {
+	denied := func(call *audit.Call) { call.Denied(request) }
+	err = s.intercept(ctx, info.FullMethod, denied, func(m metadata.MD) { _ = grpc.SetTrailer(ctx, m) }, func(ctx context.Context, call *audit.Call) error {
 		call.Received(request)
 		return s.confine(ctx, info.FullMethod, request, func(ctx context.Context) (proto.Message, error) {
 			answer, err := s.forwardUnary(ctx, info.FullMethod, request, do)
@@ -167,8 +167,8 @@ func (s interceptors) unary(ctx context.Context, r any, info *grpc.UnaryServerIn
 // stream does the same for streams.
 func (s interceptors) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, do grpc.StreamHandler) (err error) {
 	defer s.recoverPanic(info.FullMethod, &err)
-	denied := func(call *auditing.Call) { call.DeniedStream(func(m proto.Message) error { return stream.RecvMsg(m) }) }
-	return s.intercept(stream.Context(), info.FullMethod, denied, stream.SetTrailer, func(ctx context.Context, call *auditing.Call) error {
+	denied := func(call *audit.Call) { call.DeniedStream(func(m proto.Message) error { return stream.RecvMsg(m) }) }
+	return s.intercept(stream.Context(), info.FullMethod, denied, stream.SetTrailer, func(ctx context.Context, call *audit.Call) error {
 		return s.callers.access.Confine(ctx, info.FullMethod, s.lookups, func(ctx context.Context, c *access.Confinement) error {
 			caller := contextStream{confinedStream{auditedStream{stream, call}, c}, ctx}
 			return s.forwardStream(info.FullMethod, caller, func(stream grpc.ServerStream) error { return do(srv, stream) })
@@ -186,8 +186,8 @@ type contextStream struct {
 func (c contextStream) Context() context.Context { return c.ctx }
 
 // intercept calls do if the call is authorized, and otherwise denied.
-func (s interceptors) intercept(ctx context.Context, method string, denied func(*auditing.Call), trailer func(metadata.MD),
-	do func(context.Context, *auditing.Call) error) error {
+func (s interceptors) intercept(ctx context.Context, method string, denied func(*audit.Call), trailer func(metadata.MD),
+	do func(context.Context, *audit.Call) error) error {
 	// No header, which for some streams means that the call is accepted.
 	trailer(metadata.Pairs(rpc.ReleaseHeader, meta.Release))
 	c := s.callers.ofCall(confirmRefusal(ctx, method))

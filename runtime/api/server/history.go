@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"warren.io/warren/apis/rpc"
-	"warren.io/warren/runtime/policy/usage"
+	"warren.io/warren/runtime/explain/usage"
 )
 
 // historyServer implements the UsageHistory service.

@@ -9,8 +9,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/api/access"
+	"warren.io/warren/runtime/explain/rollouts"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/policy/rollouts"
 	"warren.io/warren/runtime/store"
 )
 

@@ -15,9 +15,9 @@ import (
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/api/access"
-	"warren.io/warren/runtime/pki/succession"
+	"warren.io/warren/runtime/pki"
+	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/policy/projects"
-	"warren.io/warren/runtime/policy/skew"
 	"warren.io/warren/runtime/store"
 )
 
@@ -85,8 +85,8 @@ func (m membershipServer) CreateToken(ctx context.Context, r *rpc.CreateTokenReq
 
 // Join implements the API.
 func (m membershipServer) Join(ctx context.Context, r *rpc.JoinRequest) (*rpc.JoinResponse, error) {
-	if skew.IsTooOld(callerRelease(ctx)) {
-		return nil, fmt.Errorf("%w: %w", store.ErrForbidden, skew.Refuse("this machine"))
+	if policy.IsTooOld(callerRelease(ctx)) {
+		return nil, fmt.Errorf("%w: %w", store.ErrForbidden, policy.RefuseOld("this machine"))
 	}
 	j, err := m.config.Membership.Join(ctx, r.Params())
 	return rpc.FromJoinResult(j), err
@@ -103,11 +103,11 @@ func (m membershipServer) Whoami(ctx context.Context, _ *rpc.WhoamiRequest) (*rp
 	who := access.CallerOf(ctx)
 	if who.IsNode() && m.config.SuccessorEpoch != nil {
 		// Without the trailer, this manager counts as no successor.
-		_ = grpc.SetTrailer(ctx, metadata.Pairs(succession.EpochTrailer, strconv.FormatInt(m.config.SuccessorEpoch(), 10)))
+		_ = grpc.SetTrailer(ctx, metadata.Pairs(pki.EpochTrailer, strconv.FormatInt(m.config.SuccessorEpoch(), 10)))
 	}
 	if m.config.Claim != nil && (who.IsNode() || who.Role == v1.RoleAdmin) {
-		text, _ := json.Marshal(m.config.Claim())                                       // it has only plain values
-		_ = grpc.SetTrailer(ctx, metadata.Pairs(succession.ClaimTrailer, string(text))) // it fails only outside a call
+		text, _ := json.Marshal(m.config.Claim())                                // it has only plain values
+		_ = grpc.SetTrailer(ctx, metadata.Pairs(pki.ClaimTrailer, string(text))) // it fails only outside a call
 	}
 	if who.Role.IsLimited() {
 		_ = grpc.SetTrailer(ctx, metadata.Pairs(projects.Trailer, who.Project)) // it fails only outside a call

@@ -16,7 +16,6 @@ import (
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/api/access"
-	"warren.io/warren/runtime/api/server/scrape"
 	"warren.io/warren/runtime/store"
 )
 
@@ -29,8 +28,8 @@ type Scraper interface {
 type metricsServer struct {
 	rpc.UnsafeMetricsServer
 	*Server
-	memory scrape.Memory
-	// lastTask has the name of the last task of each scrape.Slot, so that a scrape need not list all tasks.
+	memory pageMemory
+	// lastTask has the name of the last task of each scrapeSlot, so that a scrape need not list all tasks.
 	lastTask sync.Map
 }
 
@@ -54,20 +53,20 @@ func (s *metricsServer) targets(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	groups, asks := []scrape.Group{}, map[string]bool{}
+	groups, asks := []targetGroup{}, map[string]bool{}
 	for _, n := range objectsOf[*v1.Node](all) {
-		groups = append(groups, scrape.NodeGroup(r.Host, n))
+		groups = append(groups, nodeGroup(r.Host, n))
 	}
 	for _, service := range objectsOf[*v1.Service](all) {
-		asks[service.Metadata.Name] = scrape.Asks(service) && access.CallerOf(r.Context()).CheckMetrics(service) == nil
+		asks[service.Metadata.Name] = asksForScrapes(service) && access.CallerOf(r.Context()).CheckMetrics(service) == nil
 	}
-	current := scrape.Current(objectsOf[*v1.Task](all))
+	current := currentTasks(objectsOf[*v1.Task](all))
 	byName := func(a, b *v1.Task) int { return strings.Compare(a.Metadata.Name, b.Metadata.Name) }
 	s.lastTask.Clear()
 	for _, t := range slices.SortedFunc(maps.Values(current), byName) {
 		if asks[t.Spec.Service] {
-			groups = append(groups, scrape.TaskGroup(r.Host, t))
-			s.lastTask.Store(scrape.SlotOf(t), t.Metadata.Name)
+			groups = append(groups, taskGroup(r.Host, t))
+			s.lastTask.Store(slotOf(t), t.Metadata.Name)
 		}
 	}
 	writeJSON(w, http.StatusOK, groups)
@@ -112,7 +111,7 @@ func (s *metricsServer) findNode(r *http.Request) (string, *rpc.ScrapeRequest, e
 }
 
 func (s *metricsServer) findSlot(r *http.Request) (string, *rpc.ScrapeRequest, error) {
-	slot := scrape.Slot{Service: r.PathValue("name"), Name: r.PathValue("slot")}
+	slot := scrapeSlot{Service: r.PathValue("name"), Name: r.PathValue("slot")}
 	view, err := s.view(r.Context())
 	if err != nil {
 		return "", nil, err
@@ -124,7 +123,7 @@ func (s *metricsServer) findSlot(r *http.Request) (string, *rpc.ScrapeRequest, e
 	if err := access.CallerOf(r.Context()).CheckMetrics(o); err != nil {
 		return "", nil, err
 	}
-	q, err := scrape.Request(o.(*v1.Service))
+	q, err := scrapeRequest(o.(*v1.Service))
 	if err != nil {
 		return "", nil, err
 	}
@@ -140,11 +139,11 @@ func (s *metricsServer) findSlot(r *http.Request) (string, *rpc.ScrapeRequest, e
 	return t.Spec.Node, q, nil
 }
 
-func (s *metricsServer) taskOf(ctx context.Context, slot scrape.Slot) (*v1.Task, error) {
+func (s *metricsServer) taskOf(ctx context.Context, slot scrapeSlot) (*v1.Task, error) {
 	if name, ok := s.lastTask.Load(slot); ok {
 		key := meta.Key{Kind: v1.TaskKind.Name, Name: name.(string)}
 		o, _ := s.config.Store.Get(ctx, key) // the list reports errors
-		if t, ok := o.(*v1.Task); ok && scrape.Serves(t) && scrape.SlotOf(t) == slot {
+		if t, ok := o.(*v1.Task); ok && servesMetrics(t) && slotOf(t) == slot {
 			return t, nil
 		}
 	}
@@ -152,7 +151,7 @@ func (s *metricsServer) taskOf(ctx context.Context, slot scrape.Slot) (*v1.Task,
 	if err != nil {
 		return nil, err
 	}
-	t := scrape.Current(objectsOf[*v1.Task](all))[slot]
+	t := currentTasks(objectsOf[*v1.Task](all))[slot]
 	if t == nil {
 		return nil, fmt.Errorf("slot %.80q of service/%s: %w", slot.Name, slot.Service, store.ErrNotFound)
 	}
@@ -192,10 +191,10 @@ func (s *metricsServer) explainFailure(ctx context.Context, node string, cause e
 }
 
 // fetch fills a page from a node, "" for this one.
-func (s *metricsServer) fetch(ctx context.Context, node string, q *rpc.ScrapeRequest, page *scrape.Page) error {
+func (s *metricsServer) fetch(ctx context.Context, node string, q *rpc.ScrapeRequest, page *metricsPage) error {
 	ctx, done := s.life.with(ctx)
 	defer done()
-	ctx, cancel := context.WithTimeout(ctx, scrape.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, scrapeTimeout)
 	defer cancel()
 	if s.config.Metrics == nil || s.config.Scrapers == nil {
 		return notServed("metrics")

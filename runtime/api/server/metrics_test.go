@@ -14,7 +14,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/api/access"
-	"warren.io/warren/runtime/api/server/scrape"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/store"
 )
@@ -146,7 +145,7 @@ func TestDiscoveryOfTargets(t *testing.T) {
 	}
 	limited := access.Caller{Role: v1.RoleTechnician, Project: "till"}
 	for caller, want := range map[access.Caller]string{{Role: v1.RoleViewer}: "gone w web.1", limited: "gone w"} {
-		var groups []scrape.Group
+		var groups []targetGroup
 		if err := json.Unmarshal(get(caller, "/metrics/targets").Body.Bytes(), &groups); err != nil {
 			t.Fatal(err)
 		}

@@ -10,9 +10,9 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/explain/rollouts"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/policy/imagechoice"
-	"warren.io/warren/runtime/policy/rollouts"
 	"warren.io/warren/runtime/store"
 )
 

@@ -25,8 +25,8 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/api/access"
-	"warren.io/warren/runtime/api/server/auditing"
-	"warren.io/warren/runtime/pki/succession"
+	"warren.io/warren/runtime/api/audit"
+	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 )
 
@@ -57,7 +57,7 @@ type Config struct {
 	// SuccessorEpoch returns the epoch in which this manager has replaced another machine, or 0. It may be nil.
 	SuccessorEpoch func() int64
 	// Claim returns what this manager says of its store. It may be nil.
-	Claim func() succession.Claim
+	Claim func() pki.StoreClaim
 	// CheckManager returns an error on a worker. It may be nil.
 	CheckManager func() error
 	// Peers serves what managers send each other to keep the store.
@@ -184,7 +184,7 @@ func New(c Config) *Server {
 	s.mux.callers, s.mux.stopping = callers{s.access}, s.life.stopping
 	s.calls = interceptors{callers: callers{s.access}, life: s.life, log: c.Log, membership: c.Membership != nil}
 	s.calls.lookups = lookups{s.machines, c.Logs}
-	s.calls.auditor = &auditing.Auditor{Record: c.RecordCall}
+	s.calls.auditor = &audit.Auditor{Record: c.RecordCall}
 	s.objects = &objects{access: s.access, patience: 15 * time.Second}
 	s.bodies = newBodyReader()
 	s.health = readiness{checks: c.Health, metrics: c.Metrics, life: s.life}

@@ -13,7 +13,7 @@ import (
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/api/access"
-	"warren.io/warren/runtime/policy/skew"
+	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/store"
 )
 
@@ -36,7 +36,7 @@ type writer struct {
 // writerOf returns the caller of ctx, which has sent some whole objects as JSON.
 func writerOf(ctx context.Context, sent map[meta.Key][]byte) writer {
 	switch release := callerRelease(ctx); {
-	case !skew.IsTooOld(release):
+	case !policy.IsTooOld(release):
 		return writer{release: release}
 	case access.CallerOf(ctx).IsNode(): // it was put back to an old release, and is refused once it has reported that
 		return writer{release: meta.LastRelease}

@@ -13,7 +13,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/pki/signature"
+	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store/durable"
 )
 
@@ -51,7 +51,7 @@ func (f Fetcher) Fetch(ctx context.Context, version, image, dir string) (Stateme
 	switch {
 	case err == nil:
 		return s, nil
-	case errors.Is(err, signature.ErrUntrusted):
+	case errors.Is(err, pki.ErrUntrusted):
 		err = fmt.Errorf("%w; sign the release with a key in %s, and import it again", err, f.KeysFile)
 	case errors.Is(err, ErrDamaged):
 		err = fmt.Errorf("%w; remove it with warrenctl image rm --all, and import an intact one", err)

@@ -24,7 +24,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/pki/signature"
+	"warren.io/warren/runtime/pki"
 )
 
 const (
@@ -40,7 +40,7 @@ func newKey(seed byte) ssh.Signer {
 	return key
 }
 
-func public(key ssh.Signer) []signature.Key { return []signature.Key{{PublicKey: key.PublicKey()}} }
+func public(key ssh.Signer) []pki.SigningKey { return []pki.SigningKey{{PublicKey: key.PublicKey()}} }
 
 func must(t *testing.T, err error) {
 	t.Helper()
@@ -144,7 +144,7 @@ func TestBadReleasesAreNotStored(t *testing.T) {
 	}
 	resign := func(key ssh.Signer, namespace string) change {
 		return func(_ *Release, v *Variant) {
-			armored, _ := signature.Sign([]byte(v.Envelope.Text), key, namespace)
+			armored, _ := pki.SignSSH([]byte(v.Envelope.Text), key, namespace)
 			v.Envelope.Signatures = []string{string(armored)}
 		}
 	}
@@ -227,7 +227,7 @@ func TestKeyRotation(t *testing.T) {
 	}
 	n.trust(t, stranger, owner)
 	must(t, n.fetch(t))
-	if _, err := Open(n.dir, public(stranger)); !errors.Is(err, signature.ErrUntrusted) {
+	if _, err := Open(n.dir, public(stranger)); !errors.Is(err, pki.ErrUntrusted) {
 		t.Errorf("with the key retired: error = %v", err)
 	}
 	before, err := OpenIntact(n.dir)

@@ -6,7 +6,7 @@ import (
 	"io/fs"
 
 	"warren.io/warren/runtime/manifest/textfile"
-	"warren.io/warren/runtime/pki/signature"
+	"warren.io/warren/runtime/pki"
 )
 
 // DefaultKeysFile has the public keys whose releases a machine runs.
@@ -16,12 +16,12 @@ const DefaultKeysFile = "/etc/warren/release-keys"
 var ErrNoKeys = errors.New("no release key")
 
 // ReadKeys reads public SSH keys, one a line. Callers read them for each use, so that a change needs no restart.
-func ReadKeys(file string) ([]signature.Key, error) {
+func ReadKeys(file string) ([]pki.SigningKey, error) {
 	text, err := textfile.Read(file)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("read the release keys: %w", err)
 	}
-	keys, err := signature.ParseKeys(string(text))
+	keys, err := pki.ParseSigningKeys(string(text))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}

@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"warren.io/warren/runtime/pki/signature"
+	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store/durable"
 )
 
@@ -29,7 +29,7 @@ func (p *Program) Path() string { return fmt.Sprintf("/proc/%d/fd/%d", os.Getpid
 func (p *Program) Close() error { return p.File.Close() }
 
 // Open opens the program in a directory, if one of the keys has signed it for this kind of machine.
-func Open(dir string, keys []signature.Key) (*Program, error) {
+func Open(dir string, keys []pki.SigningKey) (*Program, error) {
 	e, err := readEnvelope(dir)
 	if err != nil {
 		return nil, err

@@ -12,7 +12,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/pki/signature"
+	"warren.io/warren/runtime/pki"
 )
 
 // Release is a whole release in memory. Nodes need only a part of one, and use a Fetcher.
@@ -89,8 +89,8 @@ func (r *Release) Sign(key ssh.Signer) error {
 }
 
 // Verify checks all programs as nodes with these keys would, and returns their signers by architecture.
-func (r *Release) Verify(keys []signature.Key) (map[string]signature.Key, error) {
-	signers := map[string]signature.Key{}
+func (r *Release) Verify(keys []pki.SigningKey) (map[string]pki.SigningKey, error) {
+	signers := map[string]pki.SigningKey{}
 	for _, arch := range r.Arches() {
 		v := r.Variants[arch]
 		key, err := v.Envelope.signer(keys)

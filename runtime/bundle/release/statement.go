@@ -15,8 +15,8 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/pki/signature"
-	"warren.io/warren/runtime/policy/skew"
+	"warren.io/warren/runtime/pki"
+	"warren.io/warren/runtime/policy"
 )
 
 // namespace keeps the signature of a bundle or of a commit from passing for that of a release.
@@ -29,7 +29,7 @@ const (
 	maxDocument = 256 << 10
 )
 
-// Reasons not to run a program, besides those of signature.Verify. Use errors.Is.
+// Reasons not to run a program, besides those of pki.VerifySSH. Use errors.Is.
 var (
 	ErrUnsigned   = errors.New("the release is not signed; sign it with warrenctl release sign, and import it again")
 	ErrDamaged    = errors.New("the release is damaged")
@@ -49,7 +49,7 @@ type Statement struct {
 // CheckRollback returns an error unless a node could go back from the program to a version.
 func (s Statement) CheckRollback(version string) error {
 	if compareNumbers(version, s.RollbackTo) < 0 {
-		return skew.Refusal("this node", version, s.Version, s.RollbackTo)
+		return policy.RefusalOfRelease("this node", version, s.Version, s.RollbackTo)
 	}
 	return nil
 }
@@ -95,10 +95,10 @@ func (e Envelope) Statement() (Statement, error) {
 
 // sign adds a signature, unless the key has signed already.
 func (e *Envelope) sign(key ssh.Signer) error {
-	if _, err := e.signer([]signature.Key{{PublicKey: key.PublicKey()}}); err == nil {
+	if _, err := e.signer([]pki.SigningKey{{PublicKey: key.PublicKey()}}); err == nil {
 		return nil
 	}
-	armored, err := signature.Sign([]byte(e.Text), key, namespace)
+	armored, err := pki.SignSSH([]byte(e.Text), key, namespace)
 	if err == nil {
 		e.Signatures = append(e.Signatures, string(armored))
 	}
@@ -106,20 +106,20 @@ func (e *Envelope) sign(key ssh.Signer) error {
 }
 
 // signer returns one of the keys that has signed the statement.
-func (e Envelope) signer(keys []signature.Key) (signature.Key, error) {
+func (e Envelope) signer(keys []pki.SigningKey) (pki.SigningKey, error) {
 	var invalid, untrusted error
 	for _, armored := range e.Signatures {
-		key, err := signature.Verify([]byte(e.Text), []byte(armored), namespace, keys)
+		key, err := pki.VerifySSH([]byte(e.Text), []byte(armored), namespace, keys)
 		switch {
 		case err == nil:
 			return key, nil
-		case errors.Is(err, signature.ErrUntrusted):
+		case errors.Is(err, pki.ErrUntrusted):
 			untrusted = err
 		default:
 			invalid = err
 		}
 	}
-	return signature.Key{}, cmp.Or(invalid, untrusted, ErrUnsigned)
+	return pki.SigningKey{}, cmp.Or(invalid, untrusted, ErrUnsigned)
 }
 
 // readJSON decodes a document of a limited size.

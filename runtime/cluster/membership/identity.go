@@ -18,7 +18,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/pki/succession"
+	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store/durable"
 )
 
@@ -62,12 +62,12 @@ type Identity struct {
 	// Hardware is the machine that the node was set up on.
 	Hardware Hardware `json:"hardware,omitzero"`
 	// Succession is set if this machine has replaced another.
-	Succession *succession.Notice `json:"succession,omitempty"`
+	Succession *pki.SuccessionNotice `json:"succession,omitempty"`
 	// Origin is set if the store of this manager is known to come from a recovery.
 	Origin Origin `json:"origin,omitzero"`
 	// ReplacedAt is the epoch of the machine that has replaced this one.
 	ReplacedAt int64 `json:"replacedAt,omitempty"`
-	// SuccessorRestored is succession.Notice.Restored of that machine.
+	// SuccessorRestored is pki.SuccessionNotice.Restored of that machine.
 	SuccessorRestored int64 `json:"successorRestored,omitempty"`
 }
 

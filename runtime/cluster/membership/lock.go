@@ -12,8 +12,8 @@ import (
 	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/encryption"
+	"warren.io/warren/runtime/explain/why"
 	"warren.io/warren/runtime/pki"
-	"warren.io/warren/runtime/policy/why"
 	"warren.io/warren/runtime/store"
 )
 

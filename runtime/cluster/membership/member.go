@@ -19,7 +19,6 @@ import (
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/pki"
-	"warren.io/warren/runtime/pki/succession"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/durable"
 	"warren.io/warren/runtime/store/etcd"
@@ -195,7 +194,7 @@ func (m *Member) addSelf(ctx context.Context, p rpc.AddMemberParams) (rpc.AddMem
 
 // isUnaskedAt reports whether the manager at an address has a store that this one may have to refuse.
 func (m *Member) isUnaskedAt(ctx context.Context, address string, as *pki.Node) bool {
-	claim, err := call(ctx, address, as, func(ctx context.Context, s *client.Store) (succession.Claim, error) {
+	claim, err := call(ctx, address, as, func(ctx context.Context, s *client.Store) (pki.StoreClaim, error) {
 		return s.Membership.Claim(ctx)
 	})
 	return err == nil && claim.IsUnasked(m.Etcd.Load().Health().Revision)

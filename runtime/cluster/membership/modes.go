@@ -6,7 +6,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/policy/skew"
+	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/store"
 )
 
@@ -42,7 +42,7 @@ func (m *modes) set(name string, o meta.Object) {
 	canWrite := n.Status.DiskFull == "" && (!fault.PreventsTasks() || fault.Reason == v1.DiskUnfit)
 	healthy := n.Status.State == v1.NodeReady && stays && canWrite
 	m.nodes.Store(name, memberState{mode: n.Spec.ManagerMode, healthy: healthy, locked: n.Status.Locked,
-		isSuspect: skew.IsSuspect(n)})
+		isSuspect: policy.MayBeTooOld(n)})
 }
 
 func (m *modes) of(name string) memberState {

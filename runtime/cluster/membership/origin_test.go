@@ -11,11 +11,10 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/pki"
-	"warren.io/warren/runtime/pki/succession"
 )
 
 func TestRehearsalStaysOneBesideARestartedManager(t *testing.T) {
-	for was, want := range map[Standing]Standing{Rehearsal: Rehearsal, succession.Restored: succession.Contested} {
+	for was, want := range map[Standing]Standing{Rehearsal: Rehearsal, pki.StoreRestored: pki.StoreContested} {
 		if got := (Origin{Standing: was}).contested().Standing; got != want {
 			t.Errorf("%s becomes %s, want %s", was, got, want)
 		}

@@ -22,7 +22,6 @@ import (
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/host/volumes/pool"
 	"warren.io/warren/runtime/pki"
-	"warren.io/warren/runtime/pki/succession"
 	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/durable"
@@ -41,7 +40,7 @@ type Recovery struct {
 	// Alone makes this manager the only one, with what its store has.
 	Alone bool
 	// Standing, if set, is Rehearsal or TakesOver: what the backup is restored for. Without From, it changes that.
-	Standing succession.Standing
+	Standing pki.Standing
 	// Confirm, if not nil, asks a person whether the site of the backup is lost.
 	Confirm func(context.Context) bool
 	// StopUnknown lets the next run stop the tasks that the recovered store does not know.
@@ -241,7 +240,7 @@ func (r Recovery) recoverAlone(ctx context.Context) error {
 	}
 	now := time.Now()
 	if id.IsReplaced() { // its successor is the site
-		id.Origin.Standing = succession.Rehearsal
+		id.Origin.Standing = pki.StoreRehearsal
 	}
 	id.Standbys, id.TakingOver = nil, false
 	id.Epoch, id.Hold, id.Managers, id.Leases = NewEpoch(max(rev, id.Epoch, id.ReplacedAt), now, now), true, nil, longestLease(all)
@@ -339,7 +338,7 @@ func (r Recovery) Install(ctx context.Context, b *backup.Backup, all []meta.Obje
 	id.Role, id.Managers, id.Leases = "", nil, longestLease(all) // other managers have the store from before
 	id.Cluster, id.Epoch, id.Hold = b.Cluster, NewEpoch(max(b.Revision, id.Epoch, id.ReplacedAt), b.Created, time.Now()), true
 	id.Origin = r.origin(all, id.Epoch)
-	id.Superseded = id.Superseded || !isNew && r.Standing == succession.Rehearsal
+	id.Superseded = id.Superseded || !isNew && r.Standing == pki.StoreRehearsal
 	if isNew { // warren must not take half a recovery for an empty directory, in which to begin a cluster
 		if err := id.Save(r.DataDir); err != nil {
 			return err

@@ -15,16 +15,16 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/internal/dial"
-	"warren.io/warren/runtime/pki/succession"
+	"warren.io/warren/runtime/pki"
 )
 
 // Standing is what a backup is restored for.
-type Standing = succession.Standing
+type Standing = pki.Standing
 
 // The standings that a user can ask for.
 const (
-	Rehearsal = succession.Rehearsal
-	TakesOver = succession.TakesOver
+	Rehearsal = pki.StoreRehearsal
+	TakesOver = pki.StoreTakesOver
 )
 
 // ErrSiteRuns means that a recovery has stopped because managers of the backup still run.
@@ -39,7 +39,7 @@ func listeningManagers(all []meta.Object) []*v1.Node {
 
 // origin returns the record of a recovery from a backup with some objects.
 func (r Recovery) origin(all []meta.Object, epoch int64) Origin {
-	o := Origin{Standing: cmp.Or(r.Standing, succession.Restored), Epoch: epoch, Restored: time.Now().UTC()}
+	o := Origin{Standing: cmp.Or(r.Standing, pki.StoreRestored), Epoch: epoch, Restored: time.Now().UTC()}
 	for _, n := range listeningManagers(all) {
 		o.Managers = append(o.Managers, n.Status.Address)
 	}
@@ -123,7 +123,7 @@ func isOneOf(ctx context.Context, managers []*v1.Node, address string) bool {
 // reach, and whose servers the copy would use beside it.
 func (r Recovery) ConfirmLoss(ctx context.Context, b *backup.Backup) error {
 	id, err := ReadIdentity(r.DataDir)
-	isOfSite := err == nil && id.Cluster == b.Cluster && id.Origin.Standing != succession.Rehearsal
+	isOfSite := err == nil && id.Cluster == b.Cluster && id.Origin.Standing != pki.StoreRehearsal
 	if r.Confirm == nil || r.Standing != "" || isOfSite {
 		return nil
 	}
@@ -139,13 +139,13 @@ func (r Recovery) setStanding() error {
 	if err != nil {
 		return err
 	}
-	if id.IsWorker() || id.Origin.Restored.IsZero() && id.Origin.Standing != succession.Rehearsal {
+	if id.IsWorker() || id.Origin.Restored.IsZero() && id.Origin.Standing != pki.StoreRehearsal {
 		return fmt.Errorf("node %s was not restored from a backup; try: the same command with --from BACKUP", id.Name)
 	}
-	if r.Standing == succession.Rehearsal && len(id.Managers)+len(id.Standbys) > 0 {
+	if r.Standing == pki.StoreRehearsal && len(id.Managers)+len(id.Standbys) > 0 {
 		return fmt.Errorf("other managers have joined node %s, and a rehearsal has only one machine; try: warrenctl node rm", id.Name)
 	}
-	id.Superseded = id.Superseded || r.Standing == succession.Rehearsal
+	id.Superseded = id.Superseded || r.Standing == pki.StoreRehearsal
 	id.Origin.Standing = r.Standing
 	if err := id.Save(r.DataDir); err != nil {
 		return err
@@ -156,9 +156,9 @@ func (r Recovery) setStanding() error {
 
 func (r Recovery) printStanding(id Identity) {
 	switch {
-	case id.Origin.Standing == succession.Rehearsal:
+	case id.Origin.Standing == pki.StoreRehearsal:
 		_, _ = fmt.Fprintf(r.Stdout(), "node %s is a rehearsal, which acts on nothing outside this machine\n", id.Name)
-	case r.Standing == succession.TakesOver:
+	case r.Standing == pki.StoreTakesOver:
 		_, _ = fmt.Fprintf(r.Stdout(), "node %s takes over the site when it runs: the other managers give up their state\n", id.Name)
 	}
 }

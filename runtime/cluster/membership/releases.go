@@ -14,7 +14,7 @@ import (
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/pki"
-	"warren.io/warren/runtime/policy/skew"
+	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/etcd"
 	"warren.io/warren/runtime/store/migrations"
@@ -56,7 +56,7 @@ func findOldManager(ctx context.Context, addresses []string, as *pki.Node) error
 			_, err := call(ctx, address, as, func(ctx context.Context, s *client.Store) (struct{}, error) {
 				return struct{}{}, s.CheckRelease(ctx)
 			})
-			if errors.Is(err, skew.ErrTooOld) {
+			if errors.Is(err, policy.ErrTooOld) {
 				refusals[i] = err
 			}
 		})
@@ -82,7 +82,7 @@ func (s *Service) AwaitOldWorkers(ctx context.Context) error {
 		for _, n := range old {
 			if time.Since(s.Conns.Nodes.LastUnnamedCall(n.Metadata.Name)) < callInterval {
 				m.Leadership.Resign() // no controllers run here
-				return skew.CheckNode(n)
+				return policy.CheckRelease(n)
 			}
 		}
 		return nil
@@ -96,7 +96,7 @@ func oldNodesBeside(self string, nodes []*v1.Node) (old []*v1.Node) {
 		if n.Status.Role == v1.RoleManager && !meta.IsOlder(n.Status.Version, meta.Release) {
 			return nil
 		}
-		if n.Metadata.Name != self && n.Status.State != v1.NodeDown && skew.CheckNode(n) != nil {
+		if n.Metadata.Name != self && n.Status.State != v1.NodeDown && policy.CheckRelease(n) != nil {
 			old = append(old, n)
 		}
 	}

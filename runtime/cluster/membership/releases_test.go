@@ -20,7 +20,7 @@ import (
 	"warren.io/warren/runtime/api/access"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/pki"
-	"warren.io/warren/runtime/policy/skew"
+	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/etcd"
 	"warren.io/warren/runtime/store/memstore"
@@ -75,7 +75,7 @@ func expectRefusal(t *testing.T, await func(context.Context) error, shown <-chan
 	case err := <-done:
 		t.Fatalf("it has not waited: %v", err)
 	case err := <-shown:
-		if !errors.Is(err, skew.ErrTooOld) {
+		if !errors.Is(err, policy.ErrTooOld) {
 			t.Fatalf("it shows %v", err)
 		}
 	}
@@ -111,7 +111,7 @@ func TestMembersAreAskedUntilTheStoreIsRead(t *testing.T) {
 	if err := s.admit(t.Context(), recent); err != nil {
 		t.Errorf("the last release: %v", err)
 	}
-	if err := s.admit(t.Context(), old); !errors.Is(err, skew.ErrTooOld) {
+	if err := s.admit(t.Context(), old); !errors.Is(err, policy.ErrTooOld) {
 		t.Errorf("an old release: %v", err)
 	}
 }

@@ -13,7 +13,6 @@ import (
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/pki"
-	"warren.io/warren/runtime/pki/succession"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/etcd"
 )
@@ -185,7 +184,7 @@ func (s *Service) summon(ctx context.Context, address string, other *client.Stor
 			return s.meetOriginal(address, original)
 		}
 	}
-	if !s.HasPeers() || s.Claim().Standing == succession.Contested {
+	if !s.HasPeers() || s.Claim().Standing == pki.StoreContested {
 		return nil
 	}
 	if err := other.Membership.Yield(ctx, s.Advertise, storeID(s.Etcd.Load())); err != nil {
@@ -236,7 +235,7 @@ func (s *Service) follow(ctx context.Context, address string, other *client.Stor
 }
 
 // moveTo leaves the store here for that of another manager, where the cluster was recovered.
-func (s *Service) moveTo(address string, claim succession.Claim) error {
+func (s *Service) moveTo(address string, claim pki.StoreClaim) error {
 	err := s.Update(func(id *Identity) {
 		id.Managers = append([]string{address}, without(id.Managers, address)...)
 		id.Sought = without(id.Sought, address)

@@ -14,8 +14,8 @@ import (
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/api/server"
+	"warren.io/warren/runtime/explain/why"
 	"warren.io/warren/runtime/pki"
-	"warren.io/warren/runtime/policy/why"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/etcd"
 )

@@ -9,7 +9,6 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/pki"
-	"warren.io/warren/runtime/pki/succession"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/etcd"
 )
@@ -21,14 +20,14 @@ const (
 )
 
 // OwnNotice returns the notice for the machine that this one has replaced, or nil.
-func (s *Self) OwnNotice() *succession.Notice { return s.Identity().Succession }
+func (s *Self) OwnNotice() *pki.SuccessionNotice { return s.Identity().Succession }
 
 // SuccessorEpoch returns the epoch in which this machine has replaced another, or 0. A later recovery on this machine
 // may be a rehearsal, so it does not count.
 func (s *Self) SuccessorEpoch() int64 {
 	id := s.Identity()
 	hasNotice := id.Succession != nil && id.Succession.Epoch == id.Epoch
-	takesOver := id.Origin.Standing == succession.TakesOver && !id.Origin.Restored.IsZero()
+	takesOver := id.Origin.Standing == pki.StoreTakesOver && !id.Origin.Restored.IsZero()
 	if (hasNotice || takesOver) && !id.IsReplaced() {
 		return id.Epoch
 	}
@@ -36,13 +35,13 @@ func (s *Self) SuccessorEpoch() int64 {
 }
 
 // IsGenuine reports whether a notice comes from this node's cluster.
-func (s *Self) IsGenuine(n succession.Notice) bool {
+func (s *Self) IsGenuine(n pki.SuccessionNotice) bool {
 	return n.Cluster == s.Identity().Cluster && pki.IsSigned(s.KeysDir(), n.Digest(), n.Signature)
 }
 
 // StandDown takes this manager out of service for good if a notice, which anybody may have sent, says that it was
 // replaced. The other managers of its store are not meant: they join the successor.
-func (m *Member) StandDown(ctx context.Context, n succession.Notice) {
+func (m *Member) StandDown(ctx context.Context, n pki.SuccessionNotice) {
 	s := m.Etcd.Load()
 	if s == nil || n.Node != m.Name || !m.IsGenuine(n) {
 		return

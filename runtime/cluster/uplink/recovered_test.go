@@ -8,7 +8,7 @@ import (
 
 	"github.com/go-logr/logr"
 
-	"warren.io/warren/runtime/pki/succession"
+	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 )
 
@@ -20,19 +20,19 @@ func TestWorkerOfAWorkingSiteFollowsNoBackup(t *testing.T) {
 	m.revision.Store(epoch)
 	for _, c := range []struct {
 		name     string
-		standing succession.Standing
+		standing pki.Standing
 		epoch    int64
 		silence  time.Duration // of the node's own managers; the recovered one has run for a minute
 		want     error
 	}{
-		{"a backup beside a working site", succession.Restored, epoch, time.Second, succession.ErrSiteWorks},
-		{"a backup of a lost site", succession.Restored, epoch, time.Hour, nil},
-		{"a rehearsal", succession.Rehearsal, epoch, time.Hour, succession.ErrRehearsal},
-		{"a backup that has met its original", succession.Contested, epoch, time.Hour, succession.ErrRehearsal},
-		{"a takeover", succession.TakesOver, epoch, time.Second, nil},
-		{"the node's own store", succession.Contested, seen, time.Second, nil},
+		{"a backup beside a working site", pki.StoreRestored, epoch, time.Second, pki.ErrSiteWorks},
+		{"a backup of a lost site", pki.StoreRestored, epoch, time.Hour, nil},
+		{"a rehearsal", pki.StoreRehearsal, epoch, time.Hour, pki.ErrRehearsal},
+		{"a backup that has met its original", pki.StoreContested, epoch, time.Hour, pki.ErrRehearsal},
+		{"a takeover", pki.StoreTakesOver, epoch, time.Second, nil},
+		{"the node's own store", pki.StoreContested, seen, time.Second, nil},
 	} {
-		m.set(func() { m.claim = succession.Claim{Standing: c.standing, Epoch: c.epoch, Uptime: time.Minute} })
+		m.set(func() { m.claim = pki.StoreClaim{Standing: c.standing, Epoch: c.epoch, Uptime: time.Minute} })
 		u, err := Open([]string{m.address, other}, dir+"/keys", "", func([]string) error { return nil }, logr.Discard())
 		if err != nil {
 			t.Fatal(err)
@@ -59,9 +59,9 @@ func TestStartingWorkerAsksItsOtherManagers(t *testing.T) {
 	restored, other := all[0], all[1]
 	restored.revision.Store(epoch)
 	restored.set(func() {
-		restored.claim = succession.Claim{Standing: succession.Restored, Epoch: epoch, Uptime: time.Minute}
+		restored.claim = pki.StoreClaim{Standing: pki.StoreRestored, Epoch: epoch, Uptime: time.Minute}
 	})
-	for revision, want := range map[int64]error{seen: succession.ErrSiteWorks, epoch: nil} {
+	for revision, want := range map[int64]error{seen: pki.ErrSiteWorks, epoch: nil} {
 		other.revision.Store(revision)
 		u, err := Open([]string{restored.address, other.address}, dir+"/keys", "", func([]string) error { return nil }, logr.Discard())
 		if err != nil {

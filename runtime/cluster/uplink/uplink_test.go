@@ -22,8 +22,8 @@ import (
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/pki"
 	keys "warren.io/warren/runtime/pki"
-	"warren.io/warren/runtime/pki/succession"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
 )
@@ -37,7 +37,7 @@ type boss struct {
 	revision atomic.Int64 // what it adds to that of its store
 	mu       sync.Mutex
 	told     []string
-	claim    succession.Claim
+	claim    pki.StoreClaim
 	useless  error
 	stuck    bool
 	conns    []net.Conn
@@ -170,7 +170,7 @@ func managersOf(t *testing.T, dir string, count int) (all []*boss) {
 func newManager(t *testing.T, authority string, s store.Store) *boss {
 	t.Helper()
 	m := &boss{}
-	claim := func() (c succession.Claim) {
+	claim := func() (c pki.StoreClaim) {
 		m.set(func() { c = m.claim })
 		return c
 	}

@@ -29,7 +29,7 @@ import (
 	"warren.io/warren/runtime/host/images"
 	"warren.io/warren/runtime/host/images/ociarchive"
 	"warren.io/warren/runtime/host/machine/cgroups"
-	"warren.io/warren/runtime/host/machine/fulldisk"
+	"warren.io/warren/runtime/host/machine/reserve"
 	"warren.io/warren/runtime/host/volumes/shares"
 	"warren.io/warren/runtime/internal/chans"
 )
@@ -111,7 +111,7 @@ func (w *worker) create(want host.Task, img *images.Image) error {
 	defer cancel()
 	w.h.orphans.sweeping.RLock()
 	defer w.h.orphans.sweeping.RUnlock()
-	defer w.h.room.Borrow(fulldisk.PurposeOf(want)).EndAfter(fulldisk.SettleTime) // not before the lock: a sweep borrows, too
+	defer w.h.room.Borrow(reserve.PurposeOf(want)).EndAfter(reserve.SettleTime) // not before the lock: a sweep borrows, too
 	spec, rootfs, made, err := w.prepare(ctx, want, img)
 	if err != nil {
 		return err

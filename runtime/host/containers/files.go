@@ -11,7 +11,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containers/lifecycle"
 	"warren.io/warren/runtime/host/images"
-	"warren.io/warren/runtime/host/machine/fulldisk"
+	"warren.io/warren/runtime/host/machine/reserve"
 	"warren.io/warren/runtime/internal/osfile"
 )
 
@@ -30,7 +30,7 @@ func (w *worker) makeFiles() error {
 		return err
 	}
 	for _, dir := range []string{p.TaskLogs(w.name), p.TaskFiles(w.name)} {
-		if err := os.MkdirAll(dir, 0o755); err != nil && !fulldisk.IsNoSpace(err) { // create tries again, with the reserve
+		if err := os.MkdirAll(dir, 0o755); err != nil && !reserve.IsNoSpace(err) { // create tries again, with the reserve
 			return fmt.Errorf("create directory: %w", err)
 		}
 	}

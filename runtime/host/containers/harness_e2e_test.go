@@ -27,7 +27,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/machine/cgroups"
-	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/host/network/netif"
 )
 
 func bg() context.Context { return context.Background() }
@@ -323,7 +323,7 @@ func (n *fakeNetwork) Attach(_ context.Context, id string, want netip.Addr) (hos
 	if err := os.WriteFile(resolv, []byte("nameserver 10.0.1.1\n"), 0o644); err != nil {
 		return a, err
 	}
-	h, _, err := netns.Open(path) // a killed host may have left the file without the namespace
+	h, _, err := netif.OpenNamespace(path) // a killed host may have left the file without the namespace
 	if err == nil {
 		h.Close()
 	}

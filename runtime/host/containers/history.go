@@ -7,23 +7,22 @@ import (
 
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/explain/usage"
 	"warren.io/warren/runtime/host/containers/lifecycle"
 	"warren.io/warren/runtime/host/machine/cgroups"
 	"warren.io/warren/runtime/host/machine/gauge"
-	"warren.io/warren/runtime/host/machine/history"
 	"warren.io/warren/runtime/host/volumes/leases"
 	"warren.io/warren/runtime/internal/idle"
-	"warren.io/warren/runtime/policy/usage"
 )
 
-func (h *Host) newHistory() *history.Recorder {
-	return history.New(history.Machine{Clock: leases.BootTime, Volumes: h.VolumeSizes,
-		Total: func() (history.Reading, int64) {
+func (h *Host) newHistory() *gauge.History {
+	return gauge.NewHistory(gauge.HistoryMachine{Clock: leases.BootTime, Volumes: h.VolumeSizes,
+		Total: func() (gauge.HistoryReading, int64) {
 			c := gauge.MachineLoad()
 			_, used := h.diskUsage()
-			return history.Reading{CPU: c.CPU, Memory: c.Memory, MemoryLimit: c.MemoryLimit}, used
+			return gauge.HistoryReading{CPU: c.CPU, Memory: c.Memory, MemoryLimit: c.MemoryLimit}, used
 		},
-		Container: func(name string) (r history.Reading) {
+		Container: func(name string) (r gauge.HistoryReading) {
 			r.CPU, r.Memory, r.Held = cgroups.Load(h.groups.Group(name))
 			return r
 		}})
@@ -37,7 +36,7 @@ func (e *env) diskUsage() (size, used int64) {
 }
 
 func (h *Host) keepHistory() {
-	for idle.Wait(h.ctx, history.Interval) {
+	for idle.Wait(h.ctx, gauge.HistoryInterval) {
 		h.history.Sample()
 	}
 }
@@ -52,9 +51,9 @@ func (w *worker) recordLoss(e lifecycle.Exit) {
 	switch {
 	case e.Eviction != nil:
 		isOffender := e.Eviction.Reason == v1.ReasonEvicted && e.Eviction.Resource == v1.SharedMemory
-		w.h.history.Lose(w.name, history.Loss{Kind: usage.Eviction, ForMemory: isOffender})
+		w.h.history.Lose(w.name, gauge.Loss{Kind: usage.Eviction, ForMemory: isOffender})
 	case e.OOM != "":
 		atLimit := cgroups.ReachedMemoryLimit(w.h.groups.Group(w.name)) > 0
-		w.h.history.Lose(w.name, history.Loss{Kind: usage.OOMKill, ForMemory: true, AtLimit: atLimit})
+		w.h.history.Lose(w.name, gauge.Loss{Kind: usage.OOMKill, ForMemory: true, AtLimit: atLimit})
 	}
 }

@@ -25,11 +25,9 @@ import (
 	"warren.io/warren/runtime/bundle/release"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containers/embedded"
-	"warren.io/warren/runtime/host/containers/etcfiles"
 	"warren.io/warren/runtime/host/containers/layout"
 	"warren.io/warren/runtime/host/containers/logstore"
 	"warren.io/warren/runtime/host/containers/mounts"
-	"warren.io/warren/runtime/host/containers/roots"
 	"warren.io/warren/runtime/host/containers/runtimespec"
 	"warren.io/warren/runtime/host/containers/shims"
 	"warren.io/warren/runtime/host/containers/sources"
@@ -39,13 +37,11 @@ import (
 	"warren.io/warren/runtime/host/machine/cgroups"
 	"warren.io/warren/runtime/host/machine/devices"
 	"warren.io/warren/runtime/host/machine/eviction"
-	"warren.io/warren/runtime/host/machine/fulldisk"
-	"warren.io/warren/runtime/host/machine/history"
+	"warren.io/warren/runtime/host/machine/gauge"
 	"warren.io/warren/runtime/host/machine/reserve"
 	"warren.io/warren/runtime/host/machine/systemd"
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/host/volumes/shares"
-	"warren.io/warren/runtime/host/volumes/taskvolumes"
 )
 
 // Config says where a host keeps its files and what it works with. The functions are called often and must return at once. OnChange, OnMeasurement,
@@ -116,11 +112,11 @@ type Host struct {
 	*imageStore
 	*pullService
 	*limits
-	*taskVolumes
+	*volumeSupervisor
 	host.TaskExec
 
 	puller      puller
-	etc         etcfiles.Writer
+	etc         EtcWriter
 	hostPaths   mounts.HostPaths
 	mounts      mounts.Maker
 	shares      *shares.Supervisor
@@ -134,11 +130,11 @@ type Host struct {
 	daemon      *embedded.Daemon // nil with an existing containerd
 	cancel      context.CancelFunc
 	createSlots chan struct{} // has an element for each process that is being made
-	users       roots.Users
+	users       mounts.Users
 	orphans     orphans
 	shutdown    shutdown
 	short       *eviction.Supervisor
-	history     *history.Recorder
+	history     *gauge.History
 }
 
 // embeddedNamespace is our namespace in the containerd inside this process.
@@ -146,8 +142,7 @@ const embeddedNamespace = "warren"
 
 // These aliases keep the embedded fields of Host unexported.
 type (
-	imageStore  = images.Store
-	taskVolumes = taskvolumes.Supervisor
+	imageStore = images.Store
 )
 
 // env is what all parts of a host work with.
@@ -161,10 +156,10 @@ type env struct {
 	ctx        context.Context // ends with Close; carries the namespace
 	background sync.WaitGroup
 	groups     *cgroups.Tree
-	room       fulldisk.Lender
+	room       reserve.Lender
 	crash      *images.CrashMarker
 	logs       *logstore.Store
-	roots      roots.Pool
+	roots      mounts.RootPool
 	keepLogs   atomic.Bool // tasks are stopped that start again with this node
 }
 
@@ -219,8 +214,8 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 	}
 	life, cancel := context.WithCancel(namespaces.WithNamespace(context.WithoutCancel(ctx), e.namespace))
 	e.ctx = life
-	e.room = fulldisk.Lender{Reserve: cfg.Reserve, ContainerdRoot: p.ContainerdRoot}
-	h := &Host{env: e, table: newTable(), cancel: cancel, etc: etcfiles.Writer{Paths: p, Log: cfg.Log},
+	e.room = reserve.Lender{Reserve: cfg.Reserve, ContainerdRoot: p.ContainerdRoot}
+	h := &Host{env: e, table: newTable(), cancel: cancel, etc: EtcWriter{Paths: p, Log: cfg.Log},
 		limits:   &limits{env: e, service: service, support: cgroups.ReadSupport("/"), reserved: -1},
 		appArmor: runtimespec.AppArmor{Name: "warren-" + cfg.Instance, Log: cfg.Log},
 		sources:  sources.Store{Dir: p.Secrets, Node: cfg.NodeName, Decrypt: cfg.Decrypt},
@@ -228,7 +223,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 		// A start costs about 60 ms of processor time in several processes. More at once only make each one later.
 		createSlots: make(chan struct{}, 2*runtime.GOMAXPROCS(0)+2)}
 	h.makeParts()
-	fulldisk.Thaw(groups, h.log)
+	reserve.Thaw(groups, h.log)
 	loan := h.room.Borrow(reserve.Store)
 	err = h.start(ctx)
 	loan.End()
@@ -260,7 +255,7 @@ func (h *Host) makeParts() {
 	h.volumes.RetryWithRoom, h.volumes.PoolOff = h.room.Retry, cfg.PoolOff
 	h.shares = &shares.Supervisor{RunDir: h.paths.Run, Log: h.log, Groups: h.groups, Unit: h.service,
 		Sources: h.sources, Volumes: h.volumes, Tasks: h.list, Emit: h.emit, OnChange: cfg.OnChange}
-	h.taskVolumes = taskvolumes.New(h.ctx, h.volumes, taskvolumes.Config{NodeName: cfg.NodeName, Log: h.log,
+	h.volumeSupervisor = newVolumeSupervisor(h.ctx, h.volumes, volumeConfig{NodeName: cfg.NodeName, Log: h.log,
 		Groups: h.groups, Leases: h.shares.Leases(), Tasks: h.list, Emit: h.emit, Go: h.background.Go, SignalStop: h.stopForVolume,
 		Locks: restoreLocks{h.table}})
 	h.shims = &shims.Set{Ctx: h.ctx, Log: h.log, Paths: h.paths, Namespace: h.namespace, External: cfg.Socket,

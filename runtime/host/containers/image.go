@@ -14,8 +14,6 @@ import (
 	"warren.io/warren/runtime/host/containers/readiness"
 	"warren.io/warren/runtime/host/images"
 	"warren.io/warren/runtime/host/images/registry"
-	"warren.io/warren/runtime/host/images/retries"
-	"warren.io/warren/runtime/host/images/room"
 	"warren.io/warren/runtime/internal/delay"
 )
 
@@ -69,7 +67,7 @@ func (w *worker) publishPulling(message string, retry time.Time, failure error) 
 	}
 	w.life.Report(wait)
 	state := w.life.State()
-	if lack, ok := errors.AsType[*room.Error](failure); ok {
+	if lack, ok := errors.AsType[*images.RoomError](failure); ok {
 		state.RoomNeeded = lack.Total()
 	}
 	w.publish(state)
@@ -98,7 +96,7 @@ func (w *worker) ensureImage(ctx context.Context, want host.Task) (*images.Image
 		if err == nil || isFinal || ctx.Err() != nil {
 			return img, err
 		}
-		if known, ok := errors.AsType[*retries.Error](err); ok && known.Override(want.Origin.Template, !failed) {
+		if known, ok := errors.AsType[*images.RetryError](err); ok && known.Override(want.Origin.Template, !failed) {
 			continue
 		}
 		choice.PeersOnly = false // the other node may be gone

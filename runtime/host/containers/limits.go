@@ -13,15 +13,14 @@ import (
 	"github.com/containerd/containerd/v2/core/runtime"
 	"github.com/containerd/typeurl/v2"
 
+	"warren.io/warren/runtime/explain/usage"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/machine/cgroups"
 	"warren.io/warren/runtime/host/machine/gauge"
-	"warren.io/warren/runtime/host/machine/history"
 	"warren.io/warren/runtime/host/machine/proc"
 	"warren.io/warren/runtime/host/machine/systemd"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/policy/usage"
 )
 
 // limits has what the control groups of tasks can do on this machine.
@@ -113,7 +112,7 @@ func (w *worker) reportOOMKills() {
 	if n > 1 {
 		what = fmt.Sprintf("%d of its processes were killed", n)
 	}
-	w.h.history.Lose(w.name, history.Loss{Kind: usage.OOMKill})
+	w.h.history.Lose(w.name, gauge.Loss{Kind: usage.OOMKill})
 	w.h.log.Info("a task ran out of memory", "task", w.name, "killed", n)
 	w.h.emit(host.Event{Task: w.name, Warning: true, Reason: host.ReasonOOMKilled, Message: what + " " + w.h.short.KillCause(w.life.State())})
 }

@@ -13,7 +13,6 @@ import (
 	"warren.io/warren/runtime/host/containers/sources"
 	"warren.io/warren/runtime/host/images"
 	"warren.io/warren/runtime/host/images/registry"
-	"warren.io/warren/runtime/host/images/retries"
 )
 
 // This file pulls images with the credentials of tasks.
@@ -55,7 +54,7 @@ func (p puller) Pull(ctx context.Context, want host.Task, peersOnly bool, added 
 	}
 	key := sources.SecretKey(want.Template.ImageCredentials)
 	img, err := p.Store.Pull(ctx, want.Template.Image, want.ImageDigest, images.Origin{Credentials: creds}, added, news)
-	if err == nil || ctx.Err() != nil || key.Name == "" || errors.As(err, new(*retries.Error)) {
+	if err == nil || ctx.Err() != nil || key.Name == "" || errors.As(err, new(*images.RetryError)) {
 		return img, err
 	}
 	if ref, invalid := reference.ParseDockerRef(want.Template.Image); invalid == nil && !creds.Has(ref.Name()) {
@@ -76,7 +75,7 @@ func pullReason(err error) string {
 	if errors.As(err, new(registry.ClosedError)) {
 		return v1.ReasonPullWindow
 	}
-	if errors.As(err, new(images.MovedTagError)) || errors.As(err, new(*retries.Error)) {
+	if errors.As(err, new(images.MovedTagError)) || errors.As(err, new(*images.RetryError)) {
 		return host.ReasonImagePull
 	}
 	if errors.As(err, new(images.PartialPullError)) || errors.As(err, new(undeliveredError)) {

@@ -12,9 +12,9 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containers/layout"
-	"warren.io/warren/runtime/host/containers/roots"
+	"warren.io/warren/runtime/host/containers/mounts"
 	"warren.io/warren/runtime/host/machine/eviction"
-	"warren.io/warren/runtime/host/machine/fulldisk"
+	"warren.io/warren/runtime/host/machine/reserve"
 )
 
 func (h *Host) newShortages() *eviction.Supervisor {
@@ -43,7 +43,7 @@ func (h *Host) writableDirs(ctx context.Context, s host.State, snapshot string, 
 	upper, _ := h.roots.UpperDirs(ctx, snapshot) // it may have ended already
 	for _, dir := range upper {
 		root := eviction.Dir{Path: dir, IsRoot: true}
-		if strings.HasPrefix(snapshot, roots.PooledPrefix) {
+		if strings.HasPrefix(snapshot, mounts.PooledRootPrefix) {
 			root.Reuse = " " + s.StartedAt.String()
 		}
 		all = append(all, root)
@@ -72,7 +72,7 @@ func (h *Host) mountsOf(ctx context.Context, container string) []specs.Mount {
 // Freezer returns a function that calls work while all tasks of the node with a data directory are frozen.
 // No host has to be open.
 func Freezer(dataDir string, log logr.Logger) func(ctx context.Context, work func(context.Context) error) error {
-	return fulldisk.Freezer(InstanceOf(dataDir), log)
+	return reserve.TaskFreezer(InstanceOf(dataDir), log)
 }
 
 // SetEvictionOff replaces Config.EvictionOff, also for running tasks.

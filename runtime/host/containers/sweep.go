@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/host/containers/lifecycle"
-	"warren.io/warren/runtime/host/containers/roots"
+	"warren.io/warren/runtime/host/containers/mounts"
 	"warren.io/warren/runtime/host/containers/shims"
 	"warren.io/warren/runtime/host/machine/cgroups"
 	"warren.io/warren/runtime/host/volumes/leases"
@@ -234,14 +234,14 @@ func (h *Host) orphanedRoots(ctx context.Context) ([]string, error) {
 	wanted := map[string]bool{}
 	for name, w := range h.workers {
 		if w.want != nil && w.want.KeepFiles {
-			wanted[roots.Attempt{Container: name, UID: w.want.UID, KeepFiles: true}.OwnKey()] = true
+			wanted[mounts.RootAttempt{Container: name, UID: w.want.UID, KeepFiles: true}.OwnKey()] = true
 		}
 	}
 	return without(names, wanted), err
 }
 
 // root identifies the root file system of the recorded attempt.
-func (w *worker) root() roots.Attempt {
+func (w *worker) root() mounts.RootAttempt {
 	r := w.life
-	return roots.Attempt{Container: w.name, UID: r.UID, Number: r.Attempt, KeepFiles: r.KeepFiles}
+	return mounts.RootAttempt{Container: w.name, UID: r.UID, Number: r.Attempt, KeepFiles: r.KeepFiles}
 }

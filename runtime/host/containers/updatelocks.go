@@ -9,7 +9,6 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containers/updatelock"
 	"warren.io/warren/runtime/internal/chans"
 )
 
@@ -25,16 +24,16 @@ func (w *worker) adoptUpdateLock() {
 			w.h.log.V(1).Info("cannot open the update lock", "task", w.name, "error", err.Error())
 			return
 		}
-		w.updateLock.Store(updatelock.New(dir, func() {
+		w.updateLock.Store(newUpdateLock(dir, func() {
 			chans.Notify(w.h.locksChanged)
 			w.h.cfg.OnChange()
 		}))
 	}
-	claim := updatelock.None
+	claim := noClaim
 	if want.TakeUpdateLock {
-		claim = updatelock.Take
+		claim = takeLock
 	}
-	w.updateLock.Load().Set(updatelock.Leader, claim)
+	w.updateLock.Load().Set(byLeader, claim)
 }
 
 func (w *worker) closeUpdateLock() error {
@@ -66,7 +65,7 @@ func (t *table) HasUpdateLocks() bool {
 // TakeUpdateLocks takes the update locks of all ready tasks for a reboot, or returns the tasks that hold theirs. Those
 // whose timeout is shorter than the time that the reboot has waited do not count.
 func (t *table) TakeUpdateLocks(waited time.Duration) (holders []string) {
-	return updatelock.TakeAll(updatelock.Reboot, t.updateLocks(func(w *worker) bool { return w.lockCounts(waited) }))
+	return takeAllLocks(byReboot, t.updateLocks(func(w *worker) bool { return w.lockCounts(waited) }))
 }
 
 // lockCounts reports whether the update lock of a task still defers a stop that has waited for some time.
@@ -78,20 +77,20 @@ func (w *worker) lockCounts(waited time.Duration) bool {
 	return isReady && waited < time.Duration(*w.want.Template.UpdateLock.Timeout)
 }
 
-// restoreLocks implements taskvolumes.UpdateLocks.
+// restoreLocks implements volumeLocks.
 type restoreLocks struct{ *table }
 
-// TakeLocksOf implements taskvolumes.UpdateLocks.
+// TakeLocksOf implements volumeLocks.
 func (t restoreLocks) TakeLocksOf(tasks []string, waited time.Duration) (holders []string) {
 	counts := func(w *worker) bool { return slices.Contains(tasks, w.name) && w.lockCounts(waited) }
-	return updatelock.TakeAll(updatelock.Restore, t.updateLocks(counts))
+	return takeAllLocks(byRestore, t.updateLocks(counts))
 }
 
-// ReleaseLocksOf implements taskvolumes.UpdateLocks.
+// ReleaseLocksOf implements volumeLocks.
 func (t restoreLocks) ReleaseLocksOf(tasks []string) {
 	for _, lock := range t.updateLocks(func(w *worker) bool { return slices.Contains(tasks, w.name) }) {
 		if lock != nil {
-			lock.Set(updatelock.Restore, updatelock.None)
+			lock.Set(byRestore, noClaim)
 		}
 	}
 }
@@ -100,7 +99,7 @@ func (t restoreLocks) ReleaseLocksOf(tasks []string) {
 func (t *table) ReleaseUpdateLocks() {
 	for _, lock := range t.updateLocks(func(*worker) bool { return true }) {
 		if lock != nil {
-			lock.Set(updatelock.Reboot, updatelock.None)
+			lock.Set(byReboot, noClaim)
 		}
 	}
 }
@@ -109,10 +108,10 @@ func (t *table) ReleaseUpdateLocks() {
 func (t *table) UpdateLocksChanged() <-chan struct{} { return t.locksChanged }
 
 // updateLocks returns the locks of running tasks. One that is not open, as while warren starts or stops, is nil.
-func (t *table) updateLocks(counts func(*worker) bool) map[string]*updatelock.Lock {
+func (t *table) updateLocks(counts func(*worker) bool) map[string]*updateLock {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	locks := map[string]*updatelock.Lock{}
+	locks := map[string]*updateLock{}
 	for name, w := range t.workers {
 		hasOne := w.want != nil && w.want.Template.UpdateLock != nil && w.state.Phase == host.Running
 		if lock := w.updateLock.Load(); (lock != nil || hasOne) && counts(w) {

@@ -9,7 +9,7 @@ import (
 	"warren.io/warren/runtime/host/containers/logstore"
 	"warren.io/warren/runtime/host/containers/readiness"
 	"warren.io/warren/runtime/host/machine/eviction"
-	"warren.io/warren/runtime/host/machine/fulldisk"
+	"warren.io/warren/runtime/host/machine/reserve"
 )
 
 // watches are what looks after a process until it is asked to stop.
@@ -61,7 +61,7 @@ func (w *worker) startWatches() {
 		go h.watchOOMKills(ctx, w.name, w.reportedOOMKills)
 	}
 	p, failed := w.prober(), make(chan string, 1)
-	p.Task = readiness.Task{Address: s.Address, Exec: h.probeCommand(ctx, w.name), FrozenSince: fulldisk.FrozenSince}
+	p.Task = readiness.Task{Address: s.Address, Exec: h.probeCommand(ctx, w.name), FrozenSince: reserve.FrozenSince}
 	p.Task.Warn = func(reason, message string) {
 		h.emit(host.Event{Task: w.name, Warning: true, Reason: reason, Message: message})
 	}

@@ -11,7 +11,6 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containers/lifecycle"
 	"warren.io/warren/runtime/host/containers/readiness"
-	"warren.io/warren/runtime/host/containers/updatelock"
 	"warren.io/warren/runtime/host/images"
 	"warren.io/warren/runtime/host/machine/devices"
 	"warren.io/warren/runtime/host/machine/gauge"
@@ -36,8 +35,8 @@ type worker struct {
 	inPreStop atomic.Bool
 	signalled atomic.Int64 // the last PID that has got its stop signal
 
-	changedFiles atomic.Bool                     // see host.State
-	updateLock   atomic.Pointer[updatelock.Lock] // nil unless the running process has one
+	changedFiles atomic.Bool                // see host.State
+	updateLock   atomic.Pointer[updateLock] // nil unless the running process has one
 
 	// Guarded by the table's lock.
 	want             *host.Task // nil if the container shall not be there

@@ -18,8 +18,6 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"warren.io/warren/runtime/host/images/ociarchive"
-	"warren.io/warren/runtime/host/images/retries"
-	"warren.io/warren/runtime/host/images/room"
 	"warren.io/warren/runtime/host/images/standin"
 	"warren.io/warren/runtime/store/durable"
 )
@@ -27,8 +25,8 @@ import (
 // admission decides whether an image is fetched or unpacked now, and cleans up after one that does not fit.
 type admission struct {
 	store  *Store
-	disk   room.Disk
-	ledger *retries.Ledger
+	disk   imageDisk
+	ledger *retryLedger
 }
 
 func newAdmission(ctx context.Context, s *Store) *admission {
@@ -36,7 +34,7 @@ func newAdmission(ctx context.Context, s *Store) *admission {
 	if s.cfg.DataDir != "" {
 		file = filepath.Join(s.cfg.DataDir, "containerd", "failed-images.json") // a reset removes that directory
 	}
-	return &admission{store: s, disk: room.Disk{Dir: imageDir(ctx, s.cfg)}, ledger: retries.Open(file, s.cfg.Log)}
+	return &admission{store: s, disk: imageDisk{Dir: imageDir(ctx, s.cfg)}, ledger: openRetryLedger(file, s.cfg.Log)}
 }
 
 // imageDir returns a directory on the disk that has the images.
@@ -60,9 +58,9 @@ type arrival struct {
 	isNaming bool
 
 	store      *Store
-	ledger     *retries.Ledger
-	disk       room.Disk
-	attempt    *retries.Attempt
+	ledger     *retryLedger
+	disk       imageDisk
+	attempt    *pullAttempt
 	layers     []layer // nil until its configuration is here
 	hasWritten bool    // it was admitted, and has gone on to its layers
 }
@@ -70,8 +68,8 @@ type arrival struct {
 // layer is one of an arrival.
 type layer struct {
 	ocispec.Descriptor
-	chain    string    // its snapshot
-	unpacked room.Size // at least
+	chain    string   // its snapshot
+	unpacked diskSize // at least
 }
 
 // newArrival returns the arrival of an image by its full name.
@@ -96,13 +94,13 @@ func (a *arrival) run(ctx context.Context, try func(context.Context) error) erro
 		if err == nil {
 			err = try(ctx)
 		}
-		known, isKnown := errors.AsType[*retries.Error](err)
+		known, isKnown := errors.AsType[*RetryError](err)
 		switch {
 		case err == nil:
 			a.attempt.Succeed(a.blobs()...)
 			return nil
 		case isKnown:
-			lack, isFull := errors.AsType[*room.Error](known)
+			lack, isFull := errors.AsType[*RoomError](known)
 			if !isFull || !known.IsRemembered() || tries == maxTries || !a.makeRoom(ctx, lack.Need) {
 				return known
 			}
@@ -133,7 +131,7 @@ func isFull(err error) bool { return strings.Contains(err.Error(), syscall.ENOSP
 
 // cannotUnpack reports whether a layer is here, and is itself to blame that it was not unpacked.
 func cannotUnpack(err error) bool {
-	if unpack, ok := errors.AsType[room.UnpackError](err); ok {
+	if unpack, ok := errors.AsType[unpackError](err); ok {
 		return !errdefs.IsNotFound(unpack) && !durable.IsDiskError(unpack)
 	}
 	return strings.Contains(err.Error(), wrongDiffID)
@@ -165,7 +163,7 @@ func (a *arrival) claim(ctx context.Context, target ocispec.Descriptor) error {
 	if a.layers == nil {
 		a.layers = a.store.layersOf(ctx, target)
 	}
-	if need := a.need(ctx); need != (room.Size{}) {
+	if need := a.need(ctx); need != (diskSize{}) {
 		if err := a.disk.Claim(need); err != nil {
 			return err
 		}
@@ -190,13 +188,13 @@ func (c *catalog) layersOf(ctx context.Context, target ocispec.Descriptor) (all 
 		if blob, ok := standIns[d.Digest]; ok {
 			d = blob
 		}
-		all = append(all, layer{d, chain.String(), room.Size{Bytes: d.Size}})
+		all = append(all, layer{d, chain.String(), diskSize{Bytes: d.Size}})
 	}
 	return all
 }
 
 // need returns at least how much the image takes beyond what is here.
-func (a *arrival) need(ctx context.Context) (sum room.Size) {
+func (a *arrival) need(ctx context.Context) (sum diskSize) {
 	counted := map[digest.Digest]bool{}
 	for _, l := range a.layers {
 		if !counted[l.Digest] {
@@ -227,7 +225,7 @@ func (a *arrival) measure(ctx context.Context) {
 	defer a.store.collectGarbage(ctx)
 	for i, l := range a.layers {
 		usage, err := a.store.client.SnapshotService(Snapshotter).Usage(ctx, l.chain)
-		size := room.Size{Bytes: usage.Size, Inodes: usage.Inodes}
+		size := diskSize{Bytes: usage.Size, Inodes: usage.Inodes}
 		if err != nil {
 			size = a.disk.Measure(ctx, a.store.client.ContentStore(), l.Descriptor)
 		}
@@ -246,7 +244,7 @@ func (c *catalog) collectGarbage(ctx context.Context) {
 }
 
 // makeRoom reports whether so much fits, if necessary after the removal of what nobody needs.
-func (a *arrival) makeRoom(ctx context.Context, need room.Size) bool {
+func (a *arrival) makeRoom(ctx context.Context, need diskSize) bool {
 	if err := a.store.gc.makeRoom(ctx, a, need); err != nil && !errors.Is(err, ErrBusy) && ctx.Err() == nil {
 		a.store.cfg.Log.Error(err, "cannot make room for an image", "image", a.name)
 	}
@@ -255,7 +253,7 @@ func (a *arrival) makeRoom(ctx context.Context, need room.Size) bool {
 
 // isOwn reports whether a pull by some name may hold data of the image. It may have begun by its tag.
 func (a *arrival) isOwn(name string) bool {
-	return retries.Repository(name) == retries.Repository(a.name)
+	return repositoryOfName(name) == repositoryOfName(a.name)
 }
 
 // refuse deletes the partial data of an image that does not fit, and records how much it needs.
@@ -263,13 +261,13 @@ func (a *arrival) refuse(ctx context.Context, cause error) error {
 	if err := a.store.pulls.partials.drop(ctx, func(name string) bool { return !a.isOwn(name) }); err != nil {
 		a.store.cfg.Log.Error(err, "cannot free what was fetched of an image that does not fit", "image", a.name)
 	}
-	lack, ok := errors.AsType[*room.Error](a.disk.Check(a.need(ctx)))
-	if stopped, wasStopped := errors.AsType[*room.Error](cause); !ok && wasStopped { // its size is not known
+	lack, ok := errors.AsType[*RoomError](a.disk.Check(a.need(ctx)))
+	if stopped, wasStopped := errors.AsType[*RoomError](cause); !ok && wasStopped { // its size is not known
 		lack, ok = stopped.AfterCleanup(), true
 	}
 	if !ok {
 		// A repair gets no pause: its service has run, and must be back soon after somebody has freed space.
-		return a.attempt.FailToFit(errors.New(cause.Error()), room.Size{}, !room.IsRestoring(ctx))
+		return a.attempt.FailToFit(errors.New(cause.Error()), diskSize{}, !isRestoring(ctx))
 	}
 	return a.attempt.FailToFit(lack, lack.Need, a.hasWritten)
 }
@@ -288,7 +286,7 @@ func (c *catalog) wasUnpacked(ctx context.Context, img images.Image) bool {
 func (x *admission) unpack(ctx context.Context, img images.Image) error {
 	c, a := x.store.catalog, x.newArrival(img.Name, true)
 	a.digest = img.Target.Digest
-	return a.run(room.Restoring(ctx, c.wasUnpacked(ctx, img)), func(ctx context.Context) error {
+	return a.run(withRestoring(ctx, c.wasUnpacked(ctx, img)), func(ctx context.Context) error {
 		c.removing.RLock()
 		defer c.removing.RUnlock()
 		if err := a.claim(ctx, img.Target); err != nil {

@@ -23,7 +23,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/images/ociarchive"
-	"warren.io/warren/runtime/host/images/processor"
 	"warren.io/warren/runtime/host/images/standin"
 )
 
@@ -56,7 +55,7 @@ type PlatformError struct {
 
 // Error implements error.
 func (e *PlatformError) Error() string {
-	usable := v1.UsablePlatforms(processor.Platforms(), e.Wanted)
+	usable := v1.UsablePlatforms(RunnablePlatforms(), e.Wanted)
 	if len(usable) == 0 {
 		return fmt.Sprintf("image %s is wanted for %s, which this node cannot run", e.Ref, e.Wanted)
 	}

@@ -22,9 +22,7 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/images/ociarchive"
-	"warren.io/warren/runtime/host/images/processor"
 	"warren.io/warren/runtime/host/images/registry"
-	"warren.io/warren/runtime/host/images/room"
 	"warren.io/warren/runtime/internal/chans"
 )
 
@@ -76,10 +74,10 @@ type Store struct {
 	surveys atomic.Pointer[map[digest.Digest]survey]
 
 	mu            sync.Mutex
-	imports       int                        // in progress
-	pausedImports int                        // those of them that wait for the collector
-	incomplete    []string                   // images that lacked content when they were last checked
-	tooLarge      map[host.Archive]room.Size // what archives of the images directory need that did not fit
+	imports       int                       // in progress
+	pausedImports int                       // those of them that wait for the collector
+	incomplete    []string                  // images that lacked content when they were last checked
+	tooLarge      map[host.Archive]diskSize // what archives of the images directory need that did not fit
 }
 
 var (
@@ -90,7 +88,7 @@ var (
 
 // New returns a store that works until ctx ends.
 func New(ctx context.Context, cfg Config) *Store {
-	s := &Store{cfg: cfg, ctx: ctx, catalog: &catalog{platform: matcherOf(processor.Platforms()...)}}
+	s := &Store{cfg: cfg, ctx: ctx, catalog: &catalog{platform: matcherOf(RunnablePlatforms()...)}}
 	s.admission = newAdmission(ctx, s)
 	s.client = s.admission.disk.Guard(cfg.Client, standInStore{cfg.Client.ContentStore()}, standInDiffer{cfg.Client.DiffService()}, Snapshotter)
 	s.pulls = newPuller(s.catalog, cfg.Registry, cfg.OnMeasurement)

@@ -26,7 +26,6 @@ import (
 	dirupload "warren.io/warren/runtime/compose/upload"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/images/ociarchive"
-	"warren.io/warren/runtime/host/images/room"
 	"warren.io/warren/runtime/host/images/standin"
 	"warren.io/warren/runtime/policy/imagechoice"
 )
@@ -61,7 +60,7 @@ func (s *Store) importArchive(ctx context.Context, r io.Reader, o host.ImportOpt
 	if ctx.Err() == nil { // otherwise the link has broken, and the next attempt continues
 		s.pushes.releaseArchives(ctx, err)
 	}
-	lack, isTooLarge := errors.AsType[*room.Error](err)
+	lack, isTooLarge := errors.AsType[*RoomError](err)
 	switch {
 	case isTooLarge:
 		return nil, s.refuseArchive(o.Archive, lack.AfterCleanup())
@@ -98,7 +97,7 @@ func (s *Store) admitArchive(a host.Archive) error {
 	return s.admission.disk.Claim(need)
 }
 
-func (s *Store) refuseArchive(a host.Archive, lack *room.Error) error {
+func (s *Store) refuseArchive(a host.Archive, lack *RoomError) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if a.Name != "" {

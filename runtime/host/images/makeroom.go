@@ -12,7 +12,6 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/images/ociarchive"
-	"warren.io/warren/runtime/host/images/room"
 	"warren.io/warren/runtime/internal/delay"
 )
 
@@ -24,7 +23,7 @@ const (
 
 // makeRoom removes what nobody needs until an arrival fits. If even all unused images are not enough, it removes none:
 // their registries may be out of reach.
-func (c *collector) makeRoom(ctx context.Context, a *arrival, need room.Size) error {
+func (c *collector) makeRoom(ctx context.Context, a *arrival, need diskSize) error {
 	if !c.isOn() || a.disk.Claim(need) == nil {
 		return nil
 	}
@@ -50,7 +49,7 @@ func (s *Store) pauseNaming() (resume func()) {
 	return func() { add(-1) }
 }
 
-func (c *collector) removeFor(ctx context.Context, a *arrival, need room.Size) error {
+func (c *collector) removeFor(ctx context.Context, a *arrival, need diskSize) error {
 	wanted, err := c.wanted()
 	if err != nil {
 		return err
@@ -58,7 +57,7 @@ func (c *collector) removeFor(ctx context.Context, a *arrival, need room.Size) e
 	if err := c.store.pulls.partials.drop(ctx, func(name string) bool { return a.isOwn(name) || c.isAwaited(name, wanted) }); err != nil {
 		return err
 	}
-	lack, isShort := errors.AsType[*room.Error](a.disk.Claim(need))
+	lack, isShort := errors.AsType[*RoomError](a.disk.Claim(need))
 	if !isShort {
 		return nil
 	}
@@ -87,7 +86,7 @@ func (c *collector) removeFor(ctx context.Context, a *arrival, need room.Size) e
 	return c.removeUntilFits(ctx, unused, a, need)
 }
 
-func (c *collector) removeUntilFits(ctx context.Context, unused []candidate, a *arrival, need room.Size) (err error) {
+func (c *collector) removeUntilFits(ctx context.Context, unused []candidate, a *arrival, need diskSize) (err error) {
 	var removed []string
 	for _, victim := range unused {
 		if err = c.removeCandidate(ctx, &victim); err != nil {
@@ -107,7 +106,7 @@ func (c *collector) removeUntilFits(ctx context.Context, unused []candidate, a *
 }
 
 // gainOf returns what the removal of some images frees. Other images and the arriving one may share their layers.
-func (c *collector) gainOf(ctx context.Context, unused []candidate, arriving []layer) (sum room.Size, _ error) {
+func (c *collector) gainOf(ctx context.Context, unused []candidate, arriving []layer) (sum diskSize, _ error) {
 	list, err := c.store.client.ImageService().List(ctx)
 	if err != nil {
 		return sum, fmt.Errorf("list images: %w", err)
@@ -130,13 +129,13 @@ func (c *collector) gainOf(ctx context.Context, unused []candidate, arriving []l
 	}
 	for blob, size := range blobs {
 		if !stays[blob] {
-			sum = sum.Plus(room.Size{Bytes: size, Inodes: 1})
+			sum = sum.Plus(diskSize{Bytes: size, Inodes: 1})
 		}
 	}
 	for chain := range chains {
 		if !stays[Snapshotter+chain] {
 			usage, _ := c.store.client.SnapshotService(Snapshotter).Usage(ctx, chain) // it may not be unpacked
-			sum = sum.Plus(room.Size{Bytes: usage.Size, Inodes: usage.Inodes})
+			sum = sum.Plus(diskSize{Bytes: usage.Size, Inodes: usage.Inodes})
 		}
 	}
 	return sum, nil

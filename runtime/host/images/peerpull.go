@@ -17,7 +17,6 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/images/ociarchive"
 	"warren.io/warren/runtime/host/images/registry"
-	"warren.io/warren/runtime/host/images/retries"
 	"warren.io/warren/runtime/host/images/standin"
 	"warren.io/warren/runtime/internal/delay"
 )
@@ -169,7 +168,7 @@ func (p *puller) pullPatiently(ctx context.Context, ref string) error {
 		if errors.As(err, new(PartialPullError)) {
 			tries = 1
 		}
-		final := err == nil || errdefs.IsNotFound(err) || errors.As(err, new(*PlatformError)) || errors.As(err, new(*retries.Error))
+		final := err == nil || errdefs.IsNotFound(err) || errors.As(err, new(*PlatformError)) || errors.As(err, new(*RetryError))
 		if final || tries == peerTries {
 			return err
 		}

@@ -10,7 +10,6 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/host/images/processor"
 	"warren.io/warren/runtime/host/images/registry"
 )
 
@@ -35,7 +34,7 @@ func matcherOf(names ...string) platforms.MatchComparer {
 
 // wanted matches the variants that the caller can use.
 func wanted(ctx context.Context) platforms.MatchComparer {
-	return matcherOf(v1.UsablePlatforms(processor.Platforms(), platformIn(ctx))...)
+	return matcherOf(v1.UsablePlatforms(RunnablePlatforms(), platformIn(ctx))...)
 }
 
 // variant matches the variant of an image that the caller means. If it has named no platform, that is the best one that
@@ -55,12 +54,12 @@ func (c *catalog) variant(ctx context.Context, target ocispec.Descriptor) platfo
 // runnableOf returns the platforms of an image that this machine can run, the best first.
 func (c *catalog) runnableOf(ctx context.Context, target ocispec.Descriptor) []string {
 	has := c.platformsOf(ctx, target)
-	return slices.DeleteFunc(slices.Clone(processor.Platforms()), func(name string) bool { return !slices.Contains(has, name) })
+	return slices.DeleteFunc(slices.Clone(RunnablePlatforms()), func(name string) bool { return !slices.Contains(has, name) })
 }
 
 // bestOf matches the one platform among some manifests that suits this machine best.
 func (c *catalog) bestOf(manifests []ocispec.Descriptor) platforms.MatchComparer {
-	for _, name := range processor.Platforms() {
+	for _, name := range RunnablePlatforms() {
 		only := matcherOf(name)
 		if slices.ContainsFunc(manifests, func(d ocispec.Descriptor) bool { return d.Platform != nil && only.Match(*d.Platform) }) {
 			return only

@@ -20,8 +20,6 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/images/ociarchive"
 	"warren.io/warren/runtime/host/images/registry"
-	"warren.io/warren/runtime/host/images/retries"
-	"warren.io/warren/runtime/host/images/room"
 	"warren.io/warren/runtime/internal/chans"
 )
 
@@ -316,7 +314,7 @@ func (p *puller) explainPull(ctx context.Context, resolver remotes.Resolver, nam
 		return blocked // containerd's text before it names the registry
 	}
 	cause = fmt.Errorf("pull %s: %w", name, explainFull(cause))
-	if isFull(cause) || errors.As(cause, new(*retries.Error)) {
+	if isFull(cause) || errors.As(cause, new(*RetryError)) {
 		return cause
 	}
 	isUnresolved := errors.Is(cause, registry.ErrNoAnswer) || errors.As(cause, new(registry.MixedAnswersError))
@@ -345,7 +343,7 @@ func (p *puller) fetchMissing(ctx context.Context, img images.Image) error {
 	if err != nil {
 		return err
 	}
-	return p.admission.newArrival(name, false).run(room.Restoring(ctx, true), func(ctx context.Context) error {
+	return p.admission.newArrival(name, false).run(withRestoring(ctx, true), func(ctx context.Context) error {
 		return p.fetchMissingOnce(ctx, img, name)
 	})
 }
@@ -417,7 +415,7 @@ func (c *catalog) presentBytes(ctx context.Context, d ocispec.Descriptor) int64 
 
 // fetchBlob fetches a blob within its budget.
 func (p *puller) fetchBlob(ctx context.Context, inner images.Handler, d ocispec.Descriptor, progress *registry.Pull) (children []ocispec.Descriptor, err error) {
-	err = retries.Fetch(ctx, d, func() int64 { return p.presentBytes(ctx, d) }, func(ctx context.Context) (err error) {
+	err = fetchWithinBudget(ctx, d, func() int64 { return p.presentBytes(ctx, d) }, func(ctx context.Context) (err error) {
 		children, err = p.fetchIntact(ctx, inner, d, progress)
 		return err
 	})
@@ -436,7 +434,7 @@ func (p *puller) fetchIntact(ctx context.Context, inner images.Handler, d ocispe
 	if aborted := ignoreNotFound(p.client.ContentStore().Abort(ctx, remotes.MakeRefKey(ctx, d))); aborted != nil || before == 0 && !progress.Shared(d) {
 		return nil, errors.Join(err, aborted)
 	}
-	if !retries.Affords(ctx, d.Size) {
+	if !affords(ctx, d.Size) {
 		return nil, err
 	}
 	children, err = inner.Handle(registry.WithoutPeers(ctx), d)

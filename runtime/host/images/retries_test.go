@@ -24,7 +24,6 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/images/registry"
-	"warren.io/warren/runtime/host/images/retries"
 )
 
 // link serves one image with a faulty layer, and counts the bytes that it carries.
@@ -139,7 +138,7 @@ func TestDayOfRetriesCostsAtMostThreeTimesTheImage(t *testing.T) {
 				if got := l.carried.Load(); got > 3*l.size || got < l.size {
 					t.Errorf("the link has carried %d bytes for an image of %d", got, l.size)
 				}
-				if !errors.As(err, new(*retries.Error)) || !strings.Contains(err.Error(), "the next try is after 2000-01-02") {
+				if !errors.As(err, new(*RetryError)) || !strings.Contains(err.Error(), "the next try is after 2000-01-02") {
 					t.Errorf("the error does not say when it is tried again: %v", err)
 				}
 				l.fault = fault{}
@@ -173,7 +172,7 @@ func TestOnlyNewVersionOfServiceOverridesFailure(t *testing.T) {
 	l.fault.damages = true
 	p.restart(l)
 	overrides := func(version string, isFirstTry bool) bool {
-		known, ok := errors.AsType[*retries.Error](p.pullOver(l))
+		known, ok := errors.AsType[*RetryError](p.pullOver(l))
 		return ok && known.Override(version, isFirstTry)
 	}
 	for try := range 4 {

@@ -15,7 +15,6 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/images/room"
 	"warren.io/warren/runtime/internal/chans"
 )
 
@@ -149,7 +148,7 @@ func (r *uploadRequest) Write(b []byte) (int, error) {
 	case errors.Is(err, syscall.ENOSPC): // others need what is left of it
 		failed := r.Cancel(r.ctx)
 		r.pushes.abandon(r)
-		if lack, ok := errors.AsType[*room.Error](err); ok {
+		if lack, ok := errors.AsType[*RoomError](err); ok {
 			err = lack.AfterCleanup()
 		}
 		err = errors.Join(err, failed)

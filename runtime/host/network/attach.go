@@ -18,7 +18,6 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/network/lan"
 	"warren.io/warren/runtime/host/network/netif"
-	"warren.io/warren/runtime/host/network/netns"
 )
 
 const (
@@ -81,7 +80,7 @@ func (n *Network) attach(id string, want attachOptions, c host.NetworkConfig) (n
 	if err != nil {
 		return netip.Prefix{}, fmt.Errorf("find bridge %s: %w", Bridge, err)
 	}
-	inside, made, err := netns.Open(n.netnsPath(id))
+	inside, made, err := netif.OpenNamespace(n.netnsPath(id))
 	if err != nil {
 		return netip.Prefix{}, err
 	}
@@ -95,7 +94,7 @@ func (n *Network) attach(id string, want attachOptions, c host.NetworkConfig) (n
 		return netip.Prefix{}, err
 	}
 	if outer == nil {
-		if err := netns.Do(n.netnsPath(id), forwardInTask); err != nil {
+		if err := netif.InNamespace(n.netnsPath(id), forwardInTask); err != nil {
 			return netip.Prefix{}, err
 		}
 		if outer, inner, err = n.createVeth(id, inside, bridge, address.Addr(), linkMTU); err != nil {
@@ -125,7 +124,7 @@ func (n *Network) attach(id string, want attachOptions, c host.NetworkConfig) (n
 	if err := n.fitTask(id, inside); err != nil {
 		n.config.Log.Error(err, "task may send packets that are too large", "id", id)
 	}
-	if err := netns.Do(n.netnsPath(id), shareTimestamps); err != nil {
+	if err := netif.InNamespace(n.netnsPath(id), shareTimestamps); err != nil {
 		return netip.Prefix{}, err
 	}
 	n.attached.set(id, want)

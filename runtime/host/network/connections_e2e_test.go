@@ -18,7 +18,6 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host/network/netif"
-	"warren.io/warren/runtime/host/network/netns"
 )
 
 func listen(ns, at string) (l net.Listener, err error) {
@@ -143,7 +142,7 @@ func TestMachineInNetworksOfTheSameAddresses(t *testing.T) { isolated(t, sameAdd
 
 func sameAddresses(t *testing.T) {
 	w := newTown(t, 1)
-	there, err := netns.NewHandle(w.outside)
+	there, err := netif.NamespaceHandle(w.outside)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"warren.io/warren/runtime/host/network/lan"
-	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/host/network/netif"
 	"warren.io/warren/runtime/host/network/nftables"
 	"warren.io/warren/runtime/internal/osfile"
 )
@@ -25,7 +25,7 @@ func (n *Network) Detach(_ context.Context, id string) error {
 		err = n.fences.rules.Clear(id)
 	}
 	if err == nil {
-		err = netns.Remove(n.netnsPath(id))
+		err = netif.RemoveNamespace(n.netnsPath(id))
 	}
 	if err != nil {
 		return fmt.Errorf("detach %s: %w", id, err)
@@ -42,10 +42,10 @@ func (n *Network) Adopt(_ context.Context, id string, pid int) error {
 		return err
 	}
 	defer n.lock(id)()
-	if netns.IsMounted(n.netnsPath(id)) {
+	if netif.IsNamespace(n.netnsPath(id)) {
 		return nil
 	}
-	if err := netns.Pin(n.netnsPath(id), pid); err != nil {
+	if err := netif.PinNamespace(n.netnsPath(id), pid); err != nil {
 		return fmt.Errorf("adopt %s: %w", id, err)
 	}
 	p, err := readAddress(n.netnsPath(id))

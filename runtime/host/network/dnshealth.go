@@ -8,7 +8,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/host/network/netif"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 )
@@ -76,7 +76,7 @@ func (n *Network) examineDNS(bridge netip.Addr, probe DNSProbe) v1.Blockage {
 		return probe(c, probeTimeout)
 	}
 	tasks := n.namespacesToProbe()
-	answered := slices.IndexFunc(tasks, func(path string) bool { return netns.Do(path, query) == nil })
+	answered := slices.IndexFunc(tasks, func(path string) bool { return netif.InNamespace(path, query) == nil })
 	switch {
 	case len(tasks) == 0:
 		return v1.Blockage{}

@@ -15,7 +15,6 @@ import (
 	"warren.io/warren/runtime/host/network/fencerules"
 	"warren.io/warren/runtime/host/network/lan"
 	"warren.io/warren/runtime/host/network/netif"
-	"warren.io/warren/runtime/host/network/netns"
 	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/policy/fence"
 )
@@ -106,7 +105,7 @@ func (n *Network) prepareFence(id string, f fence.Fence) []string {
 func (n *Network) changeFence(id string, f fence.Fence) error {
 	defer n.lock(id)()
 	address := n.addresses.of(id)
-	if !address.IsValid() && !netns.IsMounted(n.netnsPath(id)) {
+	if !address.IsValid() && !netif.IsNamespace(n.netnsPath(id)) {
 		return nil
 	}
 	c, isConfigured := n.Current()
@@ -148,7 +147,7 @@ func (n *Network) lookUp(ctx context.Context, id string, names []string) {
 	ctx, cancel := context.WithTimeout(ctx, lookUpTimeout)
 	defer cancel()
 	resolver := net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (conn net.Conn, err error) {
-		err = netns.Do(n.netnsPath(id), func() (err error) {
+		err = netif.InNamespace(n.netnsPath(id), func() (err error) {
 			conn, err = new(net.Dialer).DialContext(ctx, network, server)
 			return err
 		})

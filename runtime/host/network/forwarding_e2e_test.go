@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/host/network/netif"
-	"warren.io/warren/runtime/host/network/netns"
 	"warren.io/warren/runtime/internal/chans"
 )
 
@@ -25,7 +24,7 @@ func newPlant(t *testing.T) *plant {
 	p := &plant{company: newCompany(t)}
 	p.sysctl("ip_forward=0") // a new namespace inherits it
 	p.plc = filepath.Join(p.run, "plc")
-	h, _, err := netns.Open(p.plc)
+	h, _, err := netif.OpenNamespace(p.plc)
 	p.must(err)
 	h.Close()
 	p.ip("", "link add field up type veth peer far netns "+p.plc)

@@ -14,7 +14,6 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/network/netif"
-	"warren.io/warren/runtime/host/network/netns"
 	"warren.io/warren/runtime/host/network/nftables"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/osfile"
@@ -170,7 +169,7 @@ func (n *Network) updateTaskIPv6(id string) error {
 	if outer == nil {
 		return err
 	}
-	inside, err := netns.NewHandle(n.netnsPath(id))
+	inside, err := netif.NamespaceHandle(n.netnsPath(id))
 	if err != nil {
 		return err
 	}

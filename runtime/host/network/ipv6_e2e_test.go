@@ -17,7 +17,7 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/network/isolation"
-	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/host/network/netif"
 )
 
 const farIPv6 = "[2001:db8:f::1]:80"
@@ -100,7 +100,7 @@ func (w *town) advertise(router, link string) {
 // addNeighbour connects a machine with the address 2001:db8:1::NUMBER by a new link.
 func (w *town) addNeighbour(link, number string) string {
 	path := filepath.Join(w.n.config.RunDir, link)
-	h, _, err := netns.Open(path)
+	h, _, err := netif.OpenNamespace(path)
 	w.must(err)
 	h.Close()
 	w.shell("", "ip link add "+link+" up type veth peer name far netns "+path)

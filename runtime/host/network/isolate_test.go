@@ -20,7 +20,6 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/network/netif"
-	"warren.io/warren/runtime/host/network/netns"
 )
 
 const insideEnv = "WARREN_TEST_ISOLATED"
@@ -149,7 +148,7 @@ func in(path string, f func() error) error {
 	if path == "" {
 		return f()
 	}
-	return netns.Do(path, f)
+	return netif.InNamespace(path, f)
 }
 
 // linkNames lists the links of the current namespace.

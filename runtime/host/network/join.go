@@ -8,7 +8,6 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/network/netif"
-	"warren.io/warren/runtime/host/network/netns"
 )
 
 // Join implements host.Network. Unlike Attach it repairs nothing: a VPN client replaces the default route, and with the one of the
@@ -31,10 +30,10 @@ func (n *Network) Join(_ context.Context, id string) (host.Attachment, error) {
 
 // addressOf returns the address that an attachment has in a subnet.
 func (n *Network) addressOf(id string, subnet netip.Prefix) (netip.Prefix, error) {
-	if !netns.IsMounted(n.netnsPath(id)) {
+	if !netif.IsNamespace(n.netnsPath(id)) {
 		return netip.Prefix{}, errors.New("it does not exist")
 	}
-	inside, err := netns.NewHandle(n.netnsPath(id))
+	inside, err := netif.NamespaceHandle(n.netnsPath(id))
 	if err != nil {
 		return netip.Prefix{}, err
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"warren.io/warren/runtime/host/network/netif"
-	"warren.io/warren/runtime/host/network/netns"
 )
 
 // TestJoinKeepsRoutes checks that a task that joins a namespace does not undo what a VPN client has done there.
@@ -18,7 +17,7 @@ func TestJoinKeepsRoutes(t *testing.T) {
 	isolated(t, func(t *testing.T) {
 		n := newNetwork(t, runDir(t))
 		vpn := mustAttach(t, n, "vpn")
-		inside, err := netns.NewHandle(vpn.NetNS)
+		inside, err := netif.NamespaceHandle(vpn.NetNS)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -15,7 +15,6 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/network/netif"
-	"warren.io/warren/runtime/host/network/netns"
 )
 
 // halfMade leaves the machine as if the process had been killed after each step of Attach or Detach.
@@ -26,14 +25,14 @@ var halfMade = map[string]func(t *testing.T, n *Network, id string){
 		}
 	},
 	"namespace without link": func(t *testing.T, n *Network, id string) {
-		h, made, err := netns.Open(n.netnsPath(id))
+		h, made, err := netif.OpenNamespace(n.netnsPath(id))
 		if err != nil || !made {
 			t.Fatal(made, err)
 		}
 		h.Close()
 	},
 	"link without name and address": func(t *testing.T, n *Network, id string) {
-		h, _, err := netns.Open(n.netnsPath(id))
+		h, _, err := netif.OpenNamespace(n.netnsPath(id))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -45,7 +44,7 @@ var halfMade = map[string]func(t *testing.T, n *Network, id string){
 	},
 	"address without route": func(t *testing.T, n *Network, id string) {
 		a := mustAttach(t, n, id)
-		h, err := netns.NewHandle(a.NetNS)
+		h, err := netif.NamespaceHandle(a.NetNS)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -67,7 +66,7 @@ var halfMade = map[string]func(t *testing.T, n *Network, id string){
 	"namespace unmounted while a process is in it": func(t *testing.T, n *Network, id string) {
 		a := mustAttach(t, n, id)
 		holdOpen(t, a.NetNS)
-		if err := netns.Remove(a.NetNS); err != nil {
+		if err := netif.RemoveNamespace(a.NetNS); err != nil {
 			t.Fatal(err)
 		}
 	},
@@ -116,7 +115,7 @@ func TestAttachRepairsWhatIsHalfMade(t *testing.T) {
 // assertMAC checks the MAC: a link that was created for another address must not keep that one's.
 func assertMAC(t *testing.T, a host.Attachment) {
 	t.Helper()
-	h, err := netns.NewHandle(a.NetNS)
+	h, err := netif.NamespaceHandle(a.NetNS)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -216,7 +215,7 @@ func TestLinkIsFoundWithoutItsFile(t *testing.T) {
 		n := newNetwork(t, run)
 		a := mustAttach(t, n, "lost")
 		holdOpen(t, a.NetNS)
-		if err := netns.Remove(a.NetNS); err != nil {
+		if err := netif.RemoveNamespace(a.NetNS); err != nil {
 			t.Fatal(err)
 		}
 		again := openNetwork(t, run)
@@ -236,7 +235,7 @@ func TestOpenRemovesALinkThatNobodyCanName(t *testing.T) {
 		n := newNetwork(t, run)
 		halfMade["link without name and address"](t, n, "a")
 		holdOpen(t, n.netnsPath("a"))
-		if err := netns.Remove(n.netnsPath("a")); err != nil {
+		if err := netif.RemoveNamespace(n.netnsPath("a")); err != nil {
 			t.Fatal(err)
 		}
 		assertNothingLeft(t, openNetwork(t, run), run)

@@ -14,7 +14,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containers/etcfiles"
+	"warren.io/warren/runtime/host/containers"
 	"warren.io/warren/runtime/host/containers/layout"
 	"warren.io/warren/runtime/host/network/dns"
 	"warren.io/warren/runtime/policy/fence"
@@ -79,7 +79,7 @@ func (w *town) forwardTo(server string, task host.Task) {
 	task.Template.DNS.Forwarders = []string{server}
 	attachment := w.tasks[0]
 	attachment.ResolvConf = "" // wantAskedBy needs none
-	files := etcfiles.Writer{Paths: layout.Paths{Run: w.n.config.RunDir}}
+	files := containers.EtcWriter{Paths: layout.Paths{Run: w.n.config.RunDir}}
 	w.must(files.WriteResolvConf(task, &attachment))
 }
 

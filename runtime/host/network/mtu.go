@@ -12,7 +12,6 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/network/netif"
-	"warren.io/warren/runtime/host/network/netns"
 	"warren.io/warren/runtime/host/network/nftables"
 )
 
@@ -90,10 +89,10 @@ func (n *Network) fitTasks() error {
 // fitRunningTask leaves an incomplete attachment to Attach.
 func (n *Network) fitRunningTask(id string) error {
 	defer n.lock(id)()
-	if !netns.IsMounted(n.netnsPath(id)) {
+	if !netif.IsNamespace(n.netnsPath(id)) {
 		return nil
 	}
-	inside, err := netns.NewHandle(n.netnsPath(id))
+	inside, err := netif.NamespaceHandle(n.netnsPath(id))
 	if err != nil {
 		return err
 	}
@@ -176,7 +175,7 @@ func inheritProbing(path string) error {
 	if err != nil || string(machine) == off {
 		return err
 	}
-	return netns.Do(path, func() error {
+	return netif.InNamespace(path, func() error {
 		if own, err := os.ReadFile(mtuProbing); string(own) != off {
 			return err
 		}

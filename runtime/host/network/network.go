@@ -25,7 +25,6 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/network/lan"
 	"warren.io/warren/runtime/host/network/netif"
-	"warren.io/warren/runtime/host/network/netns"
 	"warren.io/warren/runtime/internal/chans"
 )
 
@@ -210,10 +209,10 @@ func (n *Network) namespaces() ([]string, error) {
 
 // readAddress returns the address of the task in a namespace, if it has one.
 func readAddress(path string) (netip.Prefix, error) {
-	if !netns.IsMounted(path) {
+	if !netif.IsNamespace(path) {
 		return netip.Prefix{}, nil
 	}
-	h, err := netns.NewHandle(path)
+	h, err := netif.NamespaceHandle(path)
 	if err != nil {
 		return netip.Prefix{}, err
 	}

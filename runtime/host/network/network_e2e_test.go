@@ -22,7 +22,6 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/network/netif"
-	"warren.io/warren/runtime/host/network/netns"
 	rules "warren.io/warren/runtime/host/network/nftables"
 )
 
@@ -55,7 +54,7 @@ func TestTasksReachEachOtherAndTheGateway(t *testing.T) {
 func outside(t *testing.T, run string) string {
 	t.Helper()
 	peer := filepath.Join(run, "outside")
-	h, _, err := netns.Open(peer)
+	h, _, err := netif.OpenNamespace(peer)
 	if err != nil {
 		t.Fatal(err)
 	}

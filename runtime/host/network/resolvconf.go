@@ -19,7 +19,7 @@ import (
 
 	"github.com/fsnotify/fsnotify"
 
-	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/host/network/netif"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/idle"
 )
@@ -268,7 +268,7 @@ func (d *taskDNS) probe(path string, bridge netip.Addr) (changed bool) {
 }
 
 func dialDNS(path string, bridge netip.Addr) error {
-	return netns.Do(path, func() error {
+	return netif.InNamespace(path, func() error {
 		c, err := net.DialTimeout("tcp4", netip.AddrPortFrom(bridge, 53).String(), probeTimeout)
 		if err == nil {
 			_ = c.Close()

@@ -27,7 +27,6 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containers"
 	"warren.io/warren/runtime/host/images"
-	"warren.io/warren/runtime/host/images/processor"
 	imageregistry "warren.io/warren/runtime/host/images/registry"
 	"warren.io/warren/runtime/host/machine/devices"
 	"warren.io/warren/runtime/host/machine/reserve"
@@ -221,7 +220,7 @@ func (a *Agent) Start(ctx context.Context) (err error) {
 	a.Floating = a.openFloating(ctx)
 	c.Floating = a.Floating
 	c.Node.Network = &renumberingNetwork{Network: a.network, agent: a}
-	c.Node.Machine = host.LocalMachine{Version: a.Version, Platforms: processor.Platforms(), Devices: a.Devices.Count, FallbackVersion: a.FallbackVersion}
+	c.Node.Machine = host.LocalMachine{Version: a.Version, Platforms: images.RunnablePlatforms(), Devices: a.Devices.Count, FallbackVersion: a.FallbackVersion}
 	c.Node.Images, c.Node.Shortages = a.host, a.host.Shortages
 	c.Node.SealKey, c.Node.DiskFull, c.Node.Downloads = a.secretKey.Public(), a.Disk.Full, a.Registry.Link
 	c.Node.HostPaths, c.Node.FullVolumes = a.AllowedPaths.Or(a.HostPaths), a.Disk.FullVolumes

@@ -8,7 +8,6 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containers"
 	"warren.io/warren/runtime/host/network"
-	"warren.io/warren/runtime/host/network/neighbours"
 )
 
 // openAddresses makes the network give tasks the addresses that are reserved for them.
@@ -24,7 +23,7 @@ func (a *Agent) openAddresses(ctx context.Context) host.Addresses {
 
 // openNeighbours starts the exchange of reports with other nodes.
 func (a *Agent) openNeighbours(ctx context.Context) host.Neighbours {
-	transport := neighbours.NewEcho(neighbours.EchoConfig{
+	transport := network.NewEcho(network.EchoConfig{
 		Instance:     containers.InstanceOf(a.DataDir),
 		Mesh:         a.mesh.Load(),
 		Disconnected: a.Controllers.Disconnected,

@@ -20,7 +20,7 @@ import (
 	"warren.io/warren/runtime/host/machine/cgroups"
 	"warren.io/warren/runtime/host/machine/diskhealth"
 	"warren.io/warren/runtime/host/network/loadbalancer"
-	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/host/network/netif"
 )
 
 const otherKernel = "install the kernel modules of your distribution, and reboot if the kernel was upgraded since the machine started"
@@ -28,7 +28,7 @@ const otherKernel = "install the kernel modules of your distribution, and reboot
 // kernel tries each feature, in a namespace that nobody else sees. The kernel may load modules for that.
 func (e *examination) kernel() []Finding {
 	out := taskKernel()
-	_ = netns.Scratch(func() { // taskKernel has reported a failure
+	_ = netif.InScratchNamespace(func() { // taskKernel has reported a failure
 		if err := loadbalancer.CheckKernel(); err != nil {
 			out = append(out, failed("%v", err).try(otherKernel))
 		} else if err := tryBridgeRules(); err != nil {
@@ -53,7 +53,7 @@ func taskKernel() (out []Finding) {
 		out = append(out, failed("tasks need %s: %v", what, err).try("%s", remedy).stopping(stops))
 	}
 	const privileged = "run warren on the machine itself, or in a privileged container"
-	err := netns.Scratch(func() {
+	err := netif.InScratchNamespace(func() {
 		err := addLink(&netlink.Bridge{}, "bridge")
 		if errors.Is(err, unix.EPERM) {
 			need("the capability NET_ADMIN", allTasks, err, privileged)

@@ -9,7 +9,6 @@ import (
 
 	"warren.io/warren/hack/machine"
 	"warren.io/warren/runtime/host/network/netif"
-	"warren.io/warren/runtime/host/network/netns"
 )
 
 func TestNetworks(t *testing.T) {
@@ -54,7 +53,7 @@ func networksAt(t *testing.T, e *examination, prefix string) []Finding {
 	}
 	var got []Finding
 	var linkErr error
-	err := netns.Scratch(func() {
+	err := netif.InScratchNamespace(func() {
 		lan := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "lan"}}
 		address := &netlink.Addr{IPNet: netif.IPNet(netip.MustParsePrefix(prefix))}
 		linkErr = errors.Join(netlink.LinkAdd(lan), netlink.AddrAdd(lan, address))

@@ -7,8 +7,8 @@ import (
 
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/explain/why"
 	"warren.io/warren/runtime/node/machine/nodeops"
-	"warren.io/warren/runtime/policy/why"
 	"warren.io/warren/runtime/store"
 )
 

@@ -17,11 +17,11 @@ import (
 	"warren.io/warren/runtime/api/boundary"
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/cluster/removal"
+	"warren.io/warren/runtime/explain/why"
 	"warren.io/warren/runtime/host/network/netif"
 	"warren.io/warren/runtime/manifest/customkinds"
 	"warren.io/warren/runtime/manifest/unfilled"
 	"warren.io/warren/runtime/node/cluster"
-	"warren.io/warren/runtime/policy/why"
 	"warren.io/warren/runtime/store"
 )
 

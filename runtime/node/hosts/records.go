@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"warren.io/warren/apis/rpc"
+	"warren.io/warren/runtime/explain/usage"
 	"warren.io/warren/runtime/policy/fence"
-	"warren.io/warren/runtime/policy/usage"
 )
 
 // History returns what a node, "" for this one, remembers about the last day.

@@ -10,7 +10,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
-	"warren.io/warren/runtime/policy/why"
+	"warren.io/warren/runtime/explain/why"
 )
 
 // foldedLines is how many lines are read to count the repetitions of the last ones.

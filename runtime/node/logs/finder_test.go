@@ -13,8 +13,8 @@ import (
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/explain/why"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/policy/why"
 	"warren.io/warren/runtime/store"
 )
 

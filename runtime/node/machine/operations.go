@@ -16,6 +16,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/cluster/membership"
+	"warren.io/warren/runtime/explain/why"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/machine/reserve"
 	"warren.io/warren/runtime/host/machine/systemd"
@@ -27,7 +28,6 @@ import (
 	"warren.io/warren/runtime/node/machine/nodeops"
 	"warren.io/warren/runtime/node/part"
 	"warren.io/warren/runtime/pki"
-	"warren.io/warren/runtime/policy/why"
 	"warren.io/warren/runtime/store"
 )
 

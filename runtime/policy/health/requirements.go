@@ -6,14 +6,13 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/policy/requirements"
 )
 
 // ReasonRequirementMissing is the reason of a workload that could not start again, because something that it needs has
 // been taken away. It is also that of a source with such a member, or with an object that no controller answers for.
 const ReasonRequirementMissing = "RequirementMissing"
 
-// presentState is an Input as a requirements.State.
+// presentState is an Input as a RequirementState.
 type presentState struct{ in *Input }
 
 func (s presentState) Object(key meta.Key) meta.Object { return s.in.Object(key) }
@@ -21,11 +20,11 @@ func (s presentState) Nodes() []*v1.Node               { return ObjectsOf[v1.Nod
 func (s presentState) TasksOn(node string) []*v1.Task  { return s.in.Tasks(v1.ByNode, node) }
 
 // MissingRequirements returns what an object lacks. A workload that does not run has other aspects to tell why.
-func (v *Input) MissingRequirements(o meta.Object) []requirements.Requirement {
+func (v *Input) MissingRequirements(o meta.Object) []Requirement {
 	var tasks []*v1.Task
 	switch user := o.(type) {
 	case *v1.CronJob, *v1.CustomResource:
-		return requirements.Missing(presentState{v}, o, nil)
+		return MissingRequirements(presentState{v}, o, nil)
 	case *v1.Service:
 		tasks = v.Tasks(v1.ByService, user.Metadata.Name)
 	case *v1.Job:
@@ -33,10 +32,10 @@ func (v *Input) MissingRequirements(o meta.Object) []requirements.Requirement {
 	case *v1.Task:
 		o, tasks = v.Object(v1.WorkloadOf(user)), []*v1.Task{user}
 	}
-	if o == nil || !slices.ContainsFunc(tasks, requirements.Runs) {
+	if o == nil || !slices.ContainsFunc(tasks, isRunning) {
 		return nil
 	}
-	return requirements.Missing(presentState{v}, o, tasks)
+	return MissingRequirements(presentState{v}, o, tasks)
 }
 
 // assessRequirements says whether a workload or task could start again. Rollbacks, trials and upgrades ignore the

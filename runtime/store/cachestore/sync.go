@@ -12,7 +12,7 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/policy/skew"
+	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/delta"
 )
@@ -51,7 +51,7 @@ func (s *Store) logDisconnect(ctx context.Context, held bool, err error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	strange := errors.Is(err, ErrWrongCluster) || errors.Is(err, errOutdated) || errors.Is(err, skew.ErrTooOld)
+	strange := errors.Is(err, ErrWrongCluster) || errors.Is(err, errOutdated) || errors.Is(err, policy.ErrTooOld)
 	if held || strange && (s.rejected == nil || s.rejected.Error() != err.Error()) {
 		s.config.Log.Error(err, "lost the connection to the managers; continuing with the cached state")
 	}

@@ -16,8 +16,8 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/cmd/warrenctl/internal/rollout"
 	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/explain/rollouts"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/policy/rollouts"
 )
 
 func pullFlag() cli.Flag {

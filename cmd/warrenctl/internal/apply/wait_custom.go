@@ -10,9 +10,9 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/explain/rollouts"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/policy/health"
-	"warren.io/warren/runtime/policy/rollouts"
 )
 
 // waitForCustom waits until the objects of declared kinds in a plan are Ready. A kind may be plain data without a

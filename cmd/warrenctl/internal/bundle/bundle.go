@@ -22,7 +22,7 @@ import (
 	"warren.io/warren/runtime/manifest/loader"
 	"warren.io/warren/runtime/manifest/sops"
 	"warren.io/warren/runtime/manifest/textfile"
-	"warren.io/warren/runtime/pki/signature"
+	"warren.io/warren/runtime/pki"
 )
 
 // Command returns the verb bundle.
@@ -131,11 +131,11 @@ func verifyBundle(p *ctl.Program, c *cli.Context) error {
 	if err != nil {
 		return fmt.Errorf("--signers: %w", err)
 	}
-	keys, err := signature.ParseKeys(string(text))
+	keys, err := pki.ParseSigningKeys(string(text))
 	if err != nil {
 		return ctl.Usagef("--signers %s: %w", c.String("signers"), err)
 	}
-	b, err := bundle.Open(in, func(string) ([]signature.Key, error) { return keys, nil })
+	b, err := bundle.Open(in, func(string) ([]pki.SigningKey, error) { return keys, nil })
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}

@@ -28,7 +28,7 @@ import (
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/host/images/ociarchive"
-	"warren.io/warren/runtime/pki/signature"
+	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store/durable"
 )
 
@@ -185,7 +185,7 @@ func SigningKey(p *ctl.Program, path string) (ssh.Signer, error) {
 	if err != nil {
 		return nil, ctl.WithHint(ctl.Usagef("--key: %v", err), "ssh-keygen -t ed25519 -f FILE, and --key FILE")
 	}
-	if keys, err := signature.ParseKeys(string(data)); err == nil && len(keys) == 1 {
+	if keys, err := pki.ParseSigningKeys(string(data)); err == nil && len(keys) == 1 {
 		return agentSigner(p, keys[0])
 	}
 	key, err := ssh.ParsePrivateKey(data)
@@ -205,7 +205,7 @@ func SigningKey(p *ctl.Program, path string) (ssh.Signer, error) {
 	return key, nil
 }
 
-func agentSigner(p *ctl.Program, public signature.Key) (ssh.Signer, error) {
+func agentSigner(p *ctl.Program, public pki.SigningKey) (ssh.Signer, error) {
 	at := p.Getenv("SSH_AUTH_SOCK")
 	conn, err := net.Dial("unix", at)
 	if err != nil {

@@ -21,8 +21,8 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/volumes"
 	"warren.io/warren/runtime/addons/backups/restore"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/explain/why"
 	"warren.io/warren/runtime/policy/health"
-	"warren.io/warren/runtime/policy/why"
 )
 
 const subjects = "state|images|volume/NAME"

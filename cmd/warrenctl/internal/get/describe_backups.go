@@ -7,8 +7,8 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/runtime/explain/why"
 	"warren.io/warren/runtime/policy/health"
-	"warren.io/warren/runtime/policy/why"
 )
 
 func (d describer) backupTarget(t *v1.BackupTarget) [][2]string {

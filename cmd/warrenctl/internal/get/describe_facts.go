@@ -15,8 +15,8 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/upgrades"
 	"warren.io/warren/cmd/warrenctl/internal/volumes"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/explain/why"
 	"warren.io/warren/runtime/policy/health"
-	"warren.io/warren/runtime/policy/why"
 )
 
 // describer has a method for the facts of each kind: its state first, then its owner or what belongs to it.

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/policy/why"
+	"warren.io/warren/runtime/explain/why"
 )
 
 func (d describer) logTarget(t *v1.LogTarget) [][2]string {

@@ -17,7 +17,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
-	"warren.io/warren/runtime/policy/skew"
+	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/store"
 )
 
@@ -302,7 +302,7 @@ func printObjects(p *ctl.Program, q *query, objects []meta.Object) error {
 func noteOldNodes(p *ctl.Program, objects []meta.Object) {
 	for _, o := range objects {
 		if n, ok := o.(*v1.Node); ok && n.Status.State == v1.NodeDown {
-			if err := skew.CheckNode(n); err != nil {
+			if err := policy.CheckRelease(n); err != nil {
 				p.Note("%v", err)
 			}
 		}

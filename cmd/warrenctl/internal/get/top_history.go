@@ -16,7 +16,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/runtime/client"
-	"warren.io/warren/runtime/policy/usage"
+	"warren.io/warren/runtime/explain/usage"
 )
 
 // plotSteps is the width of a plot in characters.

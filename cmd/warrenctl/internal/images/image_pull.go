@@ -11,8 +11,8 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/explain/rollouts"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/policy/rollouts"
 )
 
 func imagePullCommand(p *ctl.Program) *cli.Command {

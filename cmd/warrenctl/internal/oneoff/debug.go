@@ -11,7 +11,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
-	"warren.io/warren/cmd/warrenctl/internal/taskflags"
 	"warren.io/warren/cmd/warrenctl/internal/write"
 	"warren.io/warren/runtime/client"
 )
@@ -31,7 +30,7 @@ func DebugCommands(p *ctl.Program) []*cli.Command {
 		Name: "task", Usage: "run tools beside a running task", ArgsUsage: "TASK|service/NAME" + rest,
 		Description: "They run as root, share the task's processes and network, and find its files in /proc/1/root.\n" +
 			"Under the ceiling of a project, a limited user's tools get 64m of memory and 0.25 cores by default.\n" + likeRun,
-		Flags: slices.Concat(flags, taskflags.Debug.Flags()), Action: debugAction(p, besideTask),
+		Flags: slices.Concat(flags, forDebug.Flags()), Action: debugAction(p, besideTask),
 	}, {
 		Name: "node", Usage: "run tools on the machine of a node", ArgsUsage: "NAME" + rest,
 		Description: "They are privileged, share the machine's processes and network, and find its files in /host.\n" +
@@ -63,7 +62,7 @@ func debugAction(p *ctl.Program, target targetFunc) cli.ActionFunc {
 		}
 		spec.Image, spec.ImageCredentials, spec.Command = c.String("image"), c.String("image-credentials"), c.Args().Tail()
 		limited := meta.New[v1.Service]("")
-		if err := taskflags.Debug.Apply(p, c, limited); err != nil {
+		if err := forDebug.Apply(p, c, limited); err != nil {
 			return err
 		}
 		spec.Resources = limited.Spec.Resources

@@ -14,7 +14,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/cmd/warrenctl/internal/taskflags"
 	"warren.io/warren/cmd/warrenctl/internal/write"
 )
 
@@ -45,7 +44,7 @@ func Command(p *ctl.Program) *cli.Command {
 			&cli.StringFlag{Name: "restart", Usage: "only Never or no is accepted; use a service for restarts"},
 			&cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Usage: "do not report what the task is waiting for"},
 			ctl.TimeoutFlag("maximum time until the task starts"),
-		}, taskflags.Run.Flags(), write.Flags()),
+		}, ForRun.Flags(), write.Flags()),
 		Action: p.Action(run),
 	}
 }
@@ -67,7 +66,7 @@ func run(p *ctl.Program, c *cli.Context) error {
 		}
 		job.Metadata.Name = projectPrefix(c.Context, s) + job.Metadata.Name
 	}
-	w.Values = taskflags.HideEnvFiles(job)
+	w.Values = hideEnvFiles(job)
 	hint := "another name, or warrenctl delete job/" + job.Metadata.Name
 	attaches := !c.Bool("detach") && (!c.IsSet("image") || c.Bool("interactive") || c.Bool("rm") || c.Bool("attach"))
 	switch {
@@ -104,7 +103,7 @@ func newJob(p *ctl.Program, c *cli.Context) (*v1.Job, error) {
 	} else if len(args) > 0 {
 		s.Spec.Args = args
 	}
-	if err := taskflags.Run.Apply(p, c, s); err != nil {
+	if err := ForRun.Apply(p, c, s); err != nil {
 		return nil, err
 	}
 	if name == "" {

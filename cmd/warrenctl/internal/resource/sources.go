@@ -13,8 +13,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/explain/rollouts"
 	"warren.io/warren/runtime/policy/health"
-	"warren.io/warren/runtime/policy/rollouts"
 )
 
 // Remarks returns the lines in which the condition Applied of a source lists the files that are passed over, and its warnings.

@@ -9,7 +9,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/runtime/client"
-	"warren.io/warren/runtime/policy/why"
+	"warren.io/warren/runtime/explain/why"
 )
 
 // printLastLines prints the end of the log of each failed revision on stderr, since scripts parse the table. The history

@@ -10,7 +10,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
-	"warren.io/warren/runtime/policy/rollouts"
+	"warren.io/warren/runtime/explain/rollouts"
 )
 
 // waitProven is the verb wait with --proven.

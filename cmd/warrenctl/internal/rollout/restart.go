@@ -13,8 +13,8 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/explain/rollouts"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/policy/rollouts"
 )
 
 // RestartCommand returns the verb restart.

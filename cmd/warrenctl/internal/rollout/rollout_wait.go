@@ -14,12 +14,12 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/explain/rollouts"
+	"warren.io/warren/runtime/explain/why"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/policy/health"
-	"warren.io/warren/runtime/policy/rollouts"
-	"warren.io/warren/runtime/policy/why"
 	"warren.io/warren/runtime/store"
 )
 

@@ -15,8 +15,8 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/relaylogin"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/explain/why"
 	"warren.io/warren/runtime/policy/health"
-	"warren.io/warren/runtime/policy/why"
 )
 
 // stake is what becomes of the data on the nodes that are to be wiped.

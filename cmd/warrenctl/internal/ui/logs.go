@@ -10,7 +10,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/runtime/policy/why"
+	"warren.io/warren/runtime/explain/why"
 )
 
 // maxTail limits the earlier lines of each task.

@@ -15,7 +15,6 @@ import (
 	"github.com/gorilla/websocket"
 
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/cmd/warrenctl/internal/ui/terminal"
 	"warren.io/warren/runtime/host"
 )
 
@@ -75,15 +74,15 @@ func (s *server) serveShell(w http.ResponseWriter, r *http.Request) {
 
 // shellMessage is a frame, which the browser confirms, or else the reason why the shell has ended.
 type shellMessage struct {
-	Frame *terminal.Frame `json:"frame,omitempty"`
-	End   string          `json:"end,omitempty"`
+	Frame *screenFrame `json:"frame,omitempty"`
+	End   string       `json:"end,omitempty"`
 }
 
 // shell connects a browser to a terminal. The browser sends input as binary messages. Its text messages have the size
 // of its screen, and each asks for one frame, so frames never pile up.
 type shell struct {
 	conn   *websocket.Conn
-	screen *terminal.Terminal
+	screen *terminal
 	asked  chan struct{}
 	sizes  chan host.CommandEvent
 }
@@ -101,12 +100,12 @@ func (s *server) runShell(ctx context.Context, conn *websocket.Conn, args []stri
 	}
 	silence := time.AfterFunc(shellSilence, func() { cancel(errors.New("the browser has not answered")) })
 	defer silence.Stop()
-	var size terminal.Size
+	var size screenSize
 	if err := conn.ReadJSON(&size); err != nil {
 		return "The first message must have the columns and rows of the screen."
 	}
 	stdin, input := io.Pipe()
-	sh := &shell{conn: conn, screen: terminal.New(size, input), asked: make(chan struct{}, 1), sizes: make(chan host.CommandEvent, 1)}
+	sh := &shell{conn: conn, screen: newTerminal(size, input), asked: make(chan struct{}, 1), sizes: make(chan host.CommandEvent, 1)}
 	context.AfterFunc(ctx, func() { _, _ = stdin.Close(), sh.screen.Close() })
 	go func() { cancel(sh.receive(size, input, silence)) }()
 
@@ -132,13 +131,13 @@ func (s *server) runShell(ctx context.Context, conn *websocket.Conn, args []stri
 	}
 }
 
-func commandSize(s terminal.Size) host.TerminalSize {
+func commandSize(s screenSize) host.TerminalSize {
 	s = s.Bounded()
 	return host.TerminalSize{Width: uint32(s.Columns), Height: uint32(s.Rows)}
 }
 
 // receive passes on what the browser sends, until that fails.
-func (sh *shell) receive(size terminal.Size, input io.Writer, silence *time.Timer) error {
+func (sh *shell) receive(size screenSize, input io.Writer, silence *time.Timer) error {
 	for {
 		kind, message, err := sh.conn.ReadMessage()
 		if err != nil {

@@ -8,8 +8,8 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/runtime/explain/why"
 	"warren.io/warren/runtime/policy/health"
-	"warren.io/warren/runtime/policy/why"
 )
 
 // StandbyFacts describes the standby of a volume, and its last failover.

@@ -7,15 +7,15 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/addons/backups/repository"
-	"warren.io/warren/runtime/pki/succession"
+	"warren.io/warren/runtime/pki"
 )
 
 // Succession is a node's part in the replacement of a machine.
 type Succession interface {
 	// OwnNotice returns nil unless this machine has replaced another.
-	OwnNotice() *succession.Notice
-	IsGenuine(succession.Notice) bool
-	StandDown(context.Context, succession.Notice)
+	OwnNotice() *pki.SuccessionNotice
+	IsGenuine(pki.SuccessionNotice) bool
+	StandDown(context.Context, pki.SuccessionNotice)
 }
 
 var errFenced = errors.New("another machine has replaced this site's manager, and continues these backups")
@@ -32,7 +32,7 @@ func (r *round) passFences(ctx context.Context, has repository.Inventory) error 
 		if err != nil {
 			return err
 		}
-		var n succession.Notice
+		var n pki.SuccessionNotice
 		if json.Unmarshal(content, &n) == nil && n.Supersedes(epoch) && s.IsGenuine(n) {
 			s.StandDown(ctx, n)
 			fenced = errFenced

@@ -12,20 +12,20 @@ import (
 	"warren.io/warren/controllers/addons/backups"
 	"warren.io/warren/controllers/addons/backups/backupseries"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/pki/succession"
+	"warren.io/warren/runtime/pki"
 )
 
 // fakeSuccession takes the notices of the cluster SHOP for genuine.
 type fakeSuccession struct {
-	own  *succession.Notice
+	own  *pki.SuccessionNotice
 	told []int64
 }
 
-func (f *fakeSuccession) OwnNotice() *succession.Notice { return f.own }
+func (f *fakeSuccession) OwnNotice() *pki.SuccessionNotice { return f.own }
 
-func (*fakeSuccession) IsGenuine(n succession.Notice) bool { return n.Cluster == "SHOP" }
+func (*fakeSuccession) IsGenuine(n pki.SuccessionNotice) bool { return n.Cluster == "SHOP" }
 
-func (f *fakeSuccession) StandDown(_ context.Context, n succession.Notice) {
+func (f *fakeSuccession) StandDown(_ context.Context, n pki.SuccessionNotice) {
 	f.told = append(f.told, n.Epoch)
 }
 
@@ -48,10 +48,10 @@ func TestFenceStopsEarlierEpochs(t *testing.T) {
 		all, _ := filepath.Glob(disk + "/*/*/*/*/*")
 		return all
 	}
-	old, successor := &fakeSuccession{}, &fakeSuccession{own: &succession.Notice{Cluster: "SHOP", Epoch: 100}}
-	must(t, round(50, &fakeSuccession{}, volume))                                                   // a rehearsal
-	must(t, round(60, &fakeSuccession{own: &succession.Notice{Cluster: "BAR", Epoch: 60}}, volume)) // not genuine
-	must(t, round(100, successor, nil))                                                             // the volume is on a survivor
+	old, successor := &fakeSuccession{}, &fakeSuccession{own: &pki.SuccessionNotice{Cluster: "SHOP", Epoch: 100}}
+	must(t, round(50, &fakeSuccession{}, volume))                                                      // a rehearsal
+	must(t, round(60, &fakeSuccession{own: &pki.SuccessionNotice{Cluster: "BAR", Epoch: 60}}, volume)) // not genuine
+	must(t, round(100, successor, nil))                                                                // the volume is on a survivor
 	must(t, round(0, old, volume))
 
 	must(t, round(100, successor, volume))

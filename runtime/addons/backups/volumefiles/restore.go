@@ -10,7 +10,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/addons/backups/restore/partial"
+	"warren.io/warren/runtime/addons/backups/restore/staging"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/volumes"
@@ -48,7 +48,7 @@ func unpack(ctx context.Context, dir string, p host.PutBackupRequest, b *encrypt
 	if len(source) > encryption.BlockHeaderSize {
 		source = source[encryption.BlockHeaderSize:]
 	}
-	return partial.FromFile(ctx, dir, source, b, func(next uint32) (io.ReadCloser, error) {
+	return staging.FillFromFile(ctx, dir, source, b, func(next uint32) (io.ReadCloser, error) {
 		in, err := from(next)
 		return struct {
 			io.Reader

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"warren.io/warren/runtime/addons/backups/restore/partial"
+	"warren.io/warren/runtime/addons/backups/restore/staging"
 	"warren.io/warren/runtime/host/volumes/unfinished"
 	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/volumebackup"
@@ -31,7 +31,7 @@ func interruptRestore(t *testing.T, s *Store, id string) {
 	t.Helper()
 	outage := errors.New("outage")
 	err := s.Stage(id, nil, func(dir string) error {
-		return partial.FromWalk(t.Context(), dir, []byte(id), func(volumebackup.Sink) error { return outage }, nil)
+		return staging.FillFromWalk(t.Context(), dir, []byte(id), func(volumebackup.Sink) error { return outage }, nil)
 	})
 	if !errors.Is(err, outage) {
 		t.Fatalf("Stage = %v, want the outage", err)

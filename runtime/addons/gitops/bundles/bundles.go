@@ -22,7 +22,7 @@ import (
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/pki/signature"
+	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 )
 
@@ -110,11 +110,11 @@ func (x *operation) apply(ctx context.Context, from io.Reader) (err error) {
 }
 
 func (x *operation) open(ctx context.Context, from io.Reader) (*bundle.Reader, error) {
-	return bundle.Open(from, func(name string) ([]signature.Key, error) { return x.signers(ctx, name) })
+	return bundle.Open(from, func(name string) ([]pki.SigningKey, error) { return x.signers(ctx, name) })
 }
 
 // signers returns the keys that may sign bundles of a name.
-func (x *operation) signers(ctx context.Context, name string) ([]signature.Key, error) {
+func (x *operation) signers(ctx context.Context, name string) ([]pki.SigningKey, error) {
 	o, err := x.Store.Get(ctx, meta.Key{Kind: v1.BundleKind.Name, Name: name})
 	if errors.Is(err, store.ErrNotFound) {
 		return nil, fmt.Errorf("%w: this cluster accepts no bundles called %q\ntry: warrenctl get bundles for the names that it accepts, and bundle create --name; "+
@@ -124,9 +124,9 @@ func (x *operation) signers(ctx context.Context, name string) ([]signature.Key, 
 		return nil, err
 	}
 	x.source = o.(*v1.Bundle)
-	var keys []signature.Key
+	var keys []pki.SigningKey
 	for _, text := range x.source.Spec.Verify {
-		more, wrong := signature.ParseKeys(text)
+		more, wrong := pki.ParseSigningKeys(text)
 		if keys = append(keys, more...); wrong != nil { // the other keys still count
 			err = fmt.Errorf("%s: spec.verify: %w", x.source.Key(), wrong)
 		}
@@ -141,7 +141,7 @@ func (x *operation) signers(ctx context.Context, name string) ([]signature.Key, 
 func checkKeys(objects []meta.Object) error {
 	for _, o := range objects {
 		if b, ok := o.(*v1.Bundle); ok {
-			if _, err := signature.ParseKeys(strings.Join(b.Spec.Verify, "\n")); err != nil {
+			if _, err := pki.ParseSigningKeys(strings.Join(b.Spec.Verify, "\n")); err != nil {
 				return fmt.Errorf("%s: spec.verify: %w", b.Key(), err)
 			}
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/go-git/go-git/v5/plumbing"
 	"github.com/go-git/go-git/v5/plumbing/object"
 
-	"warren.io/warren/runtime/pki/signature"
+	"warren.io/warren/runtime/pki"
 )
 
 // ErrUnsigned means that neither the commit nor its tag was signed by an accepted key. Use errors.Is.
@@ -28,7 +28,7 @@ func CheckSigner(key string) error {
 		}
 		return nil
 	}
-	all, err := signature.ParseKeys(key)
+	all, err := pki.ParseSigningKeys(key)
 	switch {
 	case err != nil:
 		return err
@@ -82,17 +82,17 @@ func (s Source) signer(sign string, text func(plumbing.EncodedObject) error) (st
 }
 
 func (s Source) sshSigner(sign string, payload []byte) (string, error) {
-	var keys []signature.Key
+	var keys []pki.SigningKey
 	for _, text := range s.Signers {
 		if !strings.Contains(text, pgpKey) {
-			more, err := signature.ParseKeys(text)
+			more, err := pki.ParseSigningKeys(text)
 			if err != nil {
 				return "", err
 			}
 			keys = append(keys, more...)
 		}
 	}
-	key, err := signature.Verify(payload, []byte(sign), "git", keys)
+	key, err := pki.VerifySSH(payload, []byte(sign), "git", keys)
 	if err != nil {
 		return "", err
 	}

@@ -7,10 +7,10 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/addons/gitops/sets"
+	"warren.io/warren/runtime/explain/rollouts"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/manifest/undo"
 	"warren.io/warren/runtime/policy/fence"
-	"warren.io/warren/runtime/policy/rollouts"
 )
 
 // unfenced returns the objects whose tasks may reach more after a plan, as KIND/NAME.

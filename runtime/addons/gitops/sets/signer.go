@@ -9,7 +9,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/addons/gitops/sets"
-	"warren.io/warren/runtime/pki/signature"
+	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 )
 
@@ -24,12 +24,12 @@ func (s Store) checkSigner(ctx context.Context, j sets.Job) error {
 	if err != nil {
 		return err
 	}
-	hasSigned := func(key signature.Key) bool {
+	hasSigned := func(key pki.SigningKey) bool {
 		key.Comment = "" // which leaves the fingerprint
 		return strings.HasSuffix(strings.TrimSuffix(v.Signer, ")"), key.String())
 	}
 	for _, text := range source.(*v1.Bundle).Spec.Verify {
-		if keys, _ := signature.ParseKeys(text); slices.ContainsFunc(keys, hasSigned) { // other keys may be unreadable
+		if keys, _ := pki.ParseSigningKeys(text); slices.ContainsFunc(keys, hasSigned) { // other keys may be unreadable
 			return nil
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/addons/sites/relay"
-	"warren.io/warren/runtime/policy/rights"
+	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/store"
 )
 
@@ -152,7 +152,7 @@ func (m Member) Op(ctx context.Context, s store.Store) (store.Op, error) {
 func updateUser(old *v1.User, spec v1.UserSpec) (store.Op, error) {
 	u := meta.CloneOf(old)
 	u.Spec = spec
-	rights.KeepProject(old, u)
+	policy.KeepProject(old, u)
 	staysTechnician := old.Spec.Role == v1.RoleTechnician && spec.Role == v1.RoleTechnician
 	if staysTechnician && u.Spec.Project == "" {
 		return store.Op{}, fmt.Errorf("the technician %s has no project; "+

@@ -17,7 +17,7 @@ import (
 
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/dial"
-	"warren.io/warren/runtime/pki/succession"
+	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/policy/batches"
 )
 
@@ -39,7 +39,7 @@ type Link struct {
 	// StoreTurn, if set, keeps an answer to a request to reboot. The relay repeats it after an error.
 	StoreTurn func(context.Context, batches.Answer) error
 	// OnReplaced, if set, gets the notice with which a relay has refused the link. It is not verified.
-	OnReplaced func(context.Context, succession.Notice)
+	OnReplaced func(context.Context, pki.SuccessionNotice)
 	// PingAfter replaces the constant of that name, if it is not 0.
 	PingAfter time.Duration
 }

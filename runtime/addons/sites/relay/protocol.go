@@ -11,7 +11,7 @@ import (
 	"fmt"
 	"time"
 
-	"warren.io/warren/runtime/pki/succession"
+	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/policy/batches"
 )
 
@@ -53,7 +53,7 @@ type Hello struct {
 	Store    string `json:"store"`
 	Revision int64  `json:"revision"`
 	// Succession is set by a machine that has replaced another.
-	Succession *succession.Notice `json:"succession,omitempty"`
+	Succession *pki.SuccessionNotice `json:"succession,omitempty"`
 	// Voucher is that of the summary, for a relay that has lost the site. Vouches is always set, or a relay of the
 	// last release would open a link to look for it.
 	Voucher json.RawMessage `json:"voucher,omitempty"`
@@ -212,7 +212,7 @@ type Error struct {
 	Reason  Reason `json:"reason"`
 	Message string `json:"message"`
 	// Succession is for a manager that was replaced. The relay only passes it on.
-	Succession *succession.Notice `json:"succession,omitempty"`
+	Succession *pki.SuccessionNotice `json:"succession,omitempty"`
 	// RetrySoon is for a manager that an administrator may be about to adopt.
 	RetrySoon bool `json:"retrySoon,omitempty"`
 }
@@ -225,7 +225,7 @@ func Errorf(reason Reason, format string, args ...any) error {
 }
 
 // SuccessionOf returns the notice that came with a refusal, or nil. It is not verified.
-func SuccessionOf(err error) *succession.Notice {
+func SuccessionOf(err error) *pki.SuccessionNotice {
 	if e, ok := errors.AsType[*Error](err); ok {
 		return e.Succession
 	}

@@ -13,7 +13,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/addons/sites/relay"
-	"warren.io/warren/runtime/pki/succession"
+	"warren.io/warren/runtime/pki"
 )
 
 const (
@@ -39,7 +39,7 @@ func claimOf(c call, hello relay.Hello) *claim {
 	}
 	ca := certs.signingCertificate()
 	notice, _ := json.Marshal(hello.Succession) // it has only plain values
-	if ca == nil || len(notice) > succession.MaxSize || len(hello.Voucher) > relay.MaxVoucher {
+	if ca == nil || len(notice) > pki.MaxNoticeSize || len(hello.Voucher) > relay.MaxVoucher {
 		return nil
 	}
 	x := &claim{

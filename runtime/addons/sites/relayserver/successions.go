@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"warren.io/warren/runtime/addons/sites/relay"
-	"warren.io/warren/runtime/pki/succession"
+	"warren.io/warren/runtime/pki"
 )
 
 // maxReplacements is how many former machines of a site can still be told to stand down. All are refused.
@@ -13,9 +13,9 @@ const maxReplacements = 8
 
 // replacement is the notice of a successor, with the authority that the site had then.
 type replacement struct {
-	Notice    succession.Notice `json:"notice"`
-	Authority authority         `json:"authority"`
-	Comeback  comeback          `json:"comeback,omitzero"`
+	Notice    pki.SuccessionNotice `json:"notice"`
+	Authority authority            `json:"authority"`
+	Comeback  comeback             `json:"comeback,omitzero"`
 }
 
 // refuses reports whether a caller is a manager of the site from before the replacement.
@@ -48,7 +48,7 @@ func (r siteRecord) withNotice(hello relay.Hello) siteRecord {
 		return r
 	}
 	text, _ := json.Marshal(n) // it has only plain values
-	if isKnown := r.isSuperseded(n.Epoch - 1); isKnown || len(text) > succession.MaxSize {
+	if isKnown := r.isSuperseded(n.Epoch - 1); isKnown || len(text) > pki.MaxNoticeSize {
 		return r
 	}
 	kept := r.Replacements[max(len(r.Replacements)+1-maxReplacements, 0):]

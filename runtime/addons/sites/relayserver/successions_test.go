@@ -8,7 +8,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/addons/sites/relay"
 	"warren.io/warren/runtime/addons/sites/relay/relaytest"
-	"warren.io/warren/runtime/pki/succession"
+	"warren.io/warren/runtime/pki"
 )
 
 // linkWith returns the link of a manager that says hello.
@@ -22,7 +22,7 @@ func (f *fixture) linkWith(hello relay.Hello, cert tls.Certificate) *relay.Link 
 // successorAt returns the hello of a machine that replaces manager a, with a new token.
 func (f *fixture) successorAt(store string, epoch int64) relay.Hello {
 	return relay.Hello{Store: store, Revision: epoch, Secret: must(f.admin.AddSite(f.t.Context(), "shop", true)).Secret,
-		Succession: &succession.Notice{Cluster: "X", Node: "a", Epoch: epoch}}
+		Succession: &pki.SuccessionNotice{Cluster: "X", Node: "a", Epoch: epoch}}
 }
 
 // expectAnswer makes one attempt. notice is the epoch of the one that has to come with a refusal, or 0.
@@ -33,7 +33,7 @@ func (f *fixture) expectAnswer(hello relay.Hello, cert tls.Certificate, reason r
 	var got int64
 	var result error
 	l := f.linkWith(hello, cert)
-	l.OnReplaced = func(_ context.Context, n succession.Notice) { got = n.Epoch }
+	l.OnReplaced = func(_ context.Context, n pki.SuccessionNotice) { got = n.Epoch }
 	l.OnAttempt = func(_ string, err error) {
 		result = err
 		cancel()
@@ -48,9 +48,9 @@ func (f *fixture) expectAnswer(hello relay.Hello, cert tls.Certificate, reason r
 func TestSuccessorShutsOutItsPredecessors(t *testing.T) {
 	f := newFixture(t, 0)
 	a, original := f.ca.Issue("a", v1.RoleManager), relay.Hello{Store: "1", Revision: 99}
-	told := make(chan succession.Notice, 1)
+	told := make(chan pki.SuccessionNotice, 1)
 	old := f.link("a")
-	old.OnReplaced = func(ctx context.Context, n succession.Notice) {
+	old.OnReplaced = func(ctx context.Context, n pki.SuccessionNotice) {
 		told <- n
 		<-ctx.Done()
 	}
@@ -84,7 +84,7 @@ func TestNoticeNeedsAToken(t *testing.T) {
 	a, original := f.ca.Issue("a", v1.RoleManager), relay.Hello{Store: "1", Revision: 5, Secret: f.token.Secret}
 	f.expectAnswer(original, a, "", 0)
 	for _, store := range []string{"1", "2"} {
-		f.expectAnswer(relay.Hello{Store: store, Revision: 100, Succession: &succession.Notice{Node: "a", Epoch: 100}}, a, "", 0)
+		f.expectAnswer(relay.Hello{Store: store, Revision: 100, Succession: &pki.SuccessionNotice{Node: "a", Epoch: 100}}, a, "", 0)
 		f.expectAnswer(original, a, "", 0)
 	}
 

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"warren.io/warren/runtime/bundle/release"
-	"warren.io/warren/runtime/pki/signature"
+	"warren.io/warren/runtime/pki"
 )
 
 // Store puts a program into a directory. The statement needs only its Build. With a nil key, it is not signed.
@@ -29,7 +29,7 @@ func Store(dir string, program []byte, s release.Statement, key ssh.Signer) erro
 	}
 	envelope := map[string]any{"statement": string(text)}
 	if key != nil {
-		armored, err := signature.Sign(text, key, "warren-release")
+		armored, err := pki.SignSSH(text, key, "warren-release")
 		if err != nil {
 			return err
 		}

@@ -20,7 +20,6 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containers/embedded"
 	"warren.io/warren/runtime/host/containers/layout"
-	"warren.io/warren/runtime/host/containers/roots"
 	"warren.io/warren/runtime/host/containers/runtimespec"
 	"warren.io/warren/runtime/host/containers/sources"
 	"warren.io/warren/runtime/host/containers/taskexec"
@@ -96,8 +95,8 @@ func (mk *Maker) Make(ctx context.Context, t host.Task, usr specs.User, rootfs [
 	if err == nil {
 		err = applyFSGroup(&t.Template, m.List, emptyDirsOf(mk.Paths, t))
 	}
-	if err == nil && slices.ContainsFunc(m.List, func(x specs.Mount) bool { return x.Destination == roots.LocalTime }) {
-		err = roots.RedirectLocalTime(ctx, rootfs)
+	if err == nil && slices.ContainsFunc(m.List, func(x specs.Mount) bool { return x.Destination == localTime }) {
+		err = redirectLocalTime(ctx, rootfs)
 	}
 	if err != nil {
 		m.Close()
@@ -225,7 +224,7 @@ func (mk *Maker) fillVolume(ctx context.Context, t host.Task, m *v1.Mount, usr s
 		err = mk.Sources.Seed(t, m, usr, dir)
 	case !m.NoCopy:
 		what = "what the image has there"
-		err = roots.CopyDir(ctx, rootfs, m.Target(), dir)
+		err = copyDir(ctx, rootfs, m.Target(), dir)
 	}
 	if err != nil {
 		return fmt.Errorf("fill it with %s: %w", what, err)

@@ -12,7 +12,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containers/overlays"
-	"warren.io/warren/runtime/host/machine/fulldisk"
+	"warren.io/warren/runtime/host/machine/reserve"
 )
 
 // Reasons of the events about writable mounts.
@@ -99,7 +99,7 @@ func (mk *Maker) mountOverlay(store *overlays.Store, t host.Task, m *specs.Mount
 	switch {
 	case err == nil:
 		m.Source, m.Options = merged, []string{"rbind", "rprivate", "rw", "nosuid", "nodev"}
-	case fulldisk.IsNoSpace(err), store.MayHaveChanges(key): // on a full disk the caller tries again, with the reserve
+	case reserve.IsNoSpace(err), store.MayHaveChanges(key): // on a full disk the caller tries again, with the reserve
 		return err
 	default: // most tasks only read, and have to start on a disk that takes no overlay, too
 		m.Source = files

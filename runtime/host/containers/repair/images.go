@@ -19,7 +19,6 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	warrenimages "warren.io/warren/runtime/host/images"
-	"warren.io/warren/runtime/host/images/processor"
 	"warren.io/warren/runtime/host/images/standin"
 	"warren.io/warren/runtime/store/boltfile"
 )
@@ -171,7 +170,7 @@ func (b *builder) hold(ctx context.Context, target ocispec.Descriptor) error {
 		return err
 	}
 	standin.Recover(ctx, b.content, target)
-	for _, name := range processor.Platforms() { // tasks may have asked for several variants
+	for _, name := range warrenimages.RunnablePlatforms() { // tasks may have asked for several variants
 		if err := b.holdUnpacked(ctx, target, platforms.OnlyStrict(platforms.MustParse(name))); err != nil {
 			return err
 		}

@@ -20,18 +20,18 @@ import (
 	"github.com/containerd/plugin"
 	"github.com/containerd/plugin/registry"
 
-	"warren.io/warren/runtime/host/containers/sharedshim"
+	"warren.io/warren/runtime/host/containers/layout"
 	"warren.io/warren/runtime/host/volumes/leaseguard"
 )
 
-var sharedSocket = flag.String(sharedshim.Flag[1:], "", "serve several containers at this inherited socket")
+var sharedSocket = flag.String(layout.SharedShimFlag[1:], "", "serve several containers at this inherited socket")
 
 func main() {
 	if len(os.Args) > 1 && os.Args[1] == leaseguard.Command {
 		leaseguard.Main(os.Args[2:])
 		return
 	}
-	shared := len(os.Args) > 1 && os.Args[1] == sharedshim.Flag // RunShim parses the flags
+	shared := len(os.Args) > 1 && os.Args[1] == layout.SharedShimFlag // RunShim parses the flags
 	if shared {
 		syscall.CloseOnExec(3)
 	} else {

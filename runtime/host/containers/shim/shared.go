@@ -16,7 +16,7 @@ import (
 	"github.com/containerd/errdefs/pkg/errgrpc"
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/host/containers/sharedshim"
+	"warren.io/warren/runtime/host/containers/layout"
 	"warren.io/warren/runtime/internal/osfile"
 )
 
@@ -29,7 +29,7 @@ func (s starter) Start(ctx context.Context, params *bootapi.BootstrapParams) (*b
 	if err := osfile.ReadJSON("config.json", &spec); err != nil {
 		return nil, fmt.Errorf("read specification: %w", err)
 	}
-	if socket := spec.Annotations[sharedshim.Annotation]; socket != "" {
+	if socket := spec.Annotations[layout.SharedShimAnnotation]; socket != "" {
 		return &bootapi.BootstrapResult{Version: 3, Protocol: "ttrpc", Address: "unix://" + socket}, nil
 	}
 	return s.Shim.Start(ctx, params)
@@ -74,7 +74,7 @@ func (s *service) add(r *taskapi.CreateTaskRequest) (_ *container, err error) {
 		return nil, errgrpc.ToGRPCf(errdefs.ErrFailedPrecondition, "the shim still has a container %s", r.ID)
 	}
 	if s.shared {
-		if c.link, err = os.Open(filepath.Join(r.Bundle, sharedshim.LinkFile)); err != nil {
+		if c.link, err = os.Open(filepath.Join(r.Bundle, layout.SharedShimLink)); err != nil {
 			return nil, err
 		}
 	}

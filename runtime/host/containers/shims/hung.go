@@ -18,7 +18,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containers/sharedshim"
+	"warren.io/warren/runtime/host/containers/layout"
 	"warren.io/warren/runtime/host/machine/proc"
 )
 
@@ -123,7 +123,7 @@ func (s *Set) examine(shim Process) error {
 func (s *Set) probe(shim Process) (silent, waitsForDisk bool) {
 	socket := shim.sharedSocket()
 	if socket == "" { // it runs in the bundle of its task
-		socket = readLink(fmt.Sprintf("/proc/%d/cwd/%s", shim.PID, sharedshim.LinkFile))
+		socket = readLink(fmt.Sprintf("/proc/%d/cwd/%s", shim.PID, layout.SharedShimLink))
 	}
 	faults := proc.Stat(shim.PID).MajFlt
 	for range 2 {

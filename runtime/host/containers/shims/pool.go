@@ -17,7 +17,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containers/sharedshim"
+	"warren.io/warren/runtime/host/containers/layout"
 )
 
 const (
@@ -65,7 +65,7 @@ func (s *Set) Assign(want host.Task, spec *specs.Spec, program string) {
 		s.pool.leave(want.Name)
 		return
 	}
-	meta.SetEntry(&spec.Annotations, sharedshim.Annotation, socket)
+	meta.SetEntry(&spec.Annotations, layout.SharedShimAnnotation, socket)
 }
 
 // join adds a container to a shim, which it starts if none is suitable, and returns its socket.
@@ -196,7 +196,7 @@ func (s *Set) startSharedShim(program string) (*sharedShim, error) {
 		return nil, err
 	}
 	defer input.Close()
-	cmd := exec.Command(program, sharedshim.Flag, shim.socket, "-namespace", s.Namespace, "-address", s.Paths.Socket)
+	cmd := exec.Command(program, layout.SharedShimFlag, shim.socket, "-namespace", s.Namespace, "-address", s.Paths.Socket)
 	// With a second processor, neither a flood of output nor the start of runc holds up the other containers.
 	cmd.Env = append(os.Environ(), "GOMAXPROCS=2", "TTRPC_ADDRESS="+s.Paths.Socket+".ttrpc")
 	cmd.Dir = "/"

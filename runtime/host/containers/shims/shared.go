@@ -16,16 +16,16 @@ import (
 	"github.com/containerd/typeurl/v2"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
-	"warren.io/warren/runtime/host/containers/sharedshim"
+	"warren.io/warren/runtime/host/containers/layout"
 	"warren.io/warren/runtime/internal/osfile"
 )
 
 // sharedSocket returns the socket of a shared shim, and "" for another process.
-func (p Process) sharedSocket() string { return p.argument(sharedshim.Flag) }
+func (p Process) sharedSocket() string { return p.argument(layout.SharedShimFlag) }
 
 // linkFile returns the file that connects a task with its shim.
 func (s *Set) linkFile(task string) string {
-	return filepath.Join(s.Bundles(task)[0], sharedshim.LinkFile)
+	return filepath.Join(s.Bundles(task)[0], layout.SharedShimLink)
 }
 
 // SharedSocketOf returns the socket of a task's shim if that is shared, and otherwise "".

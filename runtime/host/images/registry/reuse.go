@@ -16,7 +16,6 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/host/images/registry/chunked"
 )
 
 // Local has the images that are here. Parts of new layers are taken from them.
@@ -33,26 +32,26 @@ type Local struct {
 
 type tail struct {
 	of digest.Digest
-	*chunked.Tail
+	*chunkedTail
 }
 
 // maxTails is how many tails are kept for the next attempt.
 const maxTails = DefaultParallel
 
 // takeTail returns what was received of the end of a layer, for one who fetches it.
-func (l *Local) takeTail(of digest.Digest) *chunked.Tail {
+func (l *Local) takeTail(of digest.Digest) *chunkedTail {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for i, t := range l.tails {
 		if t.of == of {
 			l.tails = slices.Delete(l.tails, i, i+1)
-			return t.Tail
+			return t.chunkedTail
 		}
 	}
-	return &chunked.Tail{}
+	return &chunkedTail{}
 }
 
-func (l *Local) keepTail(of digest.Digest, t *chunked.Tail) {
+func (l *Local) keepTail(of digest.Digest, t *chunkedTail) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.tails = append(l.tails, tail{of, t})
@@ -74,7 +73,7 @@ func (l *Local) mayReuse(ctx context.Context, d ocispec.Descriptor) bool {
 
 // reusing is a layer of which parts are here.
 type reusing struct {
-	*chunked.Reader
+	*chunkedReader
 	local *Local
 	size  int64
 }
@@ -83,14 +82,14 @@ type reusing struct {
 func (f fetcher) reuse(ctx context.Context, d ocispec.Descriptor, from io.ReadCloser, b *blob) io.ReadCloser {
 	whole, ok := from.(io.ReadSeekCloser)
 	local := f.source.Local
-	if !ok || local == nil || !chunked.Is(d) || !local.mayReuse(ctx, d) {
+	if !ok || local == nil || !isChunked(d) || !local.mayReuse(ctx, d) {
 		return from
 	}
 	others := local.layers(ctx, f.ref, d)
 	if len(others) == 0 {
 		return from
 	}
-	return &reusing{local: local, size: d.Size, Reader: &chunked.Reader{Layer: d, Whole: whole, OnReuse: func() { b.update(func() { b.assembled = true }) }, Tail: local.takeTail(d.Digest),
+	return &reusing{local: local, size: d.Size, chunkedReader: &chunkedReader{Layer: d, Whole: whole, OnReuse: func() { b.update(func() { b.assembled = true }) }, Tail: local.takeTail(d.Digest),
 		Others: slices.Values(others), Part: func(start, end int64) (io.ReadCloser, error) { return f.part(ctx, d, start, end) }}}
 }
 
@@ -99,11 +98,11 @@ func (r *reusing) Close() error {
 	if at, err := r.Seek(0, io.SeekCurrent); err != nil || at < r.size {
 		r.local.keepTail(r.Layer.Digest, r.Tail)
 	}
-	return r.Reader.Close()
+	return r.chunkedReader.Close()
 }
 
 // layers returns the layers that are here and can be searched for parts: first those of images from the same repository, then the newest.
-func (l *Local) layers(ctx context.Context, ref string, but ocispec.Descriptor) (found []chunked.Layer) {
+func (l *Local) layers(ctx context.Context, ref string, but ocispec.Descriptor) (found []tocLayer) {
 	all, err := l.Images.List(ctx)
 	if err != nil {
 		return nil
@@ -124,8 +123,8 @@ func (l *Local) layers(ctx context.Context, ref string, but ocispec.Descriptor) 
 			return nil, nil
 		}
 		seen[d.Digest] = true
-		if chunked.Is(d) {
-			found = append(found, chunked.Layer{Descriptor: d, Open: func() (chunked.Content, error) { return l.Content.ReaderAt(ctx, d) }})
+		if isChunked(d) {
+			found = append(found, tocLayer{Descriptor: d, Open: func() (chunkedContent, error) { return l.Content.ReaderAt(ctx, d) }})
 		}
 		children, _ := images.Children(ctx, l.Content, d) // those of other platforms are not here
 		return children, nil
@@ -180,7 +179,7 @@ func (t ranged) RoundTrip(r *http.Request) (*http.Response, error) {
 	answer, err := t.RoundTripper.RoundTrip(r)
 	if err == nil && answer.StatusCode == http.StatusOK {
 		_ = answer.Body.Close()
-		return nil, chunked.ErrNoRanges
+		return nil, errNoRanges
 	}
 	return answer, err
 }

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/host/network/netif"
 )
 
 // route is a server, and from where it is asked.
@@ -63,7 +63,7 @@ func (r route) dialer() *net.Dialer {
 			kind = unix.SOCK_STREAM
 		}
 		var inside int
-		err := netns.Do(r.netNS, func() (err error) {
+		err := netif.InNamespace(r.netNS, func() (err error) {
 			inside, err = unix.Socket(unix.AF_INET, kind|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
 			return err
 		})

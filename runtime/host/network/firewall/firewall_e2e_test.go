@@ -15,7 +15,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/testbed"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/host/network/netif"
 	own "warren.io/warren/runtime/host/network/nftables"
 )
 
@@ -123,7 +123,7 @@ func TestExamine(t *testing.T) {
 				}
 				return remedies
 			}
-			err := netns.Scratch(func() {
+			err := netif.InScratchNamespace(func() {
 				shell("ip link add eth0 type veth peer name veth0; ip address add 192.0.2.1/24 dev eth0\n" + c.rules)
 				expect("before joining", c.want)
 				tunnels := own.Tunnels{"wgd-" + n.Instance, "wgr-" + n.Instance}

@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"warren.io/warren/runtime/host/network/nftables"
 	own "warren.io/warren/runtime/host/network/nftables"
-	"warren.io/warren/runtime/host/network/nftables/iptables"
 )
 
 // readLegacy returns the filters of the legacy iptables.
@@ -18,15 +18,15 @@ func readLegacy() ([]*filter, error) {
 	if err != nil {
 		return nil, err
 	}
-	nat, err := iptables.Save("nat")
+	nat, err := nftables.SaveLegacy("nat")
 	return append(parseLegacy(lines, input, forward, output), parseLegacy(nat, prerouting)...), err
 }
 
 // parseLegacy returns the filters of a table at some hooks.
-func parseLegacy(lines iptables.Saved, hooks ...hook) (out []*filter) {
+func parseLegacy(lines nftables.SavedRules, hooks ...hook) (out []*filter) {
 	chains, policies := map[string][]rule{}, map[string]string{}
 	for _, line := range lines {
-		switch words := iptables.Words(line); {
+		switch words := nftables.RuleWords(line); {
 		case len(words) >= 2 && strings.HasPrefix(line, ":"):
 			policies[words[0][1:]] = words[1]
 		case len(words) >= 2 && words[0] == "-A":

@@ -12,7 +12,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	own "warren.io/warren/runtime/host/network/nftables"
-	"warren.io/warren/runtime/host/network/nftables/iptables"
 )
 
 // readNftables returns the filters of other programs. Their rules and sets are read when a packet comes to them, until done is called.
@@ -49,7 +48,7 @@ func readNftables() (out []*filter, done func(), err error) {
 				f.handles = append(f.handles, r.Handle)
 			}
 			if f.opened {
-				f.comments, f.place = own.OwnComments(c, chain), iptables.Place(c, chain, rules)
+				f.comments, f.place = own.OwnComments(c, chain), own.PlaceInChain(c, chain, rules)
 			}
 			out = append(out, f)
 		}

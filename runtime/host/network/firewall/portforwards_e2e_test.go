@@ -10,7 +10,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/host/network/netif"
 )
 
 func TestPortForwardsAreFound(t *testing.T) {
@@ -37,7 +37,7 @@ func TestPortForwardsAreFound(t *testing.T) {
 		cases[add+"-d 192.0.2.5"+toCamera] = ""
 	}
 	for script, want := range cases {
-		err := netns.Scratch(func() {
+		err := netif.InScratchNamespace(func() {
 			const link = "ip link add eth0 type veth peer name veth0; ip address add 192.0.2.1/24 dev eth0; "
 			if out, err := exec.Command("sh", "-ec", link+script).CombinedOutput(); err != nil {
 				t.Errorf("%s: %v\n%s", script, err, out)

@@ -12,7 +12,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/network/netif"
-	"warren.io/warren/runtime/host/network/netns"
 )
 
 // TestClosedPorts: a port counts as closed only if no client gets through, and the remedy opens all of a service.
@@ -44,7 +43,7 @@ func TestClosedPorts(t *testing.T) {
 				t.Errorf("%s: %v\n%s", script, err, out)
 			}
 		}
-		err := netns.Scratch(func() {
+		err := netif.InScratchNamespace(func() {
 			shell("ip link add eth0 type veth peer name veth0; ip address add 192.0.2.1/24 dev eth0\n" + c.rules)
 			if got := Exists(); got != c.exists {
 				t.Errorf("%s: there is a firewall = %t", c.rules, got)

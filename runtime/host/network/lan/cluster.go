@@ -13,7 +13,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/host/network/netif"
-	"warren.io/warren/runtime/host/network/netns"
 	"warren.io/warren/runtime/host/network/nftables/nft"
 )
 
@@ -49,7 +48,7 @@ func (c Cluster) checkOverlap(all []config) error {
 // route keeps the traffic of the cluster on its link, whatever routes LANs bring. That includes replies to clients of
 // published ports, which the node has to translate.
 func (c Cluster) route(namespace string) error {
-	inside, err := netns.NewHandle(namespace)
+	inside, err := netif.NamespaceHandle(namespace)
 	if err != nil {
 		return err
 	}
@@ -135,14 +134,14 @@ func (c Cluster) protect(namespace string) error {
 		&expr.Immediate{Register: 1, Data: c.Gateway.AsSlice()},
 		&expr.NAT{Type: expr.NATTypeSourceNAT, Family: unix.NFPROTO_IPV4, RegAddrMin: 1},
 	})
-	if err := netns.Do(namespace, kernel.Flush); err != nil {
+	if err := netif.InNamespace(namespace, kernel.Flush); err != nil {
 		return fmt.Errorf("close the cluster to the LAN: %w", err)
 	}
 	return nil
 }
 
 func hasTable(namespace string, table *nftables.Table) bool {
-	err := netns.Do(namespace, func() error {
+	err := netif.InNamespace(namespace, func() error {
 		_, err := (&nftables.Conn{}).ListTableOfFamily(table.Name, table.Family)
 		return err
 	})

@@ -13,7 +13,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/host/network/netif"
 	"warren.io/warren/runtime/host/network/nftables/nft"
 )
 
@@ -53,7 +53,7 @@ func BlockNodes(namespace string, c host.NetworkConfig, block bool) error {
 	} else {
 		kernel.DelTable(exclusiveTable)
 	}
-	if err := netns.Do(namespace, kernel.Flush); err != nil {
+	if err := netif.InNamespace(namespace, kernel.Flush); err != nil {
 		return fmt.Errorf("set the task's access to nodes: %w", err)
 	}
 	return nil

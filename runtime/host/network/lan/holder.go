@@ -10,7 +10,6 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/network/netif"
-	"warren.io/warren/runtime/host/network/netns"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 )
@@ -64,7 +63,7 @@ func (h *holder) watchMachine(ctx context.Context) {
 
 // reconcile makes the link answer if it may, and mutes it otherwise.
 func (h *holder) reconcile(ctx context.Context) error {
-	inside, err := netns.NewHandle(h.namespace)
+	inside, err := netif.NamespaceHandle(h.namespace)
 	if err != nil {
 		return err
 	}
@@ -107,7 +106,7 @@ func (h *holder) beginListening(ctx context.Context, link netlink.Link) error {
 		return nil
 	}
 	var conn *arpConn
-	err := netns.Do(h.namespace, func() (err error) {
+	err := netif.InNamespace(h.namespace, func() (err error) {
 		conn, err = listenARP(link, h.address.Addr())
 		return err
 	})

@@ -13,7 +13,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/host/network/netif"
-	"warren.io/warren/runtime/host/network/netns"
 	"warren.io/warren/runtime/host/network/nftables/nft"
 )
 
@@ -79,7 +78,7 @@ func (c config) configure(namespace string, inside *netlink.Handle, link netlink
 	if err := mute(inside, link); err != nil {
 		return err
 	}
-	if err := netns.Do(namespace, func() error { return hideOtherAddresses(c.name()) }); err != nil {
+	if err := netif.InNamespace(namespace, func() error { return hideOtherAddresses(c.name()) }); err != nil {
 		return err
 	}
 	if err := inside.LinkSetUp(link); errors.Is(err, unix.EADDRINUSE) {
@@ -165,10 +164,10 @@ func ownLinks(h *netlink.Handle) ([]netlink.Link, error) {
 
 // removeLinks deletes the links of a namespace, which need not exist, except those that were made for keep.
 func removeLinks(namespace string, keep []config) error {
-	if !netns.IsMounted(namespace) {
+	if !netif.IsNamespace(namespace) {
 		return nil
 	}
-	inside, err := netns.NewHandle(namespace)
+	inside, err := netif.NamespaceHandle(namespace)
 	if err != nil {
 		return err
 	}

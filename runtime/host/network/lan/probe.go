@@ -15,7 +15,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/host/network/netif"
-	"warren.io/warren/runtime/host/network/netns"
 )
 
 const probeLink = "warren-probe"
@@ -35,7 +34,7 @@ func checkUnused(ctx context.Context, parent netlink.Link, address netip.Addr) e
 	}
 	defer machine.Close()
 	var rival net.HardwareAddr
-	scratchErr := netns.Scratch(func() { rival, err = probeFromScratch(ctx, machine, parent, address) })
+	scratchErr := netif.InScratchNamespace(func() { rival, err = probeFromScratch(ctx, machine, parent, address) })
 	if err := cmp.Or(scratchErr, err); err != nil {
 		return fmt.Errorf("check that it is free: %w", err)
 	}

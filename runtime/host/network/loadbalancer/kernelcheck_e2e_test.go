@@ -10,23 +10,23 @@ import (
 
 	"github.com/google/nftables"
 
-	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/host/network/netif"
 )
 
 // TestCheck: this kernel has everything, missing features are named, and nothing is left behind.
 func TestCheck(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "ns")
-	inside, _, err := netns.Open(path)
+	inside, _, err := netif.OpenNamespace(path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	inside.Close()
 	t.Cleanup(func() {
-		if err := netns.Remove(path); err != nil {
+		if err := netif.RemoveNamespace(path); err != nil {
 			t.Error(err)
 		}
 	})
-	err = netns.Do(path, func() error {
+	err = netif.InNamespace(path, func() error {
 		began := time.Now()
 		if err := CheckKernel(); err != nil {
 			t.Errorf("this kernel: %v", err)

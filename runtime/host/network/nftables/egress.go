@@ -17,7 +17,6 @@ import (
 
 	"warren.io/warren/runtime/host/network/isolation"
 	"warren.io/warren/runtime/host/network/loadbalancer"
-	"warren.io/warren/runtime/host/network/nftables/iptables"
 	"warren.io/warren/runtime/host/network/nftables/nft"
 )
 
@@ -59,7 +58,7 @@ func (e Egress) setMasquerade(c *nftables.Conn) error {
 	chain := &nftables.Chain{Name: egressChain, Table: table, Type: nftables.ChainTypeNAT,
 		Hooknum: nftables.ChainHookPostrouting, Priority: nftables.ChainPriorityNATSource}
 	comment := fmt.Sprintf("outbound %s not on %s nor %s", e.Subnet.Masked(), e.Bridge, strings.Join(e.Tunnels, ", "))
-	if rules, err := c.GetRules(table, chain); err == nil && len(rules) == 1 && iptables.Comment(rules[0]) == comment {
+	if rules, err := c.GetRules(table, chain); err == nil && len(rules) == 1 && commentOf(rules[0]) == comment {
 		return nil
 	}
 	c.AddTable(table)

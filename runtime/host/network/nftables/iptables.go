@@ -14,7 +14,6 @@ import (
 	"github.com/google/nftables/xt"
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/host/network/nftables/iptables"
 	"warren.io/warren/runtime/host/network/nftables/nft"
 )
 
@@ -23,7 +22,7 @@ import (
 // Each is for one of our links. Other chains belong to the administrator; package firewall reports what they drop.
 
 // CommentPrefix begins the comments of our rules in chains of iptables.
-const CommentPrefix = iptables.CommentPrefix
+const CommentPrefix = commentPrefix
 
 // rule accepts packets that arrive by a link, or leave by it.
 type rule struct {
@@ -90,7 +89,7 @@ func acceptIn(c *nftables.Conn, family nftables.TableFamily, name string, rules 
 
 // Opens reports whether Warren adds its rules to a chain: it is one of iptables, and drops by its policy or by a rule for all packets.
 func Opens(c *nftables.Conn, chain *nftables.Chain) bool {
-	return isIptables(chain) && chain.Hooknum != nil && iptables.Drops(c, chain)
+	return isIptables(chain) && chain.Hooknum != nil && chainDrops(c, chain)
 }
 
 // arrange does the work of accept in one transaction.
@@ -100,11 +99,11 @@ func arrange(c *nftables.Conn, chain *nftables.Chain, rules []rule) error {
 	if err != nil && opens {
 		return fmt.Errorf("read chain %s: %w", chain.Name, err)
 	}
-	ours := slices.DeleteFunc(slices.Clone(have), func(r *nftables.Rule) bool { return !iptables.IsOurs(r) })
+	ours := slices.DeleteFunc(slices.Clone(have), func(r *nftables.Rule) bool { return !isOurs(r) })
 	if opens {
 		ours = including(ours, rules)
 	}
-	place := iptables.Place(c, chain, have)
+	place := PlaceInChain(c, chain, have)
 	if hasPrefix(have[place:], ours) {
 		return nil
 	}
@@ -126,7 +125,7 @@ func arrange(c *nftables.Conn, chain *nftables.Chain, rules []rule) error {
 // including returns our rules with exactly one of each wanted rule.
 func including(ours []*nftables.Rule, wanted []rule) []*nftables.Rule {
 	out := slices.DeleteFunc(slices.Clone(ours), func(old *nftables.Rule) bool {
-		return slices.ContainsFunc(wanted, func(r rule) bool { return iptables.Comment(old) == CommentPrefix+r.comment })
+		return slices.ContainsFunc(wanted, func(r rule) bool { return commentOf(old) == CommentPrefix+r.comment })
 	})
 	if len(out)+len(wanted) == len(ours) {
 		return ours
@@ -201,7 +200,7 @@ func removeForward(c *nftables.Conn, family nftables.TableFamily) error {
 // deleteOurs queues the deletion of our rules; the caller flushes.
 func deleteOurs(c *nftables.Conn, rules []*nftables.Rule) error {
 	for _, r := range rules {
-		if !iptables.IsOurs(r) {
+		if !isOurs(r) {
 			continue
 		}
 		if err := c.DelRule(r); err != nil {
@@ -220,7 +219,7 @@ func isIptables(c *nftables.Chain) bool {
 func OwnComments(c *nftables.Conn, chain *nftables.Chain) (out []string) {
 	rules, _ := c.GetRules(chain.Table, chain)
 	for _, r := range rules {
-		if comment := iptables.Comment(r); strings.HasPrefix(comment, CommentPrefix) {
+		if comment := commentOf(r); strings.HasPrefix(comment, CommentPrefix) {
 			out = append(out, comment)
 		}
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/google/nftables/userdata"
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/host/network/nftables/iptables"
 	"warren.io/warren/runtime/host/network/nftables/nft"
 )
 
@@ -43,7 +42,7 @@ func (e EgressIPv6) install(c *nftables.Conn) error {
 	chains, comment := e.chains(), "outbound "+e.Tasks.String()
 	differs := func(chain ruleChain) bool {
 		have, err := c.GetRules(chain.Table, chain.Chain)
-		isOther := func(r *nftables.Rule) bool { return iptables.Comment(r) != comment }
+		isOther := func(r *nftables.Rule) bool { return commentOf(r) != comment }
 		return err != nil || len(have) != len(chain.rules) || slices.ContainsFunc(have, isOther)
 	}
 	if !slices.ContainsFunc(chains, differs) {

@@ -11,7 +11,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/host/network/nftables/iptables"
 	"warren.io/warren/runtime/internal/idle"
 )
 
@@ -19,20 +18,20 @@ import (
 const legacyLock = "/run/xtables.lock"
 
 // usesLegacy reports whether this network namespace has a legacy table that concerns us.
-func usesLegacy() bool { return iptables.HasLegacy("filter") || iptables.HasLegacy("nat") }
+func usesLegacy() bool { return hasLegacy("filter") || hasLegacy("nat") }
 
 // LegacyRules returns the filter table of the legacy iptables as iptables-save writes it, or nothing if it is not in use.
-func LegacyRules() ([]string, error) { return iptables.Save("filter") }
+func LegacyRules() ([]string, error) { return SaveLegacy("filter") }
 
 // changeLegacy runs the commands that plan returns for the filter table.
-func changeLegacy(plan func(iptables.Saved) []string) (err error) {
+func changeLegacy(plan func(SavedRules) []string) (err error) {
 	for range 2 { // a firewall that is reloading may delete a rule meanwhile
-		var saved iptables.Saved
-		saved, err = iptables.Save("filter")
+		var saved SavedRules
+		saved, err = SaveLegacy("filter")
 		if err == nil {
-			err = iptables.Restore(plan(saved))
+			err = restoreLegacy(plan(saved))
 		}
-		if err == nil || errors.Is(err, iptables.ErrNotInstalled) {
+		if err == nil || errors.Is(err, errNoLegacy) {
 			return nil
 		}
 	}
@@ -41,7 +40,7 @@ func changeLegacy(plan func(iptables.Saved) []string) (err error) {
 
 // acceptLegacy does the work of accept in the legacy iptables.
 func acceptLegacy(chain string, rules []rule) error {
-	return changeLegacy(func(saved iptables.Saved) []string {
+	return changeLegacy(func(saved SavedRules) []string {
 		have, place := saved.Rules(chain), saved.Place(chain)
 		ours := ownLegacy(have)
 		for _, r := range rules {
@@ -64,11 +63,11 @@ func acceptLegacy(chain string, rules []rule) error {
 }
 
 func ownLegacy(rules []string) []string {
-	return slices.DeleteFunc(slices.Clone(rules), func(r string) bool { return !iptables.IsOursLegacy(r) })
+	return slices.DeleteFunc(slices.Clone(rules), func(r string) bool { return !isOursLegacy(r) })
 }
 
 // deletions returns the commands that delete our rules from a chain.
-func deletions(saved iptables.Saved, chain string) (commands []string) {
+func deletions(saved SavedRules, chain string) (commands []string) {
 	for _, r := range ownLegacy(saved.Rules(chain)) {
 		commands = append(commands, "-D "+chain+" "+r)
 	}
@@ -76,11 +75,11 @@ func deletions(saved iptables.Saved, chain string) (commands []string) {
 }
 
 // OpensLegacy is Opens for LegacyRules: it reports whether a chain drops or rejects what no rule accepts, by its policy or by a rule for all packets.
-func OpensLegacy(lines []string, chain string) bool { return iptables.Saved(lines).Drops(chain) }
+func OpensLegacy(lines []string, chain string) bool { return SavedRules(lines).Drops(chain) }
 
 // removeLegacy deletes our rules.
 func removeLegacy() error {
-	return changeLegacy(func(saved iptables.Saved) []string {
+	return changeLegacy(func(saved SavedRules) []string {
 		return append(deletions(saved, "INPUT"), deletions(saved, "FORWARD")...)
 	})
 }

@@ -12,7 +12,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/network/nftables/iptables"
 	"warren.io/warren/runtime/host/network/nftables/nft"
 )
 
@@ -49,7 +48,7 @@ func (t Tunnels) setMSS(c *nftables.Conn) error {
 	chain := &nftables.Chain{Name: mssChain, Table: table, Type: nftables.ChainTypeFilter,
 		Hooknum: nftables.ChainHookForward, Priority: nftables.ChainPriorityMangle}
 	comment := "into " + strings.Join(t, ", ")
-	if rules, err := c.GetRules(table, chain); err == nil && len(rules) == len(t) && (len(rules) == 0 || iptables.Comment(rules[0]) == comment) {
+	if rules, err := c.GetRules(table, chain); err == nil && len(rules) == len(t) && (len(rules) == 0 || commentOf(rules[0]) == comment) {
 		return nil
 	}
 	c.AddTable(table)

@@ -11,8 +11,8 @@ import (
 	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/api/audit"
 	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/explain/why"
 	"warren.io/warren/runtime/internal/chans"
-	"warren.io/warren/runtime/policy/why"
 	"warren.io/warren/runtime/store"
 )
 

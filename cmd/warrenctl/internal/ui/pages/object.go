@@ -13,8 +13,8 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/get"
 	"warren.io/warren/cmd/warrenctl/internal/rollout"
 	"warren.io/warren/cmd/warrenctl/internal/ui/site"
+	"warren.io/warren/runtime/explain/why"
 	"warren.io/warren/runtime/policy/health"
-	"warren.io/warren/runtime/policy/why"
 )
 
 const (

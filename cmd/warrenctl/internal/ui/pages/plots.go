@@ -12,7 +12,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/ui/site"
-	"warren.io/warren/runtime/policy/usage"
+	"warren.io/warren/runtime/explain/usage"
 )
 
 // plots are charts over the same time, with the same marks.

@@ -17,8 +17,8 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctltest"
 	"warren.io/warren/cmd/warrenctl/internal/ui/site"
 	"warren.io/warren/runtime/api/server"
+	"warren.io/warren/runtime/explain/usage"
 	"warren.io/warren/runtime/host/fake"
-	"warren.io/warren/runtime/policy/usage"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
 )

@@ -10,10 +10,10 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/get"
+	"warren.io/warren/runtime/explain/why"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/policy"
 	"warren.io/warren/runtime/policy/health"
-	"warren.io/warren/runtime/policy/why"
 )
 
 // rolloutBox shows the tasks of a service by revision.

@@ -8,7 +8,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/runtime/policy/usage"
+	"warren.io/warren/runtime/explain/usage"
 )
 
 // Range is a span of the history of an object, in steps.

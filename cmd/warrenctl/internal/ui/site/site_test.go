@@ -18,8 +18,8 @@ import (
 	"warren.io/warren/runtime/api/access"
 	"warren.io/warren/runtime/api/server"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/explain/why"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/policy/why"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
 )

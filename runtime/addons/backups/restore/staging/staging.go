@@ -23,7 +23,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/addons/backups/restore"
-	"warren.io/warren/runtime/addons/backups/restore/partial"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/volumes"
@@ -176,7 +175,7 @@ func Unpack(ctx context.Context, source *restore.Source, b restore.Backup, dir s
 	progress func(written int64) error) error {
 	var reported time.Time
 	walk := func(to volumebackup.Sink) error { return source.Walk(ctx, b, to) }
-	return partial.FromWalk(ctx, dir, b.WalkID(), walk, func(written int64) error {
+	return FillFromWalk(ctx, dir, b.WalkID(), walk, func(written int64) error {
 		if time.Since(reported) < every {
 			return nil
 		}

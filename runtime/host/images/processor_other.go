@@ -1,0 +1,5 @@
+//go:build !linux
+
+package images
+
+func runs32Bit(string) bool { return false }

@@ -1,9 +1,0 @@
-package taskvolumes
-
-import (
-	"warren.io/warren/runtime/host/volumes"
-	"warren.io/warren/runtime/policy/checkpoint"
-)
-
-// Checkpoints returns the snapshots that the node takes before updates. It is called once.
-func (v *Supervisor) Checkpoints() checkpoint.Disk { return volumes.NewCheckpoints(v.snapshots) }
