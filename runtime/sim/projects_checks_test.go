@@ -203,13 +203,13 @@ func (j *limitsJudge) judgeSize(t *v1.Task, what string) {
 		if at == slot && other != t {
 			before = max(before, has)
 		}
-		if has != noLimit {
-			slots[at] = max(slots[at], has)
-		}
+		slots[at] = max(slots[at], has)
 	}
 	sum := 0
 	for _, has := range slots {
-		sum += has
+		if has != noLimit { // its successor with a limit takes less, also if one commit makes both that and t
+			sum += has
+		}
 	}
 	switch ceiling := j.ceiling(team); {
 	case ceiling == 0 || memory <= before:
