@@ -13,11 +13,11 @@ type Config = meta.Resource[ConfigSpec, ConfigStatus]
 // ConfigSpec is written by users.
 type ConfigSpec struct {
 	// Data maps file names to their content as text.
-	Data map[string]string `json:"data,omitempty"`
+	Data map[string]string `json:"data,omitempty" project:"confined"`
 	// BinaryData maps file names to their content in base64.
-	BinaryData map[string]Blob `json:"binaryData,omitempty"`
+	BinaryData map[string]Blob `json:"binaryData,omitempty" project:"confined"`
 	// Files lists files next to the manifest, each as PATH, KEY=PATH or DIRECTORY. Their content becomes Data when the manifest is read.
-	Files []string `json:"files,omitempty"`
+	Files []string `json:"files,omitempty" project:"confined"`
 }
 
 // ConfigStatus is empty in this release.

@@ -15,46 +15,46 @@ import (
 // task reach each other at localhost. To see its logs, run warrenctl logs TASK -c NAME.
 type Container struct {
 	// Name identifies the container within the task.
-	Name string `json:"name"`
+	Name string `json:"name" project:"confined"`
 	// Image is an image reference, written like the service's. Default: the image of the service.
 	Image string `json:"image,omitempty"`
 	// Command replaces the entrypoint of the image.
-	Command []string `json:"command,omitempty"`
+	Command []string `json:"command,omitempty" project:"confined"`
 	// Args replaces the command (CMD) of the image.
-	Args []string `json:"args,omitempty"`
+	Args []string `json:"args,omitempty" project:"confined"`
 	// Env sets environment variables, like the same field of the service. It is not inherited from the service.
-	Env Env `json:"env,omitempty"`
+	Env Env `json:"env,omitempty" project:"confined"`
 	// WorkingDir is the working directory. It is not inherited from the service.
-	WorkingDir string `json:"workingDir,omitempty"`
+	WorkingDir string `json:"workingDir,omitempty" project:"confined"`
 	// User is the user of the process, written like the service's. It is not inherited from the service.
-	User string `json:"user,omitempty"`
+	User string `json:"user,omitempty" project:"confined"`
 	// EnvFrom takes variables from Secrets, Configs and the task, like the same field of the service. It is not inherited from the service.
-	EnvFrom []EnvSource `json:"envFrom,omitempty"`
+	EnvFrom []EnvSource `json:"envFrom,omitempty" project:"confined"`
 	// ExpandEnv expands $(NAME), like the same field of the service. It is not inherited from the service.
-	ExpandEnv bool `json:"expandEnv,omitempty"`
+	ExpandEnv bool `json:"expandEnv,omitempty" project:"confined"`
 	// RunAsGroup is the numeric primary group. It is not inherited from the service.
-	RunAsGroup *int64 `json:"runAsGroup,omitempty"`
+	RunAsGroup *int64 `json:"runAsGroup,omitempty" project:"confined"`
 	// RunAsNonRoot refuses to run the container as root. It is not inherited from the service.
-	RunAsNonRoot bool `json:"runAsNonRoot,omitempty"`
+	RunAsNonRoot bool `json:"runAsNonRoot,omitempty" project:"confined"`
 	// Limits are the most that the container may use of each resource. It has no reservations of its own: include its needs in those of the
 	// service.
-	Limits Limits `json:"limits,omitzero"`
+	Limits Limits `json:"limits,omitzero" project:"confined"`
 	// Mounts are the mounts of this container. Containers share files by mounting the same volume or emptyDir.
-	Mounts []Mount `json:"mounts,omitempty"`
+	Mounts []Mount `json:"mounts,omitempty" project:"confined"`
 	// ReadOnlyRootFilesystem makes the root file system read-only, so the container can only write to mounts.
-	ReadOnlyRootFilesystem bool `json:"readOnlyRootFilesystem,omitempty"`
+	ReadOnlyRootFilesystem bool `json:"readOnlyRootFilesystem,omitempty" project:"confined"`
 	// Capabilities are the Linux capabilities of the container. Default: the usual set, minus those that the service drops.
-	Capabilities Capabilities `json:"capabilities,omitzero"`
+	Capabilities Capabilities `json:"capabilities,omitzero" project:"confined"`
 	// Devices requests devices for the container. The devices of an init container are released when it exits.
-	Devices []DeviceRequest `json:"devices,omitempty"`
+	Devices []DeviceRequest `json:"devices,omitempty" project:"confined"`
 	// TTY allocates a terminal.
-	TTY bool `json:"tty,omitempty"`
+	TTY bool `json:"tty,omitempty" project:"confined"`
 }
 
 // PreStop runs before a task gets its stop signal.
 type PreStop struct {
 	// Exec runs a command in the task. The time that it takes counts towards stopGracePeriod.
-	Exec *ExecCheck `json:"exec"`
+	Exec *ExecCheck `json:"exec" project:"confined"`
 }
 
 // MaxContainers limits the number of init containers and of sidecars.

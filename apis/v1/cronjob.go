@@ -17,24 +17,24 @@ type CronJob = meta.Resource[CronJobSpec, CronJobStatus]
 type CronJobSpec struct {
 	// Schedule is a crontab line of minute, hour, day of the month, month and day of the week, such as "30 2 * * 1-5". It may also be @hourly,
 	// @daily, @weekly, @monthly, @yearly, or an interval such as "@every 90s".
-	Schedule string `json:"schedule"`
+	Schedule string `json:"schedule" project:"confined"`
 	// TimeZone is the time zone of the schedule, such as Europe/Berlin. Default UTC.
-	TimeZone string `json:"timeZone,omitempty"`
+	TimeZone string `json:"timeZone,omitempty" project:"confined"`
 	// Node binds the runs to one node, which starts them itself, even while it is disconnected. Default: the leader starts them, on any node.
-	Node string `json:"node,omitempty"`
+	Node string `json:"node,omitempty" project:"confined"`
 	// ConcurrencyPolicy is what happens if the previous job is still running: Allow starts another, up to 10; Forbid skips the run; Replace
 	// deletes the previous job. Default Allow.
-	ConcurrencyPolicy ConcurrencyPolicy `json:"concurrencyPolicy,omitempty"`
+	ConcurrencyPolicy ConcurrencyPolicy `json:"concurrencyPolicy,omitempty" project:"confined"`
 	// Suspend stops the creation of new jobs. Running jobs continue.
-	Suspend bool `json:"suspend,omitempty"`
+	Suspend bool `json:"suspend,omitempty" project:"confined"`
 	// StartingDeadlineSeconds is how late a run may still start, for example after a power cut. Default: the latest missed run always starts.
-	StartingDeadlineSeconds *int64 `json:"startingDeadlineSeconds,omitempty"`
+	StartingDeadlineSeconds *int64 `json:"startingDeadlineSeconds,omitempty" project:"confined"`
 	// SuccessfulJobsHistoryLimit is the number of successful jobs that are kept. Default 3.
-	SuccessfulJobsHistoryLimit *int `json:"successfulJobsHistoryLimit,omitempty"`
+	SuccessfulJobsHistoryLimit *int `json:"successfulJobsHistoryLimit,omitempty" project:"confined"`
 	// FailedJobsHistoryLimit is the number of failed jobs that are kept. Default 1.
-	FailedJobsHistoryLimit *int `json:"failedJobsHistoryLimit,omitempty"`
+	FailedJobsHistoryLimit *int `json:"failedJobsHistoryLimit,omitempty" project:"confined"`
 	// JobTemplate is the spec of the jobs.
-	JobTemplate JobSpec `json:"jobTemplate"`
+	JobTemplate JobSpec `json:"jobTemplate" project:"confined"`
 }
 
 // ConcurrencyPolicy says what happens when a run is due and the previous one has not finished.

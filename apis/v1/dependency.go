@@ -15,11 +15,11 @@ type Dependency struct {
 	// Job is the name of a job. Until it has completed, a service keeps running its earlier template.
 	Job string `json:"job,omitempty"`
 	// Condition is the state to wait for: Started, Ready or Completed. Default: Ready, and Completed for a job.
-	Condition DependencyCondition `json:"condition,omitempty"`
+	Condition DependencyCondition `json:"condition,omitempty" project:"confined"`
 	// Restart replaces the tasks whenever an update or a restart of the other service completes.
-	Restart bool `json:"restart,omitempty"`
+	Restart bool `json:"restart,omitempty" project:"confined"`
 	// Optional lets tasks start even if the dependency does not exist, has no replicas, or has failed.
-	Optional bool `json:"optional,omitempty"`
+	Optional bool `json:"optional,omitempty" project:"confined"`
 }
 
 // Key returns the key of the service or job.

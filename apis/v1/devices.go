@@ -15,11 +15,11 @@ type DeviceRequest struct {
 	// request one specific device.
 	Class string `json:"class"`
 	// Count is the number of devices. Default 1.
-	Count int `json:"count,omitempty"`
+	Count int `json:"count,omitempty" project:"confined"`
 	// Shared lets other tasks that also set it use the same devices. By default, a task has exclusive use.
-	Shared bool `json:"shared,omitempty"`
+	Shared bool `json:"shared,omitempty" project:"confined"`
 	// Path is where the task finds the device, such as /dev/ttyACM0. Default: where the node has it.
-	Path string `json:"path,omitempty"`
+	Path string `json:"path,omitempty" project:"confined"`
 }
 
 // MaxDevices limits the devices of a task.

@@ -22,14 +22,14 @@ const HostGateway = "host-gateway"
 type DNS struct {
 	// Nameservers are the addresses of up to 3 DNS servers that the task queries instead of its node. These servers do not know the names of
 	// services and tasks.
-	Nameservers []string `json:"nameservers,omitempty"`
+	Nameservers []string `json:"nameservers,omitempty" project:"confined"`
 	// Forwarders are the DNS servers to which the node forwards queries for names outside the cluster, instead of its own servers. A loopback
 	// address means the task itself.
 	Forwarders []string `json:"forwarders,omitempty"`
 	// Searches replace the search domains of the node.
-	Searches []string `json:"searches,omitempty"`
+	Searches []string `json:"searches,omitempty" project:"confined"`
 	// Options are options for resolv.conf, such as ndots:2.
-	Options []string `json:"options,omitempty"`
+	Options []string `json:"options,omitempty" project:"confined"`
 }
 
 // Limits of resolv.conf and hosts. The C library does not use more name servers than that.

@@ -15,9 +15,9 @@ import (
 // Egress lists what tasks may reach outside the cluster, where the addresses of the nodes count as outside.
 type Egress struct {
 	// Mode is Enforce or Report. Report refuses nothing, and only records what Enforce would refuse. Default Enforce.
-	Mode EgressMode `json:"mode,omitempty"`
+	Mode EgressMode `json:"mode,omitempty" project:"confined"`
 	// Allow lists the destinations that the tasks may reach. Default: none.
-	Allow []Destination `json:"allow,omitempty"`
+	Allow []Destination `json:"allow,omitempty" project:"confined"`
 }
 
 // EgressMode says what happens to a packet that no rule allows.
@@ -33,11 +33,11 @@ const (
 type Destination struct {
 	// To is an IPv4 or IPv6 address, a range like 192.168.1.0/24, a DNS name, or a pattern like *.example.com for all
 	// names below a domain.
-	To string `json:"to"`
+	To string `json:"to" project:"confined"`
 	// Except lists addresses and ranges within the range in to that this rule does not allow.
-	Except []string `json:"except,omitempty"`
+	Except []string `json:"except,omitempty" project:"confined"`
 	// Ports lists TCP ports like 443 or 8000-8100, UDP ports like 123/udp, and icmp. Default: all ports and protocols.
-	Ports []DestinationPort `json:"ports,omitempty"`
+	Ports []DestinationPort `json:"ports,omitempty" project:"confined"`
 }
 
 // DestinationPort is an entry in the ports of a Destination.

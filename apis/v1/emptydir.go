@@ -5,9 +5,9 @@ import "warren.io/warren/apis/meta"
 // EmptyDir is a directory of a task on the disk of its node.
 type EmptyDir struct {
 	// Name identifies the directory within the task. Containers that use the same name share the directory.
-	Name string `json:"name"`
+	Name string `json:"name" project:"confined"`
 	// Size is the size limit, such as 500Mi. A task that exceeds it is stopped and replaced. Default: no limit.
-	Size meta.Bytes `json:"size,omitempty"`
+	Size meta.Bytes `json:"size,omitempty" project:"confined"`
 }
 
 func (d *EmptyDir) validate(p *meta.Problems, at string) {

@@ -26,19 +26,19 @@ var envFieldNames = []string{
 // EnvSource is a Secret or Config whose keys become variables, or the source of a single variable.
 type EnvSource struct {
 	// Name is the name of a single variable to set. It requires Key or Field.
-	Name string `json:"name,omitempty"`
+	Name string `json:"name,omitempty" project:"confined"`
 	// Secret is the name of a Secret to read. Exactly one of Secret, Config and Field must be set.
 	Secret string `json:"secret,omitempty"`
 	// Config is the name of a Config to read.
 	Config string `json:"config,omitempty"`
 	// Key is the key that holds the value of the single variable. Default: each key becomes a variable.
-	Key string `json:"key,omitempty"`
+	Key string `json:"key,omitempty" project:"confined"`
 	// Field takes the value from the task or its node.
-	Field EnvField `json:"field,omitempty"`
+	Field EnvField `json:"field,omitempty" project:"confined"`
 	// Prefix is prepended to each key to form the name of its variable.
-	Prefix string `json:"prefix,omitempty"`
+	Prefix string `json:"prefix,omitempty" project:"confined"`
 	// Optional lets tasks start without the variables while the object or its key does not exist.
-	Optional bool `json:"optional,omitempty"`
+	Optional bool `json:"optional,omitempty" project:"confined"`
 }
 
 // Source returns the Secret or Config. ok is false for a field.

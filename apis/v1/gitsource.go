@@ -22,38 +22,38 @@ type GitSourceSpec struct {
 	URL string `json:"url"`
 	// Ref is a branch, a tag, a commit, or a version range such as ">=1.2 <2", which selects the tag with the highest matching version. Default:
 	// the default branch of the repository.
-	Ref string `json:"ref,omitempty"`
+	Ref string `json:"ref,omitempty" project:"confined"`
 	// Path is the directory that holds the manifests. Its subdirectories are read too. Default: the root of the repository.
-	Path string `json:"path,omitempty"`
+	Path string `json:"path,omitempty" project:"confined"`
 	// Interval is how often the repository is polled and manual changes to its objects are reverted. Default 1m.
-	Interval meta.Duration `json:"interval,omitempty"`
+	Interval meta.Duration `json:"interval,omitempty" project:"confined"`
 	// Prune deletes objects that an earlier commit contained and the current one does not.
-	Prune bool `json:"prune,omitempty"`
+	Prune bool `json:"prune,omitempty" project:"confined"`
 	// Suspend stops following the repository. Existing objects remain.
-	Suspend bool `json:"suspend,omitempty"`
+	Suspend bool `json:"suspend,omitempty" project:"confined"`
 	// Credentials is the name of a Secret. For HTTPS its keys are username and password (or token), and ca for a server with a private certificate
 	// authority. For SSH they are ssh-privatekey and known_hosts. The key webhook is for servers that announce pushes.
 	Credentials string `json:"credentials,omitempty"`
 	// Verify are public keys: SSH keys, or the output of gpg --armor --export. If set, a commit is only applied if it or its tag was signed with
 	// one of them.
-	Verify []string `json:"verify,omitempty"`
+	Verify []string `json:"verify,omitempty" project:"confined"`
 	// Windows are the times at which changes may be applied. At other times, changes wait for the next window. Default: always.
-	Windows []Window `json:"windows,omitempty"`
+	Windows []Window `json:"windows,omitempty" project:"confined"`
 	// TimeZone is the time zone of windows, like Europe/Berlin. Default: UTC.
-	TimeZone string `json:"timeZone,omitempty"`
+	TimeZone string `json:"timeZone,omitempty" project:"confined"`
 	// Substitute names Configs whose values replace ${KEY} in the manifests. Later Configs take precedence.
 	Substitute []string `json:"substitute,omitempty"`
 	// HealthTimeout is how long to wait until all services that a commit changes are running. Time spent fetching images and in pauses of updates
 	// does not count. Default 10m.
-	HealthTimeout meta.Duration `json:"healthTimeout,omitempty"`
+	HealthTimeout meta.Duration `json:"healthTimeout,omitempty" project:"confined"`
 	// OnFailure is what happens if the services of a commit fail or do not start in time: Rollback or Hold. Default Rollback, to the last commit
 	// whose services were healthy.
-	OnFailure SourceFailure `json:"onFailure,omitempty"`
+	OnFailure SourceFailure `json:"onFailure,omitempty" project:"confined"`
 	// Confirm is the time within which a user must run warrenctl confirm. Otherwise the last good commit is restored. Default: no confirmation is
 	// needed.
 	Confirm meta.Duration `json:"confirm,omitempty"`
 	// Decryption names the key for files encrypted with SOPS. Without it, such files are rejected.
-	Decryption Decryption `json:"decryption,omitzero"`
+	Decryption Decryption `json:"decryption,omitzero" project:"confined"`
 	// AllowNodeSettings lets commits change the settings of nodes.
 	AllowNodeSettings bool `json:"allowNodeSettings,omitempty"`
 }
@@ -256,11 +256,11 @@ func ShortCommit(hash string) string { return hash[:min(len(hash), 12)] }
 // Window is a time of the week at which changes are applied.
 type Window struct {
 	// Days are the days on which the window begins, like [Sat, Sun] or [Mon-Fri]. Default: all.
-	Days []string `json:"days,omitempty"`
+	Days []string `json:"days,omitempty" project:"confined"`
 	// From is the time of day at which the window begins, such as 22:00.
-	From string `json:"from"`
+	From string `json:"from" project:"confined"`
 	// To is the time of day at which the window ends. If it is earlier than From, the window ends on the next day.
-	To string `json:"to"`
+	To string `json:"to" project:"confined"`
 }
 
 var weekdays = []string{"Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday"}

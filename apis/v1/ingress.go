@@ -20,19 +20,19 @@ type Ingress = meta.Resource[IngressSpec, IngressStatus]
 // IngressSpec says which requests go to which service, and on which nodes.
 type IngressSpec struct {
 	// Rules are the routes. A request matches the rule with the most specific host and, among those, the longest path.
-	Rules []IngressRule `json:"rules"`
+	Rules []IngressRule `json:"rules" project:"confined"`
 	// TLS configures where the certificates of hosts come from. Default: none, and the hosts are served over HTTP only.
-	TLS []IngressTLS `json:"tls,omitempty"`
+	TLS []IngressTLS `json:"tls,omitempty" project:"confined"`
 	// AllowHTTP serves the rules over plain HTTP too, even if their host has TLS settings in this or another Ingress. Default: such requests are
 	// redirected to HTTPS.
-	AllowHTTP bool `json:"allowHTTP,omitempty"`
+	AllowHTTP bool `json:"allowHTTP,omitempty" project:"confined"`
 	// Nodes selects the nodes that serve the rules. Default: all.
-	Nodes NodeSelector `json:"nodes,omitzero"`
+	Nodes NodeSelector `json:"nodes,omitzero" project:"confined"`
 	// TrustedProxies are the addresses and networks of proxies in front of the nodes. Their X-Forwarded-For and
 	// X-Forwarded-Proto name the client and its scheme. Default: none.
-	TrustedProxies []string `json:"trustedProxies,omitempty"`
+	TrustedProxies []string `json:"trustedProxies,omitempty" project:"confined"`
 	// AccessLog makes each node keep the latest requests in memory.
-	AccessLog bool `json:"accessLog,omitempty"`
+	AccessLog bool `json:"accessLog,omitempty" project:"confined"`
 }
 
 // IngressRule routes the requests for a host and a path to a port of a service.
@@ -40,38 +40,38 @@ type IngressSpec struct {
 type IngressRule struct {
 	// Host is a name such as shop.example.org, or a wildcard such as *.example.org, which matches one additional label. Default: any host that no
 	// other rule names.
-	Host string `json:"host,omitempty"`
+	Host string `json:"host,omitempty" project:"confined"`
 	// Path is the URL path, matched segment by segment: /api matches /api and /api/orders, but not /apis. Default /.
-	Path string `json:"path,omitempty"`
+	Path string `json:"path,omitempty" project:"confined"`
 	// PathType is how the path is matched: Prefix or Exact. Default Prefix.
-	PathType PathType `json:"pathType,omitempty"`
+	PathType PathType `json:"pathType,omitempty" project:"confined"`
 	// Service is the name of the service whose ready tasks get the requests. It is required without ui.
 	Service string `json:"service,omitempty"`
 	// UI serves the page of warrenctl ui in place of a service, at the whole host and only on managers. Only admins
 	// may write an Ingress that has it.
 	UI *IngressUI `json:"ui,omitempty"`
 	// Port is one of the ports of the service. Default: its only TCP port, which the rule keeps if the service gets others.
-	Port int `json:"port,omitempty"`
+	Port int `json:"port,omitempty" project:"confined"`
 	// Protocol is the protocol between the ingress and the tasks: HTTP, H2C for HTTP/2 without TLS, or HTTPS, which
 	// accepts any certificate. Default HTTP, with H2C for gRPC requests.
-	Protocol BackendProtocol `json:"protocol,omitempty"`
+	Protocol BackendProtocol `json:"protocol,omitempty" project:"confined"`
 
 	// Allow admits only clients with certain addresses.
-	Allow *IngressAllow `json:"allow,omitempty"`
+	Allow *IngressAllow `json:"allow,omitempty" project:"confined"`
 	// Redirect answers with a redirect, before any authentication.
-	Redirect *IngressRedirect `json:"redirect,omitempty"`
+	Redirect *IngressRedirect `json:"redirect,omitempty" project:"confined"`
 	// BasicAuth asks for a user name and a password.
-	BasicAuth *IngressBasicAuth `json:"basicAuth,omitempty"`
+	BasicAuth *IngressBasicAuth `json:"basicAuth,omitempty" project:"confined"`
 	// ForwardAuth asks another service whether to admit each request.
-	ForwardAuth *IngressForwardAuth `json:"forwardAuth,omitempty"`
+	ForwardAuth *IngressForwardAuth `json:"forwardAuth,omitempty" project:"confined"`
 	// Rewrite changes the path that the service gets.
-	Rewrite *IngressRewrite `json:"rewrite,omitempty"`
+	Rewrite *IngressRewrite `json:"rewrite,omitempty" project:"confined"`
 	// RequestHeaders changes the headers that the service gets, including Host.
-	RequestHeaders *IngressHeaders `json:"requestHeaders,omitempty"`
+	RequestHeaders *IngressHeaders `json:"requestHeaders,omitempty" project:"confined"`
 	// StickyCookie sends all requests of a browser to one task.
-	StickyCookie *IngressStickyCookie `json:"stickyCookie,omitempty"`
+	StickyCookie *IngressStickyCookie `json:"stickyCookie,omitempty" project:"confined"`
 	// ResponseHeaders changes the headers of all responses.
-	ResponseHeaders *IngressHeaders `json:"responseHeaders,omitempty"`
+	ResponseHeaders *IngressHeaders `json:"responseHeaders,omitempty" project:"confined"`
 }
 
 // PathType says how the path of a rule is matched.

@@ -16,20 +16,20 @@ import (
 // IngressAllow limits who may use a rule.
 type IngressAllow struct {
 	// Addresses are IP addresses and networks, like 192.168.1.0/24. Other clients get 403.
-	Addresses []string `json:"addresses"`
+	Addresses []string `json:"addresses" project:"confined"`
 }
 
 // IngressRedirect answers requests with a redirect.
 type IngressRedirect struct {
 	// Regex is a regular expression (RE2) for the URL, with scheme, host and query. Requests that do not match go on
 	// to the service. Default: all are redirected.
-	Regex string `json:"regex,omitempty"`
+	Regex string `json:"regex,omitempty" project:"confined"`
 	// To is the new URL. With regex it replaces each match, and ${1} stands for the first group.
-	To string `json:"to"`
+	To string `json:"to" project:"confined"`
 	// Status is 301, 302, 303, 307 or 308. Default: 302 for GET and HEAD, and 307 for other methods.
-	Status int `json:"status,omitempty"`
+	Status int `json:"status,omitempty" project:"confined"`
 	// Permanent changes the default of status to 301 and 308.
-	Permanent bool `json:"permanent,omitempty"`
+	Permanent bool `json:"permanent,omitempty" project:"confined"`
 }
 
 // IngressBasicAuth asks for a user name and a password.
@@ -37,11 +37,11 @@ type IngressBasicAuth struct {
 	// Secret is the name of a Secret with an htpasswd file. Its hashes are bcrypt, MD5 ($apr1$, $1$) or {SHA}.
 	Secret string `json:"secret"`
 	// Key is the key of the file in the Secret. Default: auth.
-	Key string `json:"key,omitempty"`
+	Key string `json:"key,omitempty" project:"confined"`
 	// Realm is the name under which browsers remember the password. Default: Restricted.
-	Realm string `json:"realm,omitempty"`
+	Realm string `json:"realm,omitempty" project:"confined"`
 	// UserHeader is a header in which the service gets the name of the user. Default: none.
-	UserHeader string `json:"userHeader,omitempty"`
+	UserHeader string `json:"userHeader,omitempty" project:"confined"`
 }
 
 // FileKey returns the key of the htpasswd file in the Secret.
@@ -52,52 +52,52 @@ type IngressForwardAuth struct {
 	// Service gets a GET with the headers of each request. 2xx admits the request; other answers go to the client.
 	Service string `json:"service"`
 	// Port is one of the ports of that service. Default: its only TCP port.
-	Port int `json:"port,omitempty"`
+	Port int `json:"port,omitempty" project:"confined"`
 	// Path is the path of the GET, and may have a query. Default: /.
-	Path string `json:"path,omitempty"`
+	Path string `json:"path,omitempty" project:"confined"`
 	// SendHeaders are the headers of the client that are sent with it. Default: all.
-	SendHeaders []string `json:"sendHeaders,omitempty"`
+	SendHeaders []string `json:"sendHeaders,omitempty" project:"confined"`
 	// CopyHeaders are copied from its answer to the request, like Remote-User. Clients cannot send them.
-	CopyHeaders []string `json:"copyHeaders,omitempty"`
+	CopyHeaders []string `json:"copyHeaders,omitempty" project:"confined"`
 	// SignIn is a URL to which the client is redirected in place of a 401. In it, {url} stands for the escaped URL of
 	// the request, {uri} for its escaped path and query, and {host} for its host.
-	SignIn string `json:"signIn,omitempty"`
+	SignIn string `json:"signIn,omitempty" project:"confined"`
 }
 
 // IngressRewrite changes the path, in the order of the fields. The query stays.
 type IngressRewrite struct {
 	// StripPrefix is removed from paths that begin with these segments, and is sent as X-Forwarded-Prefix.
-	StripPrefix string `json:"stripPrefix,omitempty"`
+	StripPrefix string `json:"stripPrefix,omitempty" project:"confined"`
 	// Regex is a regular expression (RE2) for the path, with its escapes.
-	Regex string `json:"regex,omitempty"`
+	Regex string `json:"regex,omitempty" project:"confined"`
 	// Replacement replaces each match of regex. ${1} stands for the first group.
-	Replacement string `json:"replacement,omitempty"`
+	Replacement string `json:"replacement,omitempty" project:"confined"`
 	// AddPrefix is put before the path.
-	AddPrefix string `json:"addPrefix,omitempty"`
+	AddPrefix string `json:"addPrefix,omitempty" project:"confined"`
 }
 
 // IngressHeaders changes the headers of requests or responses.
 type IngressHeaders struct {
 	// Remove are the names of headers that are removed.
-	Remove []string `json:"remove,omitempty"`
+	Remove []string `json:"remove,omitempty" project:"confined"`
 	// Set has headers by name. They replace those of the same name.
-	Set map[string]string `json:"set,omitempty"`
+	Set map[string]string `json:"set,omitempty" project:"confined"`
 }
 
 // IngressStickyCookie keeps a browser with one task.
 type IngressStickyCookie struct {
 	// Name is the name of the cookie. Each service of a host needs its own.
-	Name string `json:"name"`
+	Name string `json:"name" project:"confined"`
 	// Path is its attribute Path. Default: /.
-	Path string `json:"path,omitempty"`
+	Path string `json:"path,omitempty" project:"confined"`
 	// MaxAge is how long a browser keeps it. Default: until the browser is closed.
-	MaxAge meta.Duration `json:"maxAge,omitempty"`
+	MaxAge meta.Duration `json:"maxAge,omitempty" project:"confined"`
 	// Secure keeps browsers from sending it without TLS.
-	Secure bool `json:"secure,omitempty"`
+	Secure bool `json:"secure,omitempty" project:"confined"`
 	// HTTPOnly hides it from scripts.
-	HTTPOnly bool `json:"httpOnly,omitempty"`
+	HTTPOnly bool `json:"httpOnly,omitempty" project:"confined"`
 	// SameSite is Lax, Strict or None. Default: the browser decides.
-	SameSite string `json:"sameSite,omitempty"`
+	SameSite string `json:"sameSite,omitempty" project:"confined"`
 }
 
 // IsProtected reports whether a rule admits only some clients.

@@ -18,18 +18,18 @@ type IngressTLS struct {
 	// Secret is the name of a Secret with the keys tls.crt and tls.key.
 	Secret string `json:"secret,omitempty"`
 	// Issuer is "ACME", or "Internal" for the cluster's own certificate authority. The cluster obtains a certificate for each host and renews it.
-	Issuer IssuerType `json:"issuer,omitempty"`
+	Issuer IssuerType `json:"issuer,omitempty" project:"confined"`
 	// ACME configures the issuer "ACME".
-	ACME ACME `json:"acme,omitzero"`
+	ACME ACME `json:"acme,omitzero" project:"confined"`
 }
 
 // ACME configures where certificates are ordered. Ordering a certificate accepts the server's terms of service.
 type ACME struct {
 	// Directory is the URL of the server's directory. Default: that of Let's Encrypt. Any other server must be listed in spec.acmeDirectories of
 	// the Cluster.
-	Directory string `json:"directory,omitempty"`
+	Directory string `json:"directory,omitempty" project:"confined"`
 	// Email is the contact address of the ACME account.
-	Email string `json:"email,omitempty"`
+	Email string `json:"email,omitempty" project:"confined"`
 	// Secret is the name of a Secret with the key ca, for a server with a private certificate authority, or the keys eab-kid and eab-hmac-key, for
 	// an external account binding, or all three.
 	Secret string `json:"secret,omitempty"`

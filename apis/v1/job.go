@@ -19,33 +19,33 @@ type JobSpec struct {
 	TaskTemplate
 	// Completions is the number of tasks that must succeed. Default: no task is started after the first success, and the job is complete when all
 	// its tasks have ended.
-	Completions *int `json:"completions,omitempty"`
+	Completions *int `json:"completions,omitempty" project:"confined"`
 	// Parallelism is the number of tasks that run at the same time. Default 1.
-	Parallelism *int `json:"parallelism,omitempty"`
+	Parallelism *int `json:"parallelism,omitempty" project:"confined"`
 	// BackoffLimit is the number of retries after which the job fails. Default 6.
-	BackoffLimit *int `json:"backoffLimit,omitempty"`
+	BackoffLimit *int `json:"backoffLimit,omitempty" project:"confined"`
 	// ActiveDeadlineSeconds limits how long the job may run, counted from its start. When the time is up, the tasks are stopped and the job fails.
 	// Default: no limit.
-	ActiveDeadlineSeconds int64 `json:"activeDeadlineSeconds,omitempty"`
+	ActiveDeadlineSeconds int64 `json:"activeDeadlineSeconds,omitempty" project:"confined"`
 	// TTLSecondsAfterFinished is how long a finished job is kept. Default: until it is deleted. If the job belongs to a set, only its tasks
 	// are deleted, so that the set does not run it again.
-	TTLSecondsAfterFinished *int64 `json:"ttlSecondsAfterFinished,omitempty"`
+	TTLSecondsAfterFinished *int64 `json:"ttlSecondsAfterFinished,omitempty" project:"confined"`
 	// Suspend stops the tasks of the job and starts no new ones.
-	Suspend bool `json:"suspend,omitempty"`
+	Suspend bool `json:"suspend,omitempty" project:"confined"`
 	// Placement restricts the nodes on which the tasks run. Default: any node.
-	Placement Placement `json:"placement,omitzero"`
+	Placement Placement `json:"placement,omitzero" project:"confined"`
 	// Priority is like that of a service. A change applies to the tasks that are created after it. Default 0.
 	Priority int `json:"priority,omitempty"`
 	// Eviction is like that of a service. A change applies to the tasks that are created after it. Default Auto.
 	Eviction EvictionPolicy `json:"eviction,omitempty"`
 	// NodeLoss configures what happens to a task whose node is down. Default: it counts as failed after 5m, unless it can run on no other node.
-	NodeLoss *NodeLoss `json:"nodeLoss,omitempty"`
+	NodeLoss *NodeLoss `json:"nodeLoss,omitempty" project:"confined"`
 	// Networks are the networks that the tasks join. Default: the network named default.
 	Networks []string `json:"networks,omitempty"`
 	// Egress is like that of a service. A change applies at once. Default: no limit.
-	Egress *Egress `json:"egress,omitempty"`
+	Egress *Egress `json:"egress,omitempty" project:"confined"`
 	// DependsOn lists services that must be up, and jobs that must have completed, before a task starts.
-	DependsOn []Dependency `json:"dependsOn,omitempty"`
+	DependsOn []Dependency `json:"dependsOn,omitempty" project:"confined"`
 	// Debug makes the job look into a task or a node.
 	Debug *DebugTarget `json:"debug,omitempty"`
 }

@@ -5,13 +5,13 @@ import "warren.io/warren/apis/meta"
 // Logging limits the log of each container of a task.
 type Logging struct {
 	// Disabled discards all output.
-	Disabled bool `json:"disabled,omitempty"`
+	Disabled bool `json:"disabled,omitempty" project:"confined"`
 	// MaxSize is the size of each file of the log. Default 10Mi.
-	MaxSize meta.Bytes `json:"maxSize,omitempty"`
+	MaxSize meta.Bytes `json:"maxSize,omitempty" project:"confined"`
 	// MaxFiles is the number of files. When all are full, the oldest is deleted. Default 3.
-	MaxFiles int `json:"maxFiles,omitempty"`
+	MaxFiles int `json:"maxFiles,omitempty" project:"confined"`
 	// MaxRate is how much the log takes per second in the long run. 10Gi lifts the limit. Default 256Ki.
-	MaxRate meta.Bytes `json:"maxRate,omitempty"`
+	MaxRate meta.Bytes `json:"maxRate,omitempty" project:"confined"`
 }
 
 const (

@@ -11,7 +11,7 @@ import (
 // Mount adds files to the file system of a task. Exactly one of volume, secret, config, tmpfs, emptyDir and hostPath must be set.
 type Mount struct {
 	// Path is the absolute path of the mount in the container. It hides what the image has there. Default for a Secret: /run/secrets/NAME.
-	Path string `json:"path,omitempty"`
+	Path string `json:"path,omitempty" project:"confined"`
 	// Volume is the name of a Volume. A new volume is filled with what the image has at the path.
 	Volume string `json:"volume,omitempty"`
 	// Secret is the name of a Secret. Each of its keys becomes a file.
@@ -19,57 +19,57 @@ type Mount struct {
 	// Config is the name of a Config. Each of its keys becomes a file.
 	Config string `json:"config,omitempty"`
 	// Tmpfs mounts an empty directory in memory, which is removed with the task.
-	Tmpfs *Tmpfs `json:"tmpfs,omitempty"`
+	Tmpfs *Tmpfs `json:"tmpfs,omitempty" project:"confined"`
 	// EmptyDir mounts an empty directory on disk. It survives restarts of the containers, and is removed with the task.
-	EmptyDir *EmptyDir `json:"emptyDir,omitempty"`
+	EmptyDir *EmptyDir `json:"emptyDir,omitempty" project:"confined"`
 	// HostPath is a file or directory of the node. The node must allow it with warren run --allow-host-path. A file system that the node unmounts
 	// below this path disappears from the task too, unless the mount is ReadOnly.
 	// All nodes allow reading /etc/localtime and /etc/timezone.
-	HostPath string `json:"hostPath,omitempty"`
+	HostPath string `json:"hostPath,omitempty" project:"confined"`
 	// SameOnAllNodes says that any node's HostPath will do, as with a network file system, a socket or a cache. Without
 	// it, a task that writes the path stays on its node, and waits while that is down.
-	SameOnAllNodes bool `json:"sameOnAllNodes,omitempty"`
+	SameOnAllNodes bool `json:"sameOnAllNodes,omitempty" project:"confined"`
 	// Key mounts a single key of a Secret or a Config as the file at Path.
-	Key string `json:"key,omitempty"`
+	Key string `json:"key,omitempty" project:"confined"`
 	// Optional mounts an empty directory while the Secret or Config does not exist, and nothing while Key does not exist.
-	Optional bool `json:"optional,omitempty"`
+	Optional bool `json:"optional,omitempty" project:"confined"`
 	// ReadOnly prevents the task from writing to the mount. Secrets and Configs are read-only unless they are Writable.
-	ReadOnly bool `json:"readOnly,omitempty"`
+	ReadOnly bool `json:"readOnly,omitempty" project:"confined"`
 	// Writable lets the tasks of a service change the files of a Secret or Config. The changes of a replica stay on the
 	// disk of its node, unencrypted. A file that changes in the source replaces the replica's version.
-	Writable bool `json:"writable,omitempty"`
+	Writable bool `json:"writable,omitempty" project:"confined"`
 	// UID is the numeric owner of the files. Default: the user of the task.
-	UID *int64 `json:"uid,omitempty"`
+	UID *int64 `json:"uid,omitempty" project:"confined"`
 	// GID is the numeric group of the files. Default: the group of the task.
-	GID *int64 `json:"gid,omitempty"`
+	GID *int64 `json:"gid,omitempty" project:"confined"`
 	// Mode is the permissions of the files, in octal, such as "0440". Default: 0400 for a Secret, 0444 for a Config, 1777 for a tmpfs.
-	Mode string `json:"mode,omitempty"`
+	Mode string `json:"mode,omitempty" project:"confined"`
 	// OnChange is what happens when the Secret or Config changes: "Restart", "Signal" or "None". Default Restart.
-	OnChange OnChange `json:"onChange,omitempty"`
+	OnChange OnChange `json:"onChange,omitempty" project:"confined"`
 	// Signal is the signal that the first process of the task gets if OnChange is "Signal". Default SIGHUP.
-	Signal string `json:"signal,omitempty"`
+	Signal string `json:"signal,omitempty" project:"confined"`
 	// Template replaces {{ .Node.Name }}, {{ .Task.Name }}, {{ .Task.Slot }} and {{ .Service.Name }} in the files of a Config.
-	Template bool `json:"template,omitempty"`
+	Template bool `json:"template,omitempty" project:"confined"`
 	// Share is the remote directory of a volume on a server. Warren sets it in tasks; it is ignored in a Service.
 	Share *Share `json:"share,omitempty"`
 	// Extract mounts one file or directory of the archive that is stored under Key, or the whole archive if it is ".". The archive is a
 	// gzip-compressed tar file with at most 32Mi in 10,000 entries. The entries keep their modes and numeric owners.
-	Extract string `json:"extract,omitempty"`
+	Extract string `json:"extract,omitempty" project:"confined"`
 	// Seed fills a new local volume from an archive instead of from the image. Without follow, it never changes a volume that has data.
-	Seed VolumeSeed `json:"seed,omitzero"`
+	Seed VolumeSeed `json:"seed,omitzero" project:"confined"`
 	// ArchiveImage is the image, with its digest, that has the archive of extract or seed in encrypted parts. The Secret then has only
 	// their keys. warrenctl makes both for a large directory of a Compose project. Since 0.2.7.
 	ArchiveImage string `json:"archiveImage,omitempty"`
 	// NoCopy leaves a new volume empty instead of filling it with what the image has at the path.
-	NoCopy bool `json:"noCopy,omitempty"`
+	NoCopy bool `json:"noCopy,omitempty" project:"confined"`
 }
 
 // Tmpfs is a file system in memory. Its files count towards the memory of the task.
 type Tmpfs struct {
 	// Size is the size limit, such as 64Mi. Default: half of the machine's memory, or the memory limit of the task.
-	Size meta.Bytes `json:"size,omitempty"`
+	Size meta.Bytes `json:"size,omitempty" project:"confined"`
 	// Percent is the size limit as a percentage of the machine's memory, instead of Size.
-	Percent int `json:"percent,omitempty"`
+	Percent int `json:"percent,omitempty" project:"confined"`
 }
 
 func (t *Tmpfs) validate(p *meta.Problems, at string) {

@@ -12,10 +12,10 @@ type VolumeSeed struct {
 	// Secret is the name of a Secret that holds the archive.
 	Secret string `json:"secret,omitempty"`
 	// Key is the key under which the archive is stored.
-	Key string `json:"key,omitempty"`
+	Key string `json:"key,omitempty" project:"confined"`
 	// Follow replaces the tasks when the archive changes, and merges the changes into the volume before they start. What tasks have written
 	// stays. If both have changed a file, the new tasks are rejected. Since 0.2.7.
-	Follow bool `json:"follow,omitempty"`
+	Follow bool `json:"follow,omitempty" project:"confined"`
 }
 
 // Limits of what an archive in a Secret or Config contains. A node keeps a mounted one in memory.

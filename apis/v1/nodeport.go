@@ -14,19 +14,19 @@ import (
 // NodePort publishes a port or a range of ports on nodes. Unlike a ServicePort, it can name an address.
 type NodePort struct {
 	// TargetPort is the port on which the tasks listen.
-	TargetPort int `json:"targetPort"`
+	TargetPort int `json:"targetPort" project:"confined"`
 	// HostPort is the port on the nodes. Default: the cluster chooses one from 30000 to 32767, and keeps it for the life of the service.
-	HostPort int `json:"hostPort,omitempty"`
+	HostPort int `json:"hostPort,omitempty" project:"confined"`
 	// HostIP opens the port on this address only, such as 127.0.0.1, on the nodes that have the address. "::" opens it on IPv6
 	// only. Default: all addresses.
-	HostIP string `json:"hostIP,omitempty"`
+	HostIP string `json:"hostIP,omitempty" project:"confined"`
 	// Count is the number of consecutive ports, starting at HostPort and TargetPort. Default 1.
-	Count int `json:"count,omitempty"`
+	Count int `json:"count,omitempty" project:"confined"`
 	// Protocol is TCP or UDP. Default TCP.
-	Protocol Protocol `json:"protocol,omitempty"`
+	Protocol Protocol `json:"protocol,omitempty" project:"confined"`
 	// Publish is where the port is open. Cluster opens it on every node and forwards to any task. Host opens it on each node that runs a task and
 	// forwards to that task. Default Cluster.
-	Publish PublishMode `json:"publish,omitempty"`
+	Publish PublishMode `json:"publish,omitempty" project:"confined"`
 }
 
 // AnyIPv6 is the hostIP of a port that is closed on IPv4, and open on the nodes that publish ports on IPv6.

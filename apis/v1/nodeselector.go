@@ -6,7 +6,7 @@ import "warren.io/warren/apis/meta"
 type NodeSelector struct {
 	// Constraints are expressions that a node must all match, such as node.labels.edge == true. The syntax is that of a service's constraints; see
 	// warrenctl help placement.
-	Constraints []string `json:"constraints,omitempty"`
+	Constraints []string `json:"constraints,omitempty" project:"confined"`
 }
 
 // Parse parses the constraints.

@@ -13,12 +13,12 @@ import (
 type Placement struct {
 	// Constraints are expressions that a node must all match, such as node.labels.zone == roof, node.role != manager, node.arch in (amd64, arm64)
 	// or node.labels.gpu exists. See warrenctl help placement.
-	Constraints []string `json:"constraints,omitempty"`
+	Constraints []string `json:"constraints,omitempty" project:"confined"`
 	// Spread lists node labels, such as node.labels.zone. The tasks are spread evenly over the values of the first label and, within each value,
 	// over the values of the next.
-	Spread []string `json:"spread,omitempty"`
+	Spread []string `json:"spread,omitempty" project:"confined"`
 	// MaxPerNode limits the number of the service's tasks on one node. Successors of existing tasks do not count. 0 means no limit.
-	MaxPerNode int `json:"maxPerNode,omitempty"`
+	MaxPerNode int `json:"maxPerNode,omitempty" project:"confined"`
 }
 
 // Equal reports whether two placements are the same.

@@ -13,35 +13,35 @@ import (
 // be set.
 type Readiness struct {
 	// HTTP sends a GET request. Status codes from 200 to 399 pass.
-	HTTP *HTTPCheck `json:"http,omitempty"`
+	HTTP *HTTPCheck `json:"http,omitempty" project:"confined"`
 	// TCP opens a connection and closes it.
-	TCP *TCPCheck `json:"tcp,omitempty"`
+	TCP *TCPCheck `json:"tcp,omitempty" project:"confined"`
 	// GRPC uses the gRPC health checking protocol. The status SERVING passes.
-	GRPC *GRPCCheck `json:"grpc,omitempty"`
+	GRPC *GRPCCheck `json:"grpc,omitempty" project:"confined"`
 	// Exec runs a command in the task. Exit code 0 passes.
-	Exec *ExecCheck `json:"exec,omitempty"`
+	Exec *ExecCheck `json:"exec,omitempty" project:"confined"`
 	// Image runs the HEALTHCHECK of the image, with the image's timing except where it is set here.
-	Image bool `json:"image,omitempty"`
+	Image bool `json:"image,omitempty" project:"confined"`
 	// Interval is the time between two checks. Checks are more frequent until the first one passes. Default 5s.
-	Interval *meta.Duration `json:"interval,omitempty"`
+	Interval *meta.Duration `json:"interval,omitempty" project:"confined"`
 	// Timeout is how long one check may take. Default 2s.
-	Timeout *meta.Duration `json:"timeout,omitempty"`
+	Timeout *meta.Duration `json:"timeout,omitempty" project:"confined"`
 	// Retries is how many checks in a row must fail before a healthy task counts as failing. Default 3.
-	Retries int `json:"retries,omitempty"`
+	Retries int `json:"retries,omitempty" project:"confined"`
 	// StartPeriod is the time after the start of a task during which failed checks do not count. Default 30s, and 5m for startup.
-	StartPeriod *meta.Duration `json:"startPeriod,omitempty"`
+	StartPeriod *meta.Duration `json:"startPeriod,omitempty" project:"confined"`
 }
 
 // HTTPCheck is a GET request.
 type HTTPCheck struct {
 	// Path is the requested path. Default /.
-	Path string `json:"path,omitempty"`
+	Path string `json:"path,omitempty" project:"confined"`
 	// Port is the port of the task, 1 to 65535.
-	Port int `json:"port"`
+	Port int `json:"port" project:"confined"`
 	// Headers are additional request headers, such as Host: shop.example.org.
-	Headers *HTTPHeaders `json:"headers,omitempty"`
+	Headers *HTTPHeaders `json:"headers,omitempty" project:"confined"`
 	// TLS uses HTTPS. The certificate is not verified.
-	TLS bool `json:"tls,omitempty"`
+	TLS bool `json:"tls,omitempty" project:"confined"`
 }
 
 // HTTPHeaders are the values of headers by name.
@@ -68,21 +68,21 @@ func (h *HTTPHeaders) validate(p *meta.Problems, at string) {
 // TCPCheck is a connection.
 type TCPCheck struct {
 	// Port is the port of the task, 1 to 65535.
-	Port int `json:"port"`
+	Port int `json:"port" project:"confined"`
 }
 
 // GRPCCheck calls grpc.health.v1.Health/Check.
 type GRPCCheck struct {
 	// Port is the port of the task, 1 to 65535.
-	Port int `json:"port"`
+	Port int `json:"port" project:"confined"`
 	// Service is the name of the gRPC service to check. Default: the whole server.
-	Service string `json:"service,omitempty"`
+	Service string `json:"service,omitempty" project:"confined"`
 }
 
 // ExecCheck is a command.
 type ExecCheck struct {
 	// Command is the program and its arguments. No shell is involved unless you name one: [sh, -c, "test -e /ready"].
-	Command []string `json:"command"`
+	Command []string `json:"command" project:"confined"`
 }
 
 // Limits of checks.

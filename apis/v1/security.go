@@ -16,7 +16,7 @@ type Capabilities struct {
 	// Add lists capabilities to add to the default set, such as NET_ADMIN, or ALL.
 	Add []string `json:"add,omitempty"`
 	// Drop lists capabilities to remove before any are added. ALL leaves only those in Add.
-	Drop []string `json:"drop,omitempty"`
+	Drop []string `json:"drop,omitempty" project:"confined"`
 }
 
 // AllCapabilities stands for all of them.

@@ -25,11 +25,11 @@ const (
 type ServiceSpec struct {
 	TaskTemplate
 	// Replicas is the number of tasks in mode Replicated. 0 also stops a global service. Default 1.
-	Replicas *int `json:"replicas,omitempty"`
+	Replicas *int `json:"replicas,omitempty" project:"confined"`
 	// Mode is Replicated or Global. Default Replicated.
-	Mode ServiceMode `json:"mode,omitempty"`
+	Mode ServiceMode `json:"mode,omitempty" project:"confined"`
 	// Placement restricts the nodes on which the tasks run. Default: any node.
-	Placement Placement `json:"placement,omitzero"`
+	Placement Placement `json:"placement,omitzero" project:"confined"`
 	// Priority says who gives way when nodes lack room: a task displaces those with a lower one. Changing it restarts no
 	// tasks. Default 0.
 	Priority int `json:"priority,omitempty"`
@@ -37,35 +37,35 @@ type ServiceSpec struct {
 	// others. Changing it restarts no tasks.
 	Eviction EvictionPolicy `json:"eviction,omitempty"`
 	// NodeLoss configures what happens to tasks whose node is down. Default: they are replaced at once.
-	NodeLoss *NodeLoss `json:"nodeLoss,omitempty"`
+	NodeLoss *NodeLoss `json:"nodeLoss,omitempty" project:"confined"`
 	// Update configures how tasks are replaced after a change of the service.
-	Update *Update `json:"update,omitempty"`
+	Update *Update `json:"update,omitempty" project:"confined"`
 	// DependsOn lists services that must be up, and jobs that must have completed, before the tasks of this service
 	// start. Changing it restarts no tasks.
-	DependsOn []Dependency `json:"dependsOn,omitempty"`
+	DependsOn []Dependency `json:"dependsOn,omitempty" project:"confined"`
 	// Ports are the ports at which the service is reached by its name and its virtual IP. Changing them restarts no tasks.
-	Ports []ServicePort `json:"ports,omitempty"`
+	Ports []ServicePort `json:"ports,omitempty" project:"confined"`
 	// Aliases are additional DNS names of the service. The name of a service takes precedence over an alias. Changing them restarts no tasks.
 	Aliases []string `json:"aliases,omitempty"`
 	// TaskAliases are additional DNS names that resolve to the ready tasks instead of the virtual IP. Changing them restarts no tasks.
 	TaskAliases []string `json:"taskAliases,omitempty"`
 	// PublishUnready makes the DNS names of tasks resolve before the tasks are ready, so that they can find each other. The virtual IP still
 	// routes to ready tasks only. Changing it restarts no tasks.
-	PublishUnready bool `json:"publishUnready,omitempty"`
+	PublishUnready bool `json:"publishUnready,omitempty" project:"confined"`
 	// NodePorts publishes ports on a single address, as ranges, or with numbers that the cluster chooses. Changing them restarts no tasks.
-	NodePorts []NodePort `json:"nodePorts,omitempty"`
+	NodePorts []NodePort `json:"nodePorts,omitempty" project:"confined"`
 	// VIP is Auto or None. Default Auto: a service with ports keeps a virtual IP for its whole life.
-	VIP VIPMode `json:"vip,omitempty"`
+	VIP VIPMode `json:"vip,omitempty" project:"confined"`
 	// Affinity is None or ClientIP. Default None: each connection goes to any ready task.
-	Affinity Affinity `json:"affinity,omitempty"`
+	Affinity Affinity `json:"affinity,omitempty" project:"confined"`
 	// Networks are the networks that the tasks join. Only tasks that share a network reach each other. Default: the network named default.
 	Networks []string `json:"networks,omitempty"`
 	// Egress limits what the tasks reach outside the cluster; see warrenctl help egress. A change applies at once, and
 	// restarts no task. Default: no limit.
-	Egress *Egress `json:"egress,omitempty"`
+	Egress *Egress `json:"egress,omitempty" project:"confined"`
 	// DockerLabels are labels that the Docker socket shows beside the annotations of the service, for those with an empty
 	// value or a key that no annotation may have. Changing them restarts no tasks.
-	DockerLabels map[string]string `json:"dockerLabels,omitempty"`
+	DockerLabels map[string]string `json:"dockerLabels,omitempty" project:"confined"`
 }
 
 // AnnotationCompose marks a Service from a Compose file, and its tasks, which keep their data as Docker's containers do. It is not a
@@ -81,9 +81,9 @@ const (
 // NodeLoss says what happens to tasks on a node that is down. Tasks of global services always wait for their node.
 type NodeLoss struct {
 	// After is how long the node must have been down before its tasks are replaced, in addition to the cluster's downAfter. Default 0s.
-	After meta.Duration `json:"after,omitempty"`
+	After meta.Duration `json:"after,omitempty" project:"confined"`
 	// Action is Reschedule or Keep. Default Reschedule.
-	Action LossAction `json:"action,omitempty"`
+	Action LossAction `json:"action,omitempty" project:"confined"`
 }
 
 // LossAction is what happens to a task on a node that is down.

@@ -19,72 +19,72 @@ type TaskTemplate struct {
 	ImageCredentials string `json:"imageCredentials,omitempty"`
 	// Platform chooses the variant of the image, like linux/arm/v7 or linux/amd64/v3. Tasks run only on nodes that can run
 	// it. Default: the variant that suits the node.
-	Platform string `json:"platform,omitempty"`
+	Platform string `json:"platform,omitempty" project:"confined"`
 	// Command replaces the entrypoint of the image.
-	Command []string `json:"command,omitempty"`
+	Command []string `json:"command,omitempty" project:"confined"`
 	// Args replaces the command (CMD) of the image.
-	Args []string `json:"args,omitempty"`
+	Args []string `json:"args,omitempty" project:"confined"`
 	// Env adds variables to the environment of the image. Write a map, or a list of NAME=value or {name, value}. {secret, key} takes the value
 	// from a Secret.
-	Env Env `json:"env,omitempty"`
+	Env Env `json:"env,omitempty" project:"confined"`
 	// EnvFrom takes variables from Secrets, Configs and the task itself. Later entries override earlier ones, and Env overrides them all.
-	EnvFrom []EnvSource `json:"envFrom,omitempty"`
+	EnvFrom []EnvSource `json:"envFrom,omitempty" project:"confined"`
 	// ExpandEnv expands $(NAME) in Command, Args and the values of Env when the task starts. NAME is a variable from EnvFrom or an earlier one in
 	// Env. $$ stands for $. An unknown name is left as written.
-	ExpandEnv bool `json:"expandEnv,omitempty"`
+	ExpandEnv bool `json:"expandEnv,omitempty" project:"confined"`
 	// EnvTemplates replaces templates such as {{.Node.Labels.till}} and {{.Task.Slot}} in the values of Env.
-	EnvTemplates bool `json:"envTemplates,omitempty"`
+	EnvTemplates bool `json:"envTemplates,omitempty" project:"confined"`
 	// WorkingDir is the working directory, an absolute path. Default: that of the image.
-	WorkingDir string `json:"workingDir,omitempty"`
+	WorkingDir string `json:"workingDir,omitempty" project:"confined"`
 	// User is "user", "uid", "user:group" or "uid:gid". Names are looked up in the image.
-	User string `json:"user,omitempty"`
+	User string `json:"user,omitempty" project:"confined"`
 	// RunAsGroup is the numeric primary group, which replaces that of the user.
-	RunAsGroup *int64 `json:"runAsGroup,omitempty"`
+	RunAsGroup *int64 `json:"runAsGroup,omitempty" project:"confined"`
 	// RunAsNonRoot rejects a task that would run as root, whether by User or by its image.
-	RunAsNonRoot bool `json:"runAsNonRoot,omitempty"`
+	RunAsNonRoot bool `json:"runAsNonRoot,omitempty" project:"confined"`
 	// FSGroup is an additional group of all containers. The local volumes that they write, and their emptyDirs, are changed to that group, unless
 	// the top directory already belongs to it.
-	FSGroup *int64 `json:"fsGroup,omitempty"`
+	FSGroup *int64 `json:"fsGroup,omitempty" project:"confined"`
 	// SupplementalGroups are additional groups of the user, by name or number. Names are looked up in the image. Only the numeric ones apply to
 	// init containers and sidecars.
-	SupplementalGroups []Group `json:"supplementalGroups,omitempty"`
+	SupplementalGroups []Group `json:"supplementalGroups,omitempty" project:"confined"`
 	// Hostname is the host name inside the container. It may have templates such as {{.Node.Hostname}} and
 	// {{.Task.Slot}}. Default: the name of the task.
-	Hostname string `json:"hostname,omitempty"`
+	Hostname string `json:"hostname,omitempty" project:"confined"`
 	// HostnameOrdinal appends the number of the replica, counted from 0, to hostname: db-0, db-1.
-	HostnameOrdinal bool `json:"hostnameOrdinal,omitempty"`
+	HostnameOrdinal bool `json:"hostnameOrdinal,omitempty" project:"confined"`
 	// Domainname is the domain that follows the host name in the task's fully qualified name, which hostname -f prints.
-	Domainname string `json:"domainname,omitempty"`
+	Domainname string `json:"domainname,omitempty" project:"confined"`
 	// Resources are the limits and reservations.
-	Resources Resources `json:"resources,omitzero"`
+	Resources Resources `json:"resources,omitzero" project:"confined"`
 	// Restart configures what happens when the process exits.
-	Restart Restart `json:"restart,omitzero"`
+	Restart Restart `json:"restart,omitzero" project:"confined"`
 	// Readiness is a check of whether a task can take requests. Default: a task is ready while its process runs.
-	Readiness *Readiness `json:"readiness,omitempty"`
+	Readiness *Readiness `json:"readiness,omitempty" project:"confined"`
 	// Startup is a check that must pass once before the other checks begin. A task that has not passed it by the end of its startPeriod is
 	// restarted as if it had crashed.
-	Startup *Readiness `json:"startup,omitempty"`
+	Startup *Readiness `json:"startup,omitempty" project:"confined"`
 	// Liveness is a check whose failure restarts the task as if it had crashed.
-	Liveness *Readiness `json:"liveness,omitempty"`
+	Liveness *Readiness `json:"liveness,omitempty" project:"confined"`
 	// StopSignal is the signal that asks the process to exit, such as SIGTERM. Default: that of the image, else SIGTERM.
-	StopSignal string `json:"stopSignal,omitempty"`
+	StopSignal string `json:"stopSignal,omitempty" project:"confined"`
 	// StopGracePeriod is how long the process has to exit before it is killed. Default 10s.
-	StopGracePeriod *meta.Duration `json:"stopGracePeriod,omitempty"`
+	StopGracePeriod *meta.Duration `json:"stopGracePeriod,omitempty" project:"confined"`
 	// ReadOnlyRootFilesystem allows writing only to /dev, /proc and mounts.
-	ReadOnlyRootFilesystem bool `json:"readOnlyRootFilesystem,omitempty"`
+	ReadOnlyRootFilesystem bool `json:"readOnlyRootFilesystem,omitempty" project:"confined"`
 	// AllowPrivilegeEscalation lets programs like sudo, su and ping gain privileges that the user of the task does not have.
-	AllowPrivilegeEscalation bool `json:"allowPrivilegeEscalation,omitempty"`
+	AllowPrivilegeEscalation bool `json:"allowPrivilegeEscalation,omitempty" project:"confined"`
 	// Mounts adds volumes, secrets, configs, memory and files of the node to the file system of the task.
-	Mounts []Mount `json:"mounts,omitempty"`
+	Mounts []Mount `json:"mounts,omitempty" project:"confined"`
 	// Init runs a small init process as the parent of the program. It forwards signals and reaps zombies.
-	Init bool `json:"init,omitempty"`
+	Init bool `json:"init,omitempty" project:"confined"`
 	// ShmSize is the size of /dev/shm. Databases need more than the default of 64Mi.
-	ShmSize meta.Bytes `json:"shmSize,omitempty"`
+	ShmSize meta.Bytes `json:"shmSize,omitempty" project:"confined"`
 	// Ulimits limits what each process may use, such as nofile: 65536 or nproc: {soft: 100, hard: 200}. Default: 524288 open files, and no core
 	// files for tasks with secrets.
 	Ulimits Ulimits `json:"ulimits,omitempty"`
 	// PreStop runs after the task has stopped getting new connections, and before it gets its stop signal.
-	PreStop *PreStop `json:"preStop,omitempty"`
+	PreStop *PreStop `json:"preStop,omitempty" project:"confined"`
 	// UpdateLock lets the program defer updates, moves and reboots by creating /run/updates/lock.
 	UpdateLock *UpdateLock `json:"updateLock,omitempty"`
 	// APISocket serves the API at /run/warren/warren.sock, as far as the cluster's apiAccess allows.
@@ -94,17 +94,17 @@ type TaskTemplate struct {
 	DockerSocket string `json:"dockerSocket,omitempty"`
 	// InitContainers are containers that run to completion, one after the other, before the task starts: the first time, and again after its
 	// machine was off. A failed one is restarted like the task.
-	InitContainers []Container `json:"initContainers,omitempty"`
+	InitContainers []Container `json:"initContainers,omitempty" project:"confined"`
 	// Sidecars are containers that start before the task and stop after it. The task is ready only while all of them run.
-	Sidecars []Container `json:"sidecars,omitempty"`
+	Sidecars []Container `json:"sidecars,omitempty" project:"confined"`
 	// Capabilities are the Linux capabilities of the programs. Default: those of Docker.
-	Capabilities Capabilities `json:"capabilities,omitzero"`
+	Capabilities Capabilities `json:"capabilities,omitzero" project:"confined"`
 	// Privileged gives the task all rights of root on its node, and all devices. The cluster must allow it; see warrenctl help devices.
 	Privileged bool `json:"privileged,omitempty"`
 	// HostNetwork runs the task in the network namespace of its node. The cluster must allow it; see warrenctl help devices.
 	HostNetwork bool `json:"hostNetwork,omitempty"`
 	// Internal blocks the task's traffic out of the cluster: it can only reach tasks, services and nodes.
-	Internal bool `json:"internal,omitempty"`
+	Internal bool `json:"internal,omitempty" project:"confined"`
 	// NetworkOf is the name of another service. The tasks run in the network namespace of that service's first task, on the same node, and are
 	// replaced whenever that task is.
 	NetworkOf string `json:"networkOf,omitempty"`
@@ -119,22 +119,22 @@ type TaskTemplate struct {
 	// PIDOf is like networkOf, for processes.
 	PIDOf string `json:"pidOf,omitempty"`
 	// Devices requests devices of the node for the task, such as [{class: serial}].
-	Devices []DeviceRequest `json:"devices,omitempty"`
+	Devices []DeviceRequest `json:"devices,omitempty" project:"confined"`
 	// DeviceCgroupRules let the task open devices by their numbers, such as "c 188:* rw". The cluster must allow
 	// Privileged.
 	DeviceCgroupRules []string `json:"deviceCgroupRules,omitempty"`
 	// Sysctls are kernel settings for this task only, such as net.core.somaxconn: 1024.
-	Sysctls Sysctls `json:"sysctls,omitempty"`
+	Sysctls Sysctls `json:"sysctls,omitempty" project:"confined"`
 	// ExtraHosts are additional entries of /etc/hosts, as a list of NAME:ADDRESS or a map. The address host-gateway stands for the node.
-	ExtraHosts ExtraHosts `json:"extraHosts,omitempty"`
+	ExtraHosts ExtraHosts `json:"extraHosts,omitempty" project:"confined"`
 	// DNS configures how the task resolves names. Default: through its node, which knows the names of services and tasks.
-	DNS DNS `json:"dns,omitzero"`
+	DNS DNS `json:"dns,omitzero" project:"confined"`
 	// TTY allocates a terminal, which some programs need for colours or prompts.
-	TTY bool `json:"tty,omitempty"`
+	TTY bool `json:"tty,omitempty" project:"confined"`
 	// Stdin keeps standard input open, without any data. Some programs exit when it is closed.
-	Stdin bool `json:"stdin,omitempty"`
+	Stdin bool `json:"stdin,omitempty" project:"confined"`
 	// Logging limits the size and the rate of each container's log.
-	Logging Logging `json:"logging,omitzero"`
+	Logging Logging `json:"logging,omitzero" project:"confined"`
 	// Labels are labels to add to the tasks and their containers.
 	Labels map[string]string `json:"labels,omitempty"`
 }
@@ -142,11 +142,11 @@ type TaskTemplate struct {
 // Resources are the limits and reservations of a container.
 type Resources struct {
 	// Limits are the most that the task may use. Zero means no limit.
-	Limits Limits `json:"limits,omitzero"`
+	Limits Limits `json:"limits,omitzero" project:"confined"`
 	// Reservations are the amounts that the scheduler sets aside on a node. The CPU reservation is also the task's weight under contention.
-	Reservations ResourceList `json:"reservations,omitzero"`
+	Reservations ResourceList `json:"reservations,omitzero" project:"confined"`
 	// CPUSet lists the processors on which the task may run, such as "0-2,5". Default: all.
-	CPUSet string `json:"cpuset,omitempty"`
+	CPUSet string `json:"cpuset,omitempty" project:"confined"`
 	// CPUShares is the task's weight under contention, from 2 to 262144, where a reservation of one core has 1024.
 	// It reserves nothing.
 	CPUShares int64 `json:"cpuShares,omitempty"`
@@ -157,19 +157,19 @@ type Limits struct {
 	ResourceList
 	// Disk limits the files and logs of the task, such as 500Mi. Volumes and memory do not count. A task that exceeds it loses those files and is
 	// restarted as if it had crashed.
-	Disk meta.Bytes `json:"disk,omitempty"`
+	Disk meta.Bytes `json:"disk,omitempty" project:"confined"`
 }
 
 // ResourceList is an amount of each resource. Zero means not set.
 type ResourceList struct {
 	// CPU is processor time: cores like 2 or 0.5, or thousandths of a core like 500m.
-	CPU meta.CPU `json:"cpu,omitempty"`
+	CPU meta.CPU `json:"cpu,omitempty" project:"confined"`
 	// Memory is a number of bytes like 64Mi, 1Gi or 500k.
-	Memory meta.Bytes `json:"memory,omitempty"`
+	Memory meta.Bytes `json:"memory,omitempty" project:"confined"`
 	// Pids is a number of processes and threads.
-	Pids int64 `json:"pids,omitempty"`
+	Pids int64 `json:"pids,omitempty" project:"confined"`
 	// Disk is space in the data directory of the node, like 5Gi.
-	Disk meta.Bytes `json:"disk,omitempty"`
+	Disk meta.Bytes `json:"disk,omitempty" project:"confined"`
 }
 
 // Plus returns the sum.
@@ -202,27 +202,27 @@ const (
 // Restart says how a process is restarted on the same node.
 type Restart struct {
 	// Policy is Always, OnFailure (exit code other than 0) or Never. Default Always.
-	Policy RestartPolicy `json:"policy,omitempty"`
+	Policy RestartPolicy `json:"policy,omitempty" project:"confined"`
 	// Delay is the wait before the first restart. It doubles with each consecutive failure, up to MaxDelay. Default 1s.
-	Delay *meta.Duration `json:"delay,omitempty"`
+	Delay *meta.Duration `json:"delay,omitempty" project:"confined"`
 	// MaxDelay is the longest wait before a restart. Default 1m.
-	MaxDelay *meta.Duration `json:"maxDelay,omitempty"`
+	MaxDelay *meta.Duration `json:"maxDelay,omitempty" project:"confined"`
 	// MaxAttempts is how many restarts in a row may fail before Warren gives up on the task. 0 means no limit.
-	MaxAttempts int `json:"maxAttempts,omitempty"`
+	MaxAttempts int `json:"maxAttempts,omitempty" project:"confined"`
 	// Window is how long a process must run to count as healthy, which resets the number of failures. Default 10s.
-	Window *meta.Duration `json:"window,omitempty"`
+	Window *meta.Duration `json:"window,omitempty" project:"confined"`
 }
 
 // EnvVar is an environment variable.
 type EnvVar struct {
 	// Name is the name of the variable.
-	Name string `json:"name"`
+	Name string `json:"name" project:"confined"`
 	// Value is the value of the variable.
-	Value string `json:"value" manifest:"optional"`
+	Value string `json:"value" manifest:"optional" project:"confined"`
 	// Secret is the name of a Secret that holds the value.
 	Secret string `json:"secret,omitempty"`
 	// Key is the key under which the value is stored.
-	Key string `json:"key,omitempty"`
+	Key string `json:"key,omitempty" project:"confined"`
 }
 
 // Env is a list of variables with unique names, in the written order; a map is sorted by name.

@@ -10,43 +10,43 @@ import (
 // Update says how tasks are replaced after a change of the service.
 type Update struct {
 	// Strategy is Rolling, BlueGreen or Canary. Default Rolling: a few tasks at a time.
-	Strategy UpdateStrategy `json:"strategy,omitempty"`
+	Strategy UpdateStrategy `json:"strategy,omitempty" project:"confined"`
 	// Parallelism is the number of tasks that are replaced at the same time. Default 1.
-	Parallelism int `json:"parallelism,omitempty"`
+	Parallelism int `json:"parallelism,omitempty" project:"confined"`
 	// Delay is the time between two replacements. Default 0s.
-	Delay meta.Duration `json:"delay,omitempty"`
+	Delay meta.Duration `json:"delay,omitempty" project:"confined"`
 	// Order is Auto, StartFirst or StopFirst. Default Auto: a task runs until its successor is healthy. It stops first if there is no room for
 	// both, or if the service writes a volume or a host path, or uses devices, the host network or the API socket. The order also
 	// holds in a drain, and for a task that is deleted.
-	Order UpdateOrder `json:"order,omitempty"`
+	Order UpdateOrder `json:"order,omitempty" project:"confined"`
 	// MinHealthyTime is how long a new task must be ready before its predecessor is stopped and the next task is replaced. Default: 10s, or 500ms
 	// with a readiness check.
-	MinHealthyTime *meta.Duration `json:"minHealthyTime,omitempty"`
+	MinHealthyTime *meta.Duration `json:"minHealthyTime,omitempty" project:"confined"`
 	// ProgressDeadline is how long an update may go without progress before it fails. Progress is another ready task or another completed init
 	// container. Time spent pulling images does not count. Default 10m.
-	ProgressDeadline *meta.Duration `json:"progressDeadline,omitempty"`
+	ProgressDeadline *meta.Duration `json:"progressDeadline,omitempty" project:"confined"`
 	// Monitor is how long a revision stays on probation after its update. The revision fails if one of its tasks fails 5 times in a row,
 	// crashes 3 times with less than this time in between, or stops passing its readiness check for a minute. Default 5m; 0s turns it off.
-	Monitor *meta.Duration `json:"monitor,omitempty"`
+	Monitor *meta.Duration `json:"monitor,omitempty" project:"confined"`
 	// FailureAction is what happens when an update fails: Rollback, Pause or Continue. Default: Rollback if the service has a check, else Pause.
-	FailureAction FailureAction `json:"failureAction,omitempty"`
+	FailureAction FailureAction `json:"failureAction,omitempty" project:"confined"`
 	// ForwardOnly keeps Warren from rolling the service back by itself, also with a repository, a bundle or the kiosk directory. It is for
 	// programs whose earlier versions would damage the data of later ones.
-	ForwardOnly bool `json:"forwardOnly,omitempty"`
+	ForwardOnly bool `json:"forwardOnly,omitempty" project:"confined"`
 	// MaxFailureRatio is the fraction of tasks that may fail, from 0 to 1. Default 0.
-	MaxFailureRatio float64 `json:"maxFailureRatio,omitempty"`
+	MaxFailureRatio float64 `json:"maxFailureRatio,omitempty" project:"confined"`
 	// Steps are the steps of the Canary strategy, in order. After the last step, all tasks are replaced.
-	Steps []UpdateStep `json:"steps,omitempty"`
+	Steps []UpdateStep `json:"steps,omitempty" project:"confined"`
 	// Standby is how long the BlueGreen strategy keeps the old tasks after the new ones have taken over. Default 1m.
-	Standby *meta.Duration `json:"standby,omitempty"`
+	Standby *meta.Duration `json:"standby,omitempty" project:"confined"`
 }
 
 // UpdateStep is a step of a canary.
 type UpdateStep struct {
 	// Percent is the percentage of tasks that have the new template in this step, 1 to 99.
-	Percent int `json:"percent"`
+	Percent int `json:"percent" project:"confined"`
 	// Pause is the length of the step. Default: until warrenctl rollout promote.
-	Pause *meta.Duration `json:"pause,omitempty"`
+	Pause *meta.Duration `json:"pause,omitempty" project:"confined"`
 }
 
 // UpdateStrategy is the strategy of an update.

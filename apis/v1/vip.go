@@ -101,16 +101,16 @@ func (*VIPSpec) Validate(*meta.Problems, string) {}
 // ServicePort is a port of a service.
 type ServicePort struct {
 	// Port is the port at the service's virtual IP, 1 to 65535.
-	Port int `json:"port"`
+	Port int `json:"port" project:"confined"`
 	// TargetPort is the port on which the tasks listen. Default: the same as port.
-	TargetPort int `json:"targetPort,omitempty"`
+	TargetPort int `json:"targetPort,omitempty" project:"confined"`
 	// Protocol is TCP or UDP. Default TCP.
-	Protocol Protocol `json:"protocol,omitempty"`
+	Protocol Protocol `json:"protocol,omitempty" project:"confined"`
 	// Publish also opens a port on nodes. Host opens it on each node that runs a task and forwards to that task. Cluster opens it on every node
 	// and forwards to any task. Default: none.
-	Publish PublishMode `json:"publish,omitempty"`
+	Publish PublishMode `json:"publish,omitempty" project:"confined"`
 	// HostPort is the port on the nodes. Default: the same as port.
-	HostPort int `json:"hostPort,omitempty"`
+	HostPort int `json:"hostPort,omitempty" project:"confined"`
 }
 
 // Protocol is TCP or UDP.

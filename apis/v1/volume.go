@@ -18,43 +18,43 @@ type Volume = meta.Resource[VolumeSpec, VolumeStatus]
 type VolumeSpec struct {
 	// Driver is Local, NFS or CIFS. Default Local: the data is on the node that used the volume first, and tasks that use it run
 	// there. With NFS and CIFS the data is on a server, and tasks run on any node.
-	Driver VolumeDriver `json:"driver,omitempty"`
+	Driver VolumeDriver `json:"driver,omitempty" project:"confined"`
 	// Access is SingleWriter, ManyWriters or ManyReaders. Default SingleWriter: one task at a time writes the volume, and a new task
 	// starts when the old one has stopped. With ManyReaders all mounts are readOnly.
-	Access VolumeAccess `json:"access,omitempty"`
+	Access VolumeAccess `json:"access,omitempty" project:"confined"`
 	// Retain is what happens to the data when the Volume is deleted: Keep or Delete. Default Keep: the data stays on its node, and a new volume of
 	// the same name gets it back.
-	Retain VolumeRetain `json:"retain,omitempty"`
+	Retain VolumeRetain `json:"retain,omitempty" project:"confined"`
 	// Size is the maximum size of the data, like 10Gi. It is enforced if the disk supports project quotas, and only reported
 	// otherwise. Default: no limit.
-	Size meta.Bytes `json:"size,omitempty"`
+	Size meta.Bytes `json:"size,omitempty" project:"confined"`
 	// Node is the node that should hold the data. Data on another node is moved there. Default: the data stays where it is.
-	Node string `json:"node,omitempty"`
+	Node string `json:"node,omitempty" project:"confined"`
 	// Adopt takes over the data of a deleted volume, by the name that the deletion reported, such as db-17. It requires Node.
 	Adopt string `json:"adopt,omitempty"`
 	// PerSlot gives each replica of a service its own volume, called NAME-SLOT, or NAME-NODE in a global service. These volumes are
 	// created on demand, with the settings of this one.
-	PerSlot bool `json:"perSlot,omitempty"`
+	PerSlot bool `json:"perSlot,omitempty" project:"confined"`
 	// SlotOf is the PerSlot volume that this volume belongs to. Set it to create the volume of a slot with adopted data.
 	SlotOf string `json:"slotOf,omitempty"`
 	// Snapshots configures how often to take snapshots, and how many to keep.
-	Snapshots VolumeSnapshots `json:"snapshots,omitzero"`
+	Snapshots VolumeSnapshots `json:"snapshots,omitzero" project:"confined"`
 	// Backup configures how often to back up the volume, and where to.
-	Backup VolumeBackup `json:"backup,omitzero"`
+	Backup VolumeBackup `json:"backup,omitzero" project:"confined"`
 	// Standby keeps a copy of the data on another node, which can take over.
-	Standby VolumeStandby `json:"standby,omitzero"`
+	Standby VolumeStandby `json:"standby,omitzero" project:"confined"`
 	// Owner is the user and group of the top directory, like "1000:1000", or "Task" for those of a task that could not
 	// write otherwise. It applies to a new volume, and to an empty one that its task cannot write. It never takes write
 	// access from the task's user or the image's. Default: as in the image.
-	Owner string `json:"owner,omitempty"`
+	Owner string `json:"owner,omitempty" project:"confined"`
 	// Mode is the permissions that the top directory gets with its owner, in octal. Default "0755".
-	Mode string `json:"mode,omitempty"`
+	Mode string `json:"mode,omitempty" project:"confined"`
 	// Source is the directory on the server: server:/path for NFS, //server/share for CIFS.
 	Source string `json:"source,omitempty"`
 	// Options are mount options, like noatime,vers=4.1.
 	Options string `json:"options,omitempty"`
 	// Path is a subdirectory of the source. It is created if it does not exist. Default: the whole source.
-	Path string `json:"path,omitempty"`
+	Path string `json:"path,omitempty" project:"confined"`
 	// Credentials is the name of a Secret for CIFS with the keys username, password and optionally domain.
 	Credentials string `json:"credentials,omitempty"`
 }

@@ -10,15 +10,15 @@ import (
 // VolumeBackup schedules backups of a volume. Its node makes them, even when it is disconnected.
 type VolumeBackup struct {
 	// Every is the interval, like 24h.
-	Every meta.Duration `json:"every,omitempty"`
+	Every meta.Duration `json:"every,omitempty" project:"confined"`
 	// Keep is the number of backups to keep. The oldest is removed when a new one is complete. Default 7.
-	Keep int `json:"keep,omitempty"`
+	Keep int `json:"keep,omitempty" project:"confined"`
 	// Directory is the directory for the backups on the volume's node. The node must allow it with warren run --allow-host-path.
 	Directory string `json:"directory,omitempty"`
 	// Node is a node that stores the backups, instead of a directory.
-	Node string `json:"node,omitempty"`
+	Node string `json:"node,omitempty" project:"confined"`
 	// Passphrase refers to the passphrase that encrypts the backups.
-	Passphrase BackupPassphrase `json:"passphrase,omitzero"`
+	Passphrase BackupPassphrase `json:"passphrase,omitzero" project:"confined"`
 }
 
 // BackupPassphrase refers to a passphrase in a Secret.
@@ -26,7 +26,7 @@ type BackupPassphrase struct {
 	// Secret is the name of a Secret that holds the passphrase.
 	Secret string `json:"secret,omitempty"`
 	// Key is the key under which the passphrase is stored.
-	Key string `json:"key,omitempty"`
+	Key string `json:"key,omitempty" project:"confined"`
 }
 
 // VolumeBackupStatus is the state of the scheduled backups.
@@ -111,9 +111,9 @@ func (b VolumeBackup) validate(p *meta.Problems, at string) {
 // VolumeSnapshots schedules snapshots of a volume. Its node takes them, even when it is disconnected.
 type VolumeSnapshots struct {
 	// Every is the interval, like 6h; at least 1m.
-	Every meta.Duration `json:"every,omitempty"`
+	Every meta.Duration `json:"every,omitempty" project:"confined"`
 	// Keep is the number of snapshots to keep. Manual ones do not count. Default 8.
-	Keep int `json:"keep,omitempty"`
+	Keep int `json:"keep,omitempty" project:"confined"`
 }
 
 // keepSnapshots is the default of keep.

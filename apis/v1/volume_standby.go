@@ -11,17 +11,17 @@ import (
 // made is lost with the volume's node.
 type VolumeStandby struct {
 	// Every is the interval between copies, like 1m; at least 10s.
-	Every meta.Duration `json:"every,omitempty"`
+	Every meta.Duration `json:"every,omitempty" project:"confined"`
 	// Node keeps the copy. While it has the volume itself, the volume's former node does. Default: a node on which the
 	// tasks of the volume can run.
-	Node string `json:"node,omitempty"`
+	Node string `json:"node,omitempty" project:"confined"`
 	// Failover is Manual or Automatic. Default Manual: the standby takes over on warrenctl volume promote.
-	Failover FailoverMode `json:"failover,omitempty"`
+	Failover FailoverMode `json:"failover,omitempty" project:"confined"`
 	// MaxLoss is the longest period whose writes an automatic failover may lose. It is required for that, and at least
 	// 30s longer than every.
-	MaxLoss meta.Duration `json:"maxLoss,omitempty"`
+	MaxLoss meta.Duration `json:"maxLoss,omitempty" project:"confined"`
 	// LeaseDuration is how long writers go on without a renewal of their lease, from 6s to 20s. Default 20s.
-	LeaseDuration meta.Duration `json:"leaseDuration,omitempty"`
+	LeaseDuration meta.Duration `json:"leaseDuration,omitempty" project:"confined"`
 }
 
 // FailoverMode says who decides that a standby takes over.

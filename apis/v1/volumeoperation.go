@@ -17,17 +17,17 @@ type VolumeOperationSpec struct {
 	// Volume is the name of the volume.
 	Volume string `json:"volume"`
 	// Type is Restore, Reset, Move, Backup, Promote or Convert.
-	Type VolumeOperationType `json:"type"`
+	Type VolumeOperationType `json:"type" project:"confined"`
 	// Node is where the data is to be afterwards. A Backup has none.
-	Node string `json:"node,omitempty"`
+	Node string `json:"node,omitempty" project:"confined"`
 	// Data is the kept data on that node which a Restore puts in place, like db-17.
 	Data string `json:"data,omitempty"`
 	// File is where the data of a Restore came from. Setting it in a Backup reports that the backup is complete.
-	File string `json:"file,omitempty"`
+	File string `json:"file,omitempty" project:"confined"`
 	// StopTasks stops the tasks that use the volume while a Backup runs.
-	StopTasks bool `json:"stopTasks,omitempty"`
+	StopTasks bool `json:"stopTasks,omitempty" project:"confined"`
 	// Renewals is raised by the client that takes a Backup. The operation fails if it stays the same for a minute.
-	Renewals int `json:"renewals,omitempty"`
+	Renewals int `json:"renewals,omitempty" project:"confined"`
 }
 
 // VolumeOperationType is what an operation does.

@@ -17,6 +17,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl"
+	"warren.io/warren/runtime/addons"
 	"warren.io/warren/runtime/node"
 	"warren.io/warren/runtime/node/part"
 	keys "warren.io/warren/runtime/pki"
@@ -28,7 +29,7 @@ import (
 var version, built = "unknown", "0"
 
 func main() {
-	if code, is := runDaemon(os.Args); is { // before anything that would take memory
+	if code, is := node.RunDaemon(os.Args, addons.Daemons()); is { // before anything that would take memory
 		os.Exit(code)
 	}
 	if meta.ReleaseOf(version) != meta.Release {

@@ -31,7 +31,7 @@ func checkOutside(f *File) []string {
 
 // checkController checks that the controllers and their policy deal with resources only.
 func checkController(f *File) []string {
-	isPolicy := below(f.Dir(), "runtime/policy") && !policyForPeople.has(f.Dir())
+	isPolicy := below(f.Dir(), "runtime/policy")
 	if !below(f.Dir(), "controllers") && !isPolicy {
 		return nil
 	}

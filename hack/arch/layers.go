@@ -28,9 +28,6 @@ var layers = []struct {
 // addonFolders are the packages that the core does not import.
 const addonFolders packages = "runtime/addons/... controllers/addons/..."
 
-// policyForPeople works on the store and on answers of nodes, unlike the rest of runtime/policy.
-const policyForPeople packages = "runtime/explain/why runtime/explain/rollouts runtime/explain/usage"
-
 // bans lists the imports that are wrong although they do not run upward.
 var bans = []struct {
 	importers, exempt packages
@@ -51,9 +48,8 @@ var bans = []struct {
 	},
 	{
 		importers: "controllers/... runtime/policy/...",
-		exempt:    "runtime/explain/why",
-		banned:    "runtime/explain/why runtime/explain/rollouts",
-		reason:    "that package only words and judges what has been decided",
+		banned:    "runtime/explain/...",
+		reason:    "that folder only words and judges what has been decided",
 	},
 	{
 		importers: "controllers/...",

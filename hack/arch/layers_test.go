@@ -30,12 +30,12 @@ func TestImports(t *testing.T) {
 		{"controllers/vip/internal/new", "runtime/control", allowed},
 		{"controllers/vip/internal/new", "runtime/store", "works on resources"},
 		{"controllers/vip", "runtime/host", "resources only"},
-		{"controllers/reconciler", "runtime/policy/why", "only words"},
-		{"controllers/reconciler", "runtime/policy/rollouts", "only words"},
-		{"runtime/policy/rollouts", "runtime/policy/why", "only words"},
+		{"controllers/reconciler", "runtime/explain/why", "only words"},
+		{"controllers/reconciler", "runtime/explain/rollouts", "only words"},
+		{"runtime/policy/health", "runtime/explain/why", "only words"},
 		{"controllers/scheduler", "runtime/policy", allowed},
 		{"controllers/reconciler", "runtime/policy/health", allowed},
-		{"runtime/policy/why", "runtime/policy/health", allowed},
+		{"runtime/explain/why", "runtime/policy/health", allowed},
 		{"controllers/agent/tasks", "runtime/host", allowed},
 		{"controllers/agent/tasks", "runtime/host/volumes", "interface of the host"},
 
@@ -57,7 +57,7 @@ func TestImports(t *testing.T) {
 
 // A ban that names a folder which has moved would silently ban nothing.
 func TestPatternsNameFolders(t *testing.T) {
-	lists := []packages{mayNameDates, policyForPeople}
+	lists := []packages{mayNameDates}
 	for _, layer := range layers {
 		lists = append(lists, layer.members)
 	}

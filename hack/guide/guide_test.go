@@ -12,12 +12,12 @@ import (
 )
 
 // block is an example in the guide: a new file, whose path is in its first line, or changes of files.
-var block = regexp.MustCompile("(?s)```(go|txtar|diff|yaml)\n(.*?)```")
+var block = regexp.MustCompile("(?s)```(go|proto|txtar|diff|yaml)\n(.*?)```")
 
-// TestGuide applies the examples to a copy of the source, and runs the tests that they concern.
+// TestGuide applies the examples to a copy of the source, and runs all unit tests there.
 func TestGuide(t *testing.T) {
 	if testing.Short() {
-		t.Skip("builds half of the module again")
+		t.Skip("builds and tests the module again")
 	}
 	if !strings.Contains(os.Getenv("GOFLAGS"), "-trimpath") {
 		t.Skip("would build all dependencies again; run . hack/env first")
@@ -26,15 +26,7 @@ func TestGuide(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir := t.TempDir()
-	for _, name := range []string{"apis", "controllers", "runtime", "manifests", "e2e", "cmd", "hack/examples", "hack/gen", "hack/machine"} {
-		if err := os.CopyFS(filepath.Join(dir, name), os.DirFS("../../"+name)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for _, name := range []string{"go.mod", "go.sum"} {
-		write(t, filepath.Join(dir, name), read(t, "../../"+name))
-	}
+	dir := copySource(t)
 	blocks := block.FindAllStringSubmatch(string(guide), -1)
 	if len(blocks) == 0 {
 		t.Fatal("the guide has no examples")
@@ -47,23 +39,44 @@ func TestGuide(t *testing.T) {
 		first, rest, _ := strings.Cut(b[2], "\n")
 		write(t, filepath.Join(dir, strings.TrimLeft(first, "/# ")), strings.TrimLeft(rest, "\n"))
 	}
-	// The examples change apis/v1, so nearly all of our packages are compiled anew, to run for a moment.
-	const unoptimized = "-gcflags=warren.io/warren/...=-N -l -dwarf=false"
-	run(t, dir, "generate", "./apis/v1")
-	run(t, dir, "test", "-trimpath", unoptimized, "-vet=off", "./runtime/policy/kinds", "-update")
-	const aboutAllKinds = "^Test(Cases|Every.*Kind.*|HelpHasTheRolesOfKinds|FieldsNameTheirRelease|ReadmeListsEveryExample|ExamplesAreAdmitted)$"
-	run(t, dir, "test", "-trimpath", unoptimized, "-vet=off", "-run", aboutAllKinds, "./controllers/teams", "./apis/v1", "./runtime/api/access",
-		"./runtime/policy/health", "./runtime/explain/why", "./cmd/warrenctl/internal/get", "./hack/examples")
-	run(t, dir, "vet", "-trimpath", unoptimized, "-tags", "e2e,grpcnotrace,no_rdt,urfave_cli_no_docs", "./controllers/registry", "./runtime/host/containers", "./e2e/node")
+	run(t, dir, "gofmt", "-w", "apis", "cmd", "controllers", "e2e", "runtime")
+	run(t, dir, "go", "generate", "./apis/...")
+	run(t, dir, "go", "test", "-short", "-vet=off", "./runtime/policy/kinds", "./runtime/manifest", "./cmd/warrenctl", "-update")
+	run(t, dir, "go", "test", "-short", "-vet=off", "-timeout=30m", "./...")
+	run(t, dir, "go", "vet", "-tags", "e2e,grpcnotrace,no_rdt,urfave_cli_no_docs", "./e2e/node")
 }
 
-// TestKindEditsFewFiles counts the existing files of the product in the example that TestGuide proves complete.
-func TestKindEditsFewFiles(t *testing.T) {
-	_, section, _ := strings.Cut(read(t, "extending.md"), "\n## Add a kind with a controller\n")
-	section, _, _ = strings.Cut(section, "\n## ")
-	edited := regexp.MustCompile(`(?m)^--- (apis|cmd|controllers|runtime)/.*\.go$`).FindAllString(section, -1)
-	if len(edited) == 0 || len(edited) > 6 {
-		t.Errorf("a new kind edits %d files of the product, want 1 to 6: %q", len(edited), edited)
+// copySource returns a clone, since some tests read the history, with the files as they are now and the built assets.
+func copySource(t *testing.T) string {
+	t.Helper()
+	dir := t.TempDir()
+	run(t, "../..", "git", "clone", "--quiet", "--shared", "--no-checkout", ".", dir)
+	run(t, "../..", "bash", "-o", "pipefail", "-c",
+		`(git ls-files -co --exclude-standard; ls runtime/host/containers/assets/*) | sort -u | tar -cT - | tar -xC "$0"`, dir)
+	run(t, dir, "git", "add", "--all")
+	return dir
+}
+
+// TestExamplesEditFewFiles counts the existing files in the examples that TestGuide proves complete.
+func TestExamplesEditFewFiles(t *testing.T) {
+	const anyFile, productFile = `.*`, `(apis|cmd|controllers|runtime)/.*\.go`
+	for _, c := range []struct {
+		heading, counted string
+		most             int
+	}{
+		{"Add a field to Service", anyFile, 5},
+		{"Add a call to a node", anyFile, 3},
+		{"Add an add-on with a kind, a controller and a verb", productFile, 5},
+	} {
+		_, section, _ := strings.Cut(read(t, "extending.md"), "\n## "+c.heading+"\n")
+		section, _, _ = strings.Cut(section, "\n## ")
+		edited := regexp.MustCompile(`(?m)^--- `+c.counted+`$`).FindAllString(section, -1)
+		if c.counted == productFile {
+			edited = slices.DeleteFunc(edited, func(name string) bool { return strings.HasSuffix(name, "_test.go") })
+		}
+		if len(edited) == 0 || len(edited) > c.most {
+			t.Errorf("%q edits %d files, want 1 to %d: %q", c.heading, len(edited), c.most, edited)
+		}
 	}
 }
 
@@ -120,12 +133,12 @@ func patch(t *testing.T, dir, diff string) {
 	replace()
 }
 
-func run(t *testing.T, dir string, args ...string) {
+func run(t *testing.T, dir, program string, args ...string) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), "go", args...)
+	cmd := exec.CommandContext(t.Context(), program, args...)
 	cmd.Dir = dir
 	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("go %s: %v\n%s", strings.Join(args, " "), err, out)
+		t.Fatalf("%s %s: %v\n%s", program, strings.Join(args, " "), err, out)
 	}
 }
 

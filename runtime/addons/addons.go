@@ -2,7 +2,10 @@
 // a folder with its code. Its controllers are in controllers/addons.
 package addons
 
-import "warren.io/warren/runtime/node"
+import (
+	"warren.io/warren/runtime/addons/ingress/proxy"
+	"warren.io/warren/runtime/node"
+)
 
 // All returns the add-ons that Warren ships with.
 func All() []node.NewAddon {
@@ -19,3 +22,6 @@ func All() []node.NewAddon {
 		newTrials,
 	}
 }
+
+// Daemons returns the processes that add-ons run beside a node. They have no Node.
+func Daemons() node.Daemons { return node.Daemons{proxy.ProcessName: proxy.Serve} }

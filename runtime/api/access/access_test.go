@@ -65,3 +65,16 @@ func TestCertSubject(t *testing.T) {
 		t.Errorf("without a certificate: %v", err)
 	}
 }
+
+// The server passes on only the first request of a call, and finds a task by its field.
+func TestCallsForOtherNodesCanBePassedOn(t *testing.T) {
+	for method, c := range calls {
+		if c.at == Here {
+			continue
+		}
+		m := rpc.Method(method)
+		if m.IsStreamingClient() || c.at == NodeOfTask && m.Input().Fields().ByName("task") == nil {
+			t.Errorf("%s has to be answered Here", method)
+		}
+	}
+}

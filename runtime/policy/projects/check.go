@@ -70,7 +70,7 @@ func (c *check) walk(at string, v reflect.Value) {
 
 func (c *check) walkStruct(at string, v reflect.Value) {
 	table := c.fields[v.Type().Name()]
-	if whole := table.checked[""]; whole != nil {
+	if whole := table[""]; whole != nil {
 		whole(c, at, v.Addr())
 	}
 	for f, value := range v.Fields() {
@@ -79,9 +79,9 @@ func (c *check) walkStruct(at string, v reflect.Value) {
 		case f.Anonymous:
 			c.walk(at, value)
 		case value.IsZero(), value.Kind() == reflect.Slice && value.Len() == 0:
-		case name != "" && table.checked[name] != nil:
-			table.checked[name](c, at+"."+name, value)
-		case hasWord(table.confined, name):
+		case name != "" && table[name] != nil:
+			table[name](c, at+"."+name, value)
+		case isConfined(f):
 			c.walk(at+"."+name, value)
 		default:
 			c.refuse(at+"."+name, "cannot be set by a user who is limited to projects")

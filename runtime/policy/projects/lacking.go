@@ -62,11 +62,11 @@ func (c *check) isCopyOfGranted(r *Refusal) bool {
 }
 
 // boundFields is the table without the rules that need the whole cluster, or are about what complete changes.
-var boundFields = sync.OnceValue(func() map[string]typeRules {
+var boundFields = sync.OnceValue(func() map[string]rules {
 	all := fields()
-	all["TaskTemplate"].checked[""] = opaque
-	all["TaskTemplate"].checked["image"] = opaque
-	all["Container"].checked["image"] = opaque
-	all["JobSpec"].checked["debug"] = opaque
+	all["TaskTemplate"][""] = opaque
+	all["TaskTemplate"]["image"] = opaque
+	all["Container"]["image"] = opaque
+	all["JobSpec"]["debug"] = opaque
 	return all
 })

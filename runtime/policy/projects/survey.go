@@ -12,7 +12,7 @@ import (
 type survey struct {
 	*Index
 	project      string
-	fields       map[string]typeRules
+	fields       map[string]rules
 	own, foreign func() *holdings
 	nodePorts    func() map[publishedPort]bool
 	revisions    func() []*v1.Revision // nil unless a write is checked

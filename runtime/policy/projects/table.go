@@ -31,109 +31,59 @@ var shown = map[string]struct{ yes, no string }{
 // rule checks a field that is not zero, or with the name "" a whole struct.
 type rule func(c *check, at string, value reflect.Value)
 
-// typeRules classifies the fields of one type. A limited user can set no field that it lacks.
-type typeRules struct {
-	confined string // separated by spaces. They affect only the project; their own fields are classified in turn.
-	checked  map[string]rule
-}
-
 type rules = map[string]rule
 
-// fields has every type in the specs of the writable kinds.
-func fields() map[string]typeRules {
+// isConfined reports whether a field is tagged as one that affects only the project. Its own fields are classified in turn.
+func isConfined(f reflect.StructField) bool { return f.Tag.Get("project") == "confined" }
+
+// fields has the rules for the other fields in the specs of the writable kinds, by their type. A limited user can set no
+// field that has neither the tag nor a rule.
+func fields() map[string]rules {
 	secret, config := reference(v1.SecretKind, "secrets"), reference(v1.ConfigKind, "configs")
 	service, namespace := reference(v1.ServiceKind, "services"), on((*check).namespace)
 	privileged, hostNetwork := needs(string(v1.AllowPrivileged)), needs(string(v1.AllowHostNetwork))
 	networks, image := each(on((*check).network)), on((*check).image)
 	priority, eviction := on((*check).priority), on((*check).eviction)
-	return map[string]typeRules{
-		"ServiceSpec": {"replicas mode placement nodeLoss update dependsOn ports publishUnready nodePorts vip affinity egress dockerLabels",
-			rules{"": on((*check).publishedPorts), "priority": priority, "eviction": eviction, "networks": networks,
-				"aliases": each(on((*check).alias)), "taskAliases": each(on((*check).alias))}},
-		"JobSpec": {"completions parallelism backoffLimit activeDeadlineSeconds ttlSecondsAfterFinished suspend placement " +
-			"nodeLoss egress dependsOn",
-			rules{"priority": priority, "eviction": eviction, "networks": networks, "debug": on((*check).debug)}},
-		"CronJobSpec": {confined: "schedule timeZone node concurrencyPolicy suspend startingDeadlineSeconds " +
-			"successfulJobsHistoryLimit failedJobsHistoryLimit jobTemplate"},
-		"TaskTemplate": {"platform command args env envFrom expandEnv envTemplates workingDir user runAsGroup runAsNonRoot fsGroup " +
-			"supplementalGroups hostname hostnameOrdinal domainname resources restart readiness startup liveness stopSignal " +
-			"stopGracePeriod readOnlyRootFilesystem allowPrivilegeEscalation mounts init shmSize preStop initContainers sidecars " +
-			"capabilities internal devices sysctls extraHosts dns tty stdin logging",
-			rules{"": on((*check).rawSockets), "image": image, "imageCredentials": secret, "ulimits": on((*check).ulimits),
-				"updateLock": needs(v1.GrantPriority), "apiSocket": needs(v1.GrantAPISocket), "labels": on((*check).taskLabels),
-				"dockerSocket": needs(v1.GrantDockerSocket),
-				"privileged":   privileged, "hostIPC": privileged, "hostPID": privileged, "deviceCgroupRules": privileged,
-				"hostNetwork": hostNetwork, "lan": hostNetwork, "networkOf": namespace, "ipcOf": namespace, "pidOf": namespace}},
-		"Container": {"name command args env workingDir user envFrom expandEnv runAsGroup runAsNonRoot limits mounts " +
-			"readOnlyRootFilesystem capabilities devices tty", rules{"image": image}},
-		"Mount": {"path tmpfs emptyDir hostPath sameOnAllNodes key optional readOnly writable uid gid mode onChange signal " +
-			"template extract seed noCopy",
-			rules{"": on((*check).hostMount), "volume": reference(v1.VolumeKind, "volumes"), "secret": secret, "config": config,
-				"archiveImage": image, "share": refused("only Warren sets it")}},
-		"EnvVar":        {"name value key", rules{"secret": secret}},
-		"EnvSource":     {"name key field prefix optional", rules{"secret": secret, "config": config}},
-		"VolumeSeed":    {"key follow", rules{"secret": secret}},
-		"Dependency":    {"condition restart optional", rules{"service": service, "job": reference(v1.JobKind, "services")}},
-		"Capabilities":  {"drop", rules{"add": each(on((*check).capability))}},
-		"DeviceRequest": {"count shared path", rules{"class": granted("devices")}},
-		"Resources":     {"limits reservations cpuset", rules{"cpuShares": on((*check).cpuShares)}},
-		"ServicePort":   {confined: "port targetPort protocol publish hostPort"},
-		"NodePort":      {confined: "targetPort hostPort hostIP count protocol publish"},
-		"Limits":        {confined: "disk"},
-		"ResourceList":  {confined: "cpu memory pids disk"},
-		"Tmpfs":         {confined: "size percent"},
-		"EmptyDir":      {confined: "name size"},
-		"Restart":       {confined: "policy delay maxDelay maxAttempts window"},
-		"Readiness":     {confined: "http tcp grpc exec image interval timeout retries startPeriod"},
-		"HTTPCheck":     {confined: "path port headers tls"},
-		"TCPCheck":      {confined: "port"},
-		"GRPCCheck":     {confined: "port service"},
-		"ExecCheck":     {confined: "command"},
-		"PreStop":       {confined: "exec"},
-		"DNS":           {"nameservers searches options", rules{"forwarders": each(on((*check).forwarder))}},
-		"Logging":       {confined: "disabled maxSize maxFiles maxRate"},
-		"Placement":     {confined: "constraints spread maxPerNode"},
-		"NodeLoss":      {confined: "after action"},
-		"Egress":        {confined: "mode allow"}, // it only narrows the cluster's closed ranges
-		"Destination":   {confined: "to except ports"},
-		"UpdateStep":    {confined: "percent pause"},
-		"Update": {confined: "strategy parallelism delay order minHealthyTime progressDeadline monitor failureAction forwardOnly " +
-			"maxFailureRatio steps standby"},
+	return map[string]rules{
+		"ServiceSpec": {"": on((*check).publishedPorts), "priority": priority, "eviction": eviction, "networks": networks,
+			"aliases": each(on((*check).alias)), "taskAliases": each(on((*check).alias))},
+		"JobSpec": {"priority": priority, "eviction": eviction, "networks": networks, "debug": on((*check).debug)},
+		"TaskTemplate": {"": on((*check).rawSockets), "image": image, "imageCredentials": secret, "ulimits": on((*check).ulimits),
+			"updateLock": needs(v1.GrantPriority), "apiSocket": needs(v1.GrantAPISocket), "labels": on((*check).taskLabels),
+			"dockerSocket": needs(v1.GrantDockerSocket),
+			"privileged":   privileged, "hostIPC": privileged, "hostPID": privileged, "deviceCgroupRules": privileged,
+			"hostNetwork": hostNetwork, "lan": hostNetwork, "networkOf": namespace, "ipcOf": namespace, "pidOf": namespace},
+		"Container": {"image": image},
+		"Mount": {"": on((*check).hostMount), "volume": reference(v1.VolumeKind, "volumes"), "secret": secret, "config": config,
+			"archiveImage": image, "share": refused("only Warren sets it")},
+		"EnvVar":        {"secret": secret},
+		"EnvSource":     {"secret": secret, "config": config},
+		"VolumeSeed":    {"secret": secret},
+		"Dependency":    {"service": service, "job": reference(v1.JobKind, "services")},
+		"Capabilities":  {"add": each(on((*check).capability))},
+		"DeviceRequest": {"class": granted("devices")},
+		"Resources":     {"cpuShares": on((*check).cpuShares)},
+		"DNS":           {"forwarders": each(on((*check).forwarder))},
 
-		"IngressSpec": {confined: "rules tls allowHTTP nodes trustedProxies accessLog"},
-		"IngressRule": {"host path pathType port protocol allow redirect basicAuth forwardAuth rewrite requestHeaders stickyCookie " +
-			"responseHeaders", rules{"": on((*check).ruleHost), "service": service,
-			"ui": refused("only an admin can publish the page")}},
-		"IngressTLS":          {"issuer acme", rules{"hosts": each(on((*check).host)), "secret": secret}},
-		"ACME":                {"directory email", rules{"secret": secret}},
-		"IngressBasicAuth":    {"key realm userHeader", rules{"secret": secret}},
-		"IngressForwardAuth":  {"port path sendHeaders copyHeaders signIn", rules{"service": service}},
-		"IngressAllow":        {confined: "addresses"},
-		"IngressRedirect":     {confined: "regex to status permanent"},
-		"IngressRewrite":      {confined: "stripPrefix regex replacement addPrefix"},
-		"IngressHeaders":      {confined: "remove set"},
-		"IngressStickyCookie": {confined: "name path maxAge secure httpOnly sameSite"},
-		"NodeSelector":        {confined: "constraints"},
+		"IngressRule": {"": on((*check).ruleHost), "service": service,
+			"ui": refused("only an admin can publish the page")},
+		"IngressTLS":         {"hosts": each(on((*check).host)), "secret": secret},
+		"ACME":               {"secret": secret},
+		"IngressBasicAuth":   {"secret": secret},
+		"IngressForwardAuth": {"service": service},
 
-		"SecretSpec": {"", rules{"stringData": opaque, "data": opaque, "keys": opaque, "content": opaque}},
-		"ConfigSpec": {confined: "data binaryData files"},
+		"SecretSpec": {"stringData": opaque, "data": opaque, "keys": opaque, "content": opaque},
 
-		"VolumeSpec": {"driver access retain size node perSlot snapshots backup standby path owner mode",
-			rules{"adopt": on((*check).keptData), "slotOf": on((*check).ownVolume), "source": granted("shares"),
-				"options": on((*check).mountOptions), "credentials": secret}},
-		"VolumeBackup":     {"every keep node passphrase", rules{"directory": on((*check).hostPath)}},
-		"BackupPassphrase": {"key", rules{"secret": secret}},
-		"VolumeSnapshots":  {confined: "every keep"},
-		"VolumeStandby":    {confined: "every node failover maxLoss leaseDuration"},
-		"VolumeOperationSpec": {"type node file stopTasks renewals",
-			rules{"volume": on((*check).ownVolume), "data": on((*check).keptData)}},
+		"VolumeSpec": {"adopt": on((*check).keptData), "slotOf": on((*check).ownVolume), "source": granted("shares"),
+			"options": on((*check).mountOptions), "credentials": secret},
+		"VolumeBackup":        {"directory": on((*check).hostPath)},
+		"BackupPassphrase":    {"secret": secret},
+		"VolumeOperationSpec": {"volume": on((*check).ownVolume), "data": on((*check).keptData)},
 
-		"GitSourceSpec": {"ref path interval prune suspend verify windows timeZone healthTimeout onFailure decryption",
-			rules{"url": on((*check).gitURL), "credentials": secret, "substitute": each(config),
-				"confirm":           refused("a source of a project cannot put changes on trial"),
-				"allowNodeSettings": refused("a source of a project cannot change the settings of nodes")}},
-		"Decryption": {"", rules{"secret": secret}},
-		"Window":     {confined: "days from to"},
+		"GitSourceSpec": {"url": on((*check).gitURL), "credentials": secret, "substitute": each(config),
+			"confirm":           refused("a source of a project cannot put changes on trial"),
+			"allowNodeSettings": refused("a source of a project cannot change the settings of nodes")},
+		"Decryption": {"secret": secret},
 	}
 }
 

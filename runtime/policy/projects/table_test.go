@@ -3,7 +3,6 @@ package projects
 import (
 	"reflect"
 	"slices"
-	"strings"
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
@@ -28,19 +27,15 @@ func TestEveryWritableFieldIsClassified(t *testing.T) {
 		for f := range typ.Fields() {
 			name := jsonName(f)
 			names = append(names, name)
-			isConfined, isChecked := hasWord(entry.confined, name), entry.checked[name] != nil
+			isTagged, isChecked := isConfined(f), entry[name] != nil
 			switch {
-			case f.Anonymous, isConfined && !isChecked:
+			case f.Anonymous, isTagged && !isChecked:
 				visit(f.Type)
-			case isConfined == isChecked:
-				t.Errorf("%s.%s must be in the table once: as confined to the project, or with a rule", typ.Name(), name)
+			case isTagged == isChecked:
+				t.Errorf(`%s.%s needs either the tag project:"confined", or a rule in table.go`, typ.Name(), name)
 			}
 		}
-		listed := strings.Fields(entry.confined)
-		for name := range entry.checked {
-			listed = append(listed, name)
-		}
-		for _, name := range listed {
+		for name := range entry {
 			if !slices.Contains(names, name) {
 				t.Errorf("the table has %s.%s, which is no field", typ.Name(), name)
 			}

@@ -27,8 +27,8 @@ var (
 	deployed = []string{v1.ConditionApplied, v1.ConditionHealthy}
 )
 
-// descriptors has all kinds, in the order in which why looks up a name without a kind. Those from Volume on are often
-// named after what they belong to.
+// descriptors has the kinds that show more than their columns, in the order in which why looks up a name without a kind.
+// Those from Volume on are often named after what they belong to.
 var descriptors = []Descriptor{
 	{Kind: v1.ServiceKind, Tab: "Services", Title: "Services", facts: describe(describer.service),
 		Conditions: []string{v1.ConditionAvailable, v1.ConditionUpdated}},
@@ -71,7 +71,6 @@ var descriptors = []Descriptor{
 	{Kind: v1.ImageCopyKind, record: true},
 	{Kind: v1.VolumeOperationKind, facts: alone(volumes.OperationFacts), record: true},
 	{Kind: v1.ProjectKind, facts: describe(describer.project)},
-	{Kind: v1.TrialKind}, {Kind: v1.TokenKind}, {Kind: v1.UserKind}, {Kind: v1.AuthorityKind}, {Kind: v1.DeliveryKind},
 }
 
 // DescriptorOf returns the descriptor of a kind, or the zero value.

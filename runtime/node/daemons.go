@@ -1,11 +1,11 @@
-package main
+package node
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"runtime"
 
-	"warren.io/warren/runtime/addons/ingress/proxy"
 	"warren.io/warren/runtime/host/containers"
 	"warren.io/warren/runtime/host/machine/daemon"
 	"warren.io/warren/runtime/host/machine/freezer"
@@ -15,18 +15,19 @@ import (
 	"warren.io/warren/runtime/host/network/wireguard"
 )
 
-// daemons are the small processes that run beside warren run, by name.
-var daemons = map[string]func(*daemon.Process, []string) error{
-	containers.DockerKeeperName: containers.KeepDockerSocket,
-	dns.ProcessName:             dns.Serve,
-	floating.ProcessName:        floating.Serve,
-	proxy.ProcessName:           proxy.Serve,
-	loadbalancer.ProcessName:    loadbalancer.Serve,
-	wireguard.ProcessName:       wireguard.Serve,
-}
+// Daemons are the small processes that run beside warren run, by name.
+type Daemons map[string]func(*daemon.Process, []string) error
 
-// runDaemon runs this process as a daemon if args say so, and returns its exit code.
-func runDaemon(args []string) (code int, is bool) {
+// RunDaemon runs this process as a daemon of the core or of an add-on if args say so, and returns its exit code.
+func RunDaemon(args []string, ofAddons Daemons) (code int, is bool) {
+	daemons := Daemons{
+		containers.DockerKeeperName: containers.KeepDockerSocket,
+		dns.ProcessName:             dns.Serve,
+		floating.ProcessName:        floating.Serve,
+		loadbalancer.ProcessName:    loadbalancer.Serve,
+		wireguard.ProcessName:       wireguard.Serve,
+	}
+	maps.Copy(daemons, ofAddons)
 	if len(args) < 2 || daemons[args[1]] == nil && args[1] != freezer.Command {
 		return 0, false
 	}
@@ -42,7 +43,7 @@ func runDaemon(args []string) (code int, is bool) {
 	}
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "warren %s: %v\n", args[1], err)
-		return codeFailed, true
+		return 1, true
 	}
 	return 0, true
 }
