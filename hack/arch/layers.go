@@ -73,6 +73,7 @@ var bans = []struct {
 		importers: "runtime/...",
 		exempt:    "runtime/host/... runtime/node/... runtime/addons/...",
 		banned:    "runtime/host/containers/... runtime/host/images/... runtime/host/network/...",
+		allowed:   "runtime/host/images/deltas runtime/host/images/imagetar", // formats
 		reason:    "only the node runs containers and networks",
 	},
 	{

@@ -37,5 +37,5 @@ func (c *Conn) DialImages(ctx context.Context, node string) (net.Conn, error) {
 	return rpc.NewStreamConn(c.target, stream.Recv, stream.Send, cancel), nil
 }
 
-// Layers returns the service with which a manager passes on the questions of an import.
+// Layers returns the service that answers the questions of an import.
 func (h Host) Layers() rpc.LayersClient { return rpc.NewLayersClient(h.conn) }

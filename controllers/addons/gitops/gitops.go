@@ -1,5 +1,5 @@
 // Package gitops fetches the repositories of GitSources, submits their commits as revisions of sets, and reports the
-// results, also those of Bundles.
+// results, also those of Bundles. Package sets applies a revision, and rolls it back.
 package gitops
 
 import (

@@ -70,7 +70,7 @@ func TestPageListsDependencies(t *testing.T) {
 		t.Fatal(err)
 	}
 	var direct, named []string
-	for _, m := range regexp.MustCompile(`(?m)^(?:(?:\t|require )(\S+) v\S+(.*)|tool (\S+))$`).FindAllStringSubmatch(read(t, "go.mod"), -1) {
+	for _, m := range regexp.MustCompile(`(?m)^(?:(?:\t|require )(\S+) v\S+(.*)|(?:\t|tool )(\S+))$`).FindAllStringSubmatch(read(t, "go.mod"), -1) {
 		// A tool is a package, and counts only if it is a program that ships.
 		if m[1] != "" && !strings.Contains(m[2], "// indirect") || all[m[3]] != nil {
 			direct = append(direct, m[1]+m[3])

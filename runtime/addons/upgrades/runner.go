@@ -1,4 +1,5 @@
 // Package upgrades is a node's part in an Upgrade: it passes orders to the guard, and tells it whether the node works.
+// guard/process.go executes the new program.
 package upgrades
 
 import (

@@ -4,7 +4,7 @@
 //   - kinds.go lists every kind of object with the roles that people need to read, write and delete it
 //   - technician.go, mask.go and technician_project.go say what a technician sees and restarts
 //   - projects.go holds viewers and operators to the projects to which they are limited
-//   - project_calls.go lists what becomes of their other calls; the other project_ files have its checks
+//   - the project_ files have the checks of their other calls, and project_calls.go their routes
 //   - worker.go says what a worker sees and writes; contracts.go holds it to what its controllers declare
 //   - services.go finds the grant of a service whose task calls; serviceview.go holds it to that grant
 //   - dockersocket.go makes a viewer of a task that calls through its Docker socket

@@ -23,7 +23,7 @@ type call struct {
 // Destination is the node that answers a call.
 type Destination int
 
-// A manager passes a call for another node on as it is, with its own rights, once it has authorized and confined it.
+// A manager passes a call for another node on with its own rights, once it has authorized and confined it.
 const (
 	Here       Destination = iota // its handler may ask other nodes in turn
 	NamedNode                     // the one in rpc.NodeHeader

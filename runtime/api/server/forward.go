@@ -7,6 +7,9 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protopath"
+	"google.golang.org/protobuf/reflect/protorange"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/api/access"
@@ -19,7 +22,10 @@ func (m machines) otherNode(ctx context.Context, method string, request proto.Me
 	case at == access.Here || m.Hosts == nil:
 		return nil, nil
 	case at == access.NodeOfTask:
-		return m.Connect(ctx, m.NodeOfTask(ctx, request.(interface{ GetTask() string }).GetTask()))
+		if node := m.NodeOfTask(ctx, request.(interface{ GetTask() string }).GetTask()); node != "" {
+			return m.Connect(ctx, node)
+		}
+		return nil, nil
 	}
 	return m.Connect(ctx, TargetNode(ctx))
 }
@@ -32,7 +38,8 @@ func (s interceptors) forwardUnary(ctx context.Context, method string, request p
 	}
 	if other != nil {
 		answer := rpc.NewMessage(rpc.Method(method).Output())
-		return answer, other.Invoke(ctx, method, request, answer)
+		err := other.Invoke(ctx, method, onlyKnown(request), answer)
+		return onlyKnown(answer), err
 	}
 	out, err := here(ctx, request)
 	answer, _ := out.(proto.Message)
@@ -62,18 +69,29 @@ func (s interceptors) forwardStream(method string, caller grpc.ServerStream, her
 	if err != nil {
 		return err
 	}
-	_, _ = answers.SendMsg(request), answers.CloseSend() // the first answer has their errors
-	for {
+	_, _ = answers.SendMsg(onlyKnown(request)), answers.CloseSend() // the first answer has their errors
+	queue := newSendQueue(caller.Context(), 1, func(next proto.Message, _ <-chan proto.Message) error { return caller.SendMsg(next) })
+	for err == nil {
 		answer := rpc.NewMessage(m.Output())
-		if err := answers.RecvMsg(answer); errors.Is(err, io.EOF) {
-			return nil
-		} else if err != nil {
-			return err
-		}
-		if err := caller.SendMsg(answer); err != nil {
-			return err
+		if err = answers.RecvMsg(answer); err == nil {
+			err = queue.put(ctx, onlyKnown(answer), 0)
 		}
 	}
+	if errors.Is(err, io.EOF) {
+		err = nil
+	}
+	return queue.finish(caller.Context(), err)
+}
+
+// onlyKnown removes the fields of a later release, which this manager could neither confine nor audit.
+func onlyKnown(m proto.Message) proto.Message {
+	_ = protorange.Range(m.ProtoReflect(), func(at protopath.Values) error { // which never fails
+		if part, ok := at.Index(-1).Value.Interface().(protoreflect.Message); ok {
+			part.SetUnknown(nil)
+		}
+		return nil
+	})
+	return m
 }
 
 // replayedStream is a stream whose only request has been received already.

@@ -44,8 +44,6 @@ func (n layerNode) FindLayer(_ context.Context, diffID string) (string, error) {
 	return n.compressed, nil
 }
 
-func (layerNode) LayersOf(context.Context, string) (rpc.LayersClient, error) { return nil, nil }
-
 // collecting loses a blob just as it is to be held.
 type collecting struct {
 	*fake.Registry

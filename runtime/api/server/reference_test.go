@@ -114,6 +114,7 @@ func TestReferenceMethods(t *testing.T) {
 // A ServeMux cannot list its patterns, and some routes come before it, so this reads the paths from the source.
 func TestReferenceRoutes(t *testing.T) {
 	serving := strings.Replace(textOf(t, "*.go"), textOf(t, "openapi.go"), "", 1) // that one describes routes, from pieces
+	serving = strings.Replace(serving, textOf(t, "metrics_targets.go"), "", 1)    // likewise
 	paths := append(captures(`"(/[a-z][\w/{}.]*)"`, serving), rpc.FetchPath, rpc.PushPath)
 	paths = slices.DeleteFunc(paths, func(p string) bool { return p == "/v2" }) // the same as /v2/
 	paths[slices.Index(paths, "/hooks/git/")] += "{name}"

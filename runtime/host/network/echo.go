@@ -20,7 +20,7 @@ import (
 	"warren.io/warren/runtime/internal/delay"
 )
 
-// This file carries the messages of package neighbours in ICMP echo requests through the tunnels. Firewalls pass
+// This file carries the messages of Neighbours in ICMP echo requests through the tunnels. Firewalls pass
 // those already for the probes of the mesh, whereas a port would have to be opened on every machine.
 
 const (

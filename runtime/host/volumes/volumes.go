@@ -6,6 +6,9 @@
 //
 // Package runtime/host/volumes/custody decides what happens to these directories. Here are its disk (scan.go,
 // disk.go) and the parts around it, each with its own state and lock, which a Store wires together.
+//
+// Failover: primary.go and follower.go copy the data by the rules of package standby, rounds.go seals the last copy,
+// and install in custody/own.go makes that the data of the volume.
 package volumes
 
 import (

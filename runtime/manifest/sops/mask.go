@@ -280,7 +280,7 @@ func (d *Decrypter) Describe(message string) string {
 	})
 }
 
-// Explain is describe for an error. Problems stay what they are, since callers complete their places.
+// Explain is Describe for an error. Problems stay what they are, since callers complete their places.
 func (d *Decrypter) Explain(err error) error {
 	text := d.Describe(err.Error())
 	all := (*manifest.Problems)(nil)

@@ -33,7 +33,7 @@ type service struct {
 type container struct {
 	id        string
 	out       output
-	link      *os.File      // see sharedshim.LinkFile; nil unless the shim is shared
+	link      *os.File      // see layout.SharedShimLink; nil unless the shim is shared
 	created   chan struct{} // closed when Create has returned
 	deleted   atomic.Bool   // it is forgotten at Shutdown, so that the answer to Delete gets out before the shim exits
 	forgotten chan struct{}

@@ -18,7 +18,7 @@ import (
 )
 
 // Docker, ufw and other programs make the chains FORWARD and INPUT of iptables drop by default, which would cut off our tasks. Accept rules in our
-// own table cannot help, because a packet must pass every chain of the hook. So ours go into those two, where package iptables says.
+// own table cannot help, because a packet must pass every chain of the hook. So ours go into those two, where PlaceInChain says.
 // Each is for one of our links. Other chains belong to the administrator; package firewall reports what they drop.
 
 // CommentPrefix begins the comments of our rules in chains of iptables.

@@ -1,5 +1,5 @@
 // Package unfinished has the directories in which restores arrive. That of an interrupted restore is only a cache, so
-// the node's volumes remove it when they need its space. Package partial fills them.
+// the node's volumes remove it when they need its space. Package staging fills them.
 package unfinished
 
 import (
