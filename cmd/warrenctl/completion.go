@@ -185,6 +185,7 @@ var flagWords = map[string]string{
 var flagKinds = map[string]*meta.Kind{
 	"secret": v1.SecretKind, "secret-add": v1.SecretKind, "secret-rm": v1.SecretKind, "image-credentials": v1.SecretKind,
 	"config-add": v1.ConfigKind, "config-rm": v1.ConfigKind,
+	"node": v1.NodeKind, "to-node": v1.NodeKind, "standby-node": v1.NodeKind,
 }
 
 // flagValues returns the possible values of a flag. The shell completes file names.

@@ -290,6 +290,9 @@ func testIdleWritesNothing(c *harness.Cluster, m *harness.Node) {
 func testWorkerStopped(c *harness.Cluster, m, a *harness.Node) {
 	before := m.ReadyTasks()
 	a.Warren("stop").Must()
+	if said := m.Try("top", "nodes", "--interval", "10ms").Must().Stderr; strings.Count(said, "\n") != 1 {
+		c.T.Errorf("top should name the stopped worker once:\n%s", said)
+	}
 	a.Start("run")
 	a.AwaitCtl("logs", harness.TasksOn(before, "a")[0].Metadata.Name)
 	c.CheckUntouched("worker stopped and back", before, m.AwaitTasks(3, "m", "a", "b"))

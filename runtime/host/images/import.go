@@ -67,7 +67,7 @@ func (s *Store) importArchive(ctx context.Context, r io.Reader, o host.ImportOpt
 	case errors.Is(err, images.ErrEmptyWalk):
 		return nil, fmt.Errorf("the archive has no variant for %s", platforms.DefaultString())
 	case err != nil && strings.Contains(err.Error(), io.ErrUnexpectedEOF.Error()): // not all code there wraps it
-		return nil, fmt.Errorf("the archive is truncated; it was not copied completely: %w", err)
+		return nil, fmt.Errorf("the archive is truncated; it was not copied completely: %w", io.ErrUnexpectedEOF)
 	case err != nil && strings.Contains(err.Error(), wrongDiffID):
 		return nil, fmt.Errorf("%w: %w", errDamaged, err)
 	case err != nil:

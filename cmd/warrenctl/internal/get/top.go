@@ -112,7 +112,7 @@ func topAction(p *ctl.Program, kind *meta.Kind, show func([]usageInterval, func(
 				t.Print(p.Out)
 				if !c.Bool("watch") {
 					if len(t) == 1 {
-						p.Note("no running tasks")
+						p.Note("no running tasks%s", ctl.When(len(named.silent) > 0, " on the nodes that answer"))
 					}
 					return nil
 				}
@@ -233,8 +233,8 @@ func topNodes(p *ctl.Program, ctx context.Context, s *client.Store, name string)
 	return names, nil
 }
 
-// fetchUsage asks all nodes at the same time. It reports nodes that do not answer, and returns an error if none does.
-func fetchUsage(p *ctl.Program, ctx context.Context, s *client.Store, nodes []string) (out []host.Usage, err error) {
+// ask asks all nodes at the same time. It reports each that stops answering, and returns an error if none does.
+func (x topSelection) ask(p *ctl.Program, ctx context.Context, s *client.Store, nodes []string) (out []host.Usage, err error) {
 	var work sync.WaitGroup
 	answers, errs := make([]host.Usage, len(nodes)), make([]error, len(nodes))
 	for i, name := range nodes {
@@ -251,9 +251,12 @@ func fetchUsage(p *ctl.Program, ctx context.Context, s *client.Store, nodes []st
 	for i, name := range nodes {
 		if errs[i] == nil {
 			out = append(out, answers[i])
+			delete(x.silent, name)
 			continue
 		}
-		if err = errs[i]; len(nodes) > 1 && ctx.Err() == nil && !errors.Is(err, store.ErrForbidden) {
+		err = errs[i]
+		if isOutage := ctx.Err() == nil && !errors.Is(err, store.ErrForbidden); isOutage && len(nodes) > 1 && !x.silent[name] {
+			x.silent[name] = true
 			line, _, _ := strings.Cut(err.Error(), "\n")
 			p.Note("node %s does not answer: %s", name, line)
 		}

@@ -16,12 +16,13 @@ import (
 type topSelection struct {
 	keys    []meta.Key
 	project resource.Project
+	silent  map[string]bool // the nodes that did not answer when they were last asked
 }
 
 func (x topSelection) isEverything() bool { return len(x.keys) == 0 && x.project == "" }
 
 func selectTop(ctx context.Context, s *client.Store, kind *meta.Kind, project resource.Project, names []string) (topSelection, error) {
-	x := topSelection{project: project}
+	x := topSelection{project: project, silent: map[string]bool{}}
 	names, err := project.Workloads(ctx, s, names)
 	for _, name := range names {
 		key, err := findTopKey(ctx, s, kind, name)
@@ -56,10 +57,10 @@ func findTopKey(ctx context.Context, s *client.Store, kind *meta.Kind, name stri
 // fetch returns the usage of what is selected, and asks only its nodes. Without a selection it asks the given ones.
 func (x topSelection) fetch(p *ctl.Program, ctx context.Context, s *client.Store, nodes []string) ([]host.Usage, error) {
 	if x.isEverything() {
-		return fetchUsage(p, ctx, s, nodes)
+		return x.ask(p, ctx, s, nodes)
 	}
 	if x.project == "" && x.keys[0].Kind == v1.NodeKind.Name {
-		return fetchUsage(p, ctx, s, ctl.Collect(x.keys, func(k meta.Key) string { return k.Name }))
+		return x.ask(p, ctx, s, ctl.Collect(x.keys, func(k meta.Key) string { return k.Name }))
 	}
 	all, _, err := x.project.View(s, client.Filter{Kinds: []string{v1.TaskKind.Name}}).List(ctx) // each time, since a service gets new tasks
 	if err != nil {
@@ -75,7 +76,7 @@ func (x topSelection) fetch(p *ctl.Program, ctx context.Context, s *client.Store
 	if len(asked) == 0 {
 		return []host.Usage{}, nil
 	}
-	usage, err := fetchUsage(p, ctx, s, meta.SortedKeys(asked))
+	usage, err := x.ask(p, ctx, s, meta.SortedKeys(asked))
 	for i := range usage {
 		usage[i].Tasks = slices.DeleteFunc(usage[i].Tasks, func(t host.TaskUsage) bool { return !tasks[v1.TaskOf(t.Name)] })
 	}

@@ -139,9 +139,10 @@ func withStopHint(c *cli.Context, err error) error {
 
 // volumeWithData returns a volume that has data.
 func volumeWithData(ctx context.Context, s *client.Store, name string) (*v1.Volume, error) {
-	o, err := s.Get(ctx, meta.Key{Kind: v1.VolumeKind.Name, Name: name})
+	key := meta.Key{Kind: v1.VolumeKind.Name, Name: name}
+	o, err := s.Get(ctx, key)
 	if err != nil {
-		return nil, fmt.Errorf("volume %q: %w", name, err)
+		return nil, ctl.ObjectError(key, err)
 	}
 	v := o.(*v1.Volume)
 	if !v.Status.Made || v.Status.Node == "" {
