@@ -23,6 +23,9 @@ func withAutomaticFields() []meta.Object {
 	all := []meta.Object{vip, task}
 	for _, kind := range v1.Kinds {
 		o := kind.New()
+		if isNew := len(v1.UnreadableFields(o, meta.LastRelease)) > 0; isNew && kind.UserWrites {
+			continue // refused while the last release could come back
+		}
 		o.Meta().Name = "a"
 		fill(reflect.ValueOf(o.StatusOf()))
 		all = append(all, o)
