@@ -114,7 +114,7 @@ bench: build hello ## measure starts, throughput, memory and idle load (as root)
 
 bench-peers: build hello ## measure Warren, Docker Swarm and Nomad in turn (as root; downloads both, Nomad with micromamba)
 	@hack/deps all
-	@$(GO_HERE) run ./hack/bench -only peers $(ARGS)
+	@$(GO_HERE) run ./hack/bench -only peers,commands $(ARGS)
 
 clean: ## remove all build output
 	@rm -rf bin .build runtime/host/containers/assets/*.zst runtime/host/containers/assets/manifest.json

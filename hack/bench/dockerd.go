@@ -63,6 +63,13 @@ func (d dockerd) startDockerd(ctx context.Context) (pid int, ended chan struct{}
 		"--host", "unix://"+d.api.address, "--cgroup-parent", "/warren-"+d.host.Instance)
 }
 
+func (d dockerd) version(ctx context.Context) string {
+	var engine struct{ Version string }
+	check(d.api.call(ctx, http.MethodGet, "/version", nil, &engine))
+	version, _, _ := strings.Cut(engine.Version, "+") // Debian's suffix
+	return version
+}
+
 // loadImage gives the engine the demo image.
 func (d dockerd) loadImage(ctx context.Context) {
 	image := d.file("hello.tar")

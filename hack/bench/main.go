@@ -44,10 +44,11 @@ var measures = []measure{
 }
 
 // onRequest run only if they are named: ageing and churn take up to an hour, wear repeats a part of ageing, against needs a second build,
-// peers downloads Docker and Nomad, and deltas packages of Debian and npm. The pools of the standbys take over 20 GB.
+// peers and commands download Docker and Nomad, and deltas packages of Debian and npm. The pools of the standbys take over 20 GB.
 var onRequest = []measure{
 	{"ageing", measureAgeing}, {"wear", measureWear}, {"churn", measureChurn}, {"fullstart", measureFullStart}, {"against", measureAgainst}, {"peers", measurePeers},
 	{"standby", measureStandby}, {"standbyload", measureStandbyLoad}, {"fullupdate", measureFullUpdate}, {"deltas", measureDeltas},
+	{"commands", measureCommands},
 }
 
 // bench is a run of the program.

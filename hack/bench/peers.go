@@ -71,15 +71,10 @@ const (
 // figures are a value for each peer, Warren's first.
 type figures [peerCount]float64
 
-// isWarrenFirst reports whether Warren has the least. A tie counts only at zero, which nobody can beat.
-func (f figures) isWarrenFirst() bool { return f[0] == 0 || f[0] < slices.Min(f[1:]) }
-
-// contest measures the peers and fills the table.
+// contest measures the peers.
 type contest struct {
-	*bench
+	*standings
 	peers [peerCount]peer
-	table *table
-	lost  []string // the rows in which Warren is not first
 }
 
 // measurePeers runs Warren, Docker Swarm and Nomad on this machine and measures them in turn, so that other load affects all alike.
@@ -87,9 +82,8 @@ func measurePeers(ctx context.Context, b *bench) {
 	nomadProgram := b.prepareNomad(ctx)
 	bed := b.network()
 	n := must(b.startWarren(ctx, peerHost(bed, "warren"), "run", "--node-name", "warren"))
-	c := &contest{bench: b, table: &table{},
+	c := &contest{standings: b.newStandings(),
 		peers: [...]peer{&warren{n, b}, newSwarm(ctx, peerHost(bed, "swarm")), newNomad(ctx, peerHost(bed, nomadHost), nomadProgram)}}
-	b.report.table = c.table
 	var sizes, boots figures
 	for i, p := range c.peers {
 		c.table.columns = append(c.table.columns, p.title(ctx))
@@ -98,8 +92,8 @@ func measurePeers(ctx context.Context, b *bench) {
 		p.deploy(ctx, first)
 		p.undeploy(ctx, first)
 	}
-	c.compare(row{Name: "Programs to install", Unit: "MiB"}, sizes)
-	c.compare(row{Name: "New node started until it is ready", Unit: "s", Samples: 1}, boots)
+	c.compare(row{Name: "Programs to install", Unit: "MiB"}, sizes[:])
+	c.compare(row{Name: "New node started until it is ready", Unit: "s", Samples: 1}, boots[:])
 	c.idle(ctx, false)
 	c.idle(ctx, true)
 	for _, checked := range []bool{false, true} {
@@ -108,8 +102,7 @@ func measurePeers(ctx context.Context, b *bench) {
 	}
 	c.kills(ctx)
 	c.powerCuts(ctx, must(bed.AddHost("user")))
-	b.report.add(row{Name: "Rows in which Warren is not first", Value: float64(len(c.lost)), Unit: "rows", Zero: true, Hard: true,
-		Note: strings.Join(c.lost, "; ")})
+	c.conclude()
 }
 
 func peerHost(bed *testbed.Network, name string) *testbed.Host {
@@ -121,24 +114,6 @@ func peerHost(bed *testbed.Network, name string) *testbed.Host {
 // mountRunDir puts the run directory in memory, as /run is, until the host's power is off. On a disk, the files of each runc exec would
 // count as written.
 func mountRunDir(h *testbed.Host) error { return unix.Mount("tmpfs", h.RunDir, "tmpfs", 0, "mode=755") }
-
-// compare adds a row to the table. In each, less is better.
-func (c *contest) compare(r row, values figures) {
-	for i, v := range values {
-		r.Value = v
-		c.table.set(r.Name, i, figure(v)+" "+r.Unit)
-		c.note(i, r)
-	}
-	if !values.isWarrenFirst() {
-		c.lost = append(c.lost, r.Name)
-	}
-}
-
-// note reports a figure of a peer outside the table.
-func (c *contest) note(peer int, r row) {
-	r.Name += ": " + c.table.columns[peer]
-	c.report.add(r)
-}
 
 // awaitReady waits until all tasks of a workload are reported as ready.
 func awaitReady(ctx context.Context, p peer, w workload, interval time.Duration) {
@@ -182,8 +157,8 @@ func (c *contest) starts(ctx context.Context, replicas int, checked bool, rounds
 		created[i], deleted[i] = up[i].median().Seconds(), down[i].median().Seconds()
 	}
 	what := fmt.Sprintf("Service of %d%s", replicas, withCheck(checked))
-	c.compare(row{Name: what + " created until it is ready", Unit: "s", Samples: rounds}, created)
-	c.compare(row{Name: what + " deleted until it is gone", Unit: "s", Samples: rounds}, deleted)
+	c.compare(row{Name: what + " created until it is ready", Unit: "s", Samples: rounds}, created[:])
+	c.compare(row{Name: what + " deleted until it is gone", Unit: "s", Samples: rounds}, deleted[:])
 }
 
 // idle measures all at the same time, while each runs tasks that get no requests but those of their checks.
@@ -226,12 +201,12 @@ func (c *contest) idle(ctx context.Context, checked bool) {
 		changed[i] = float64(len(others))
 		c.note(i, row{Name: "Written for " + what + ", including logs", Value: written[i], Unit: "KiB", Note: nameFiles(others)})
 	}
-	c.compare(row{Name: "Memory for " + what, Unit: "MiB"}, memory)
-	c.compare(row{Name: "Processor for " + what, Unit: "% of a core"}, processor)
+	c.compare(row{Name: "Memory for " + what, Unit: "MiB"}, memory[:])
+	c.compare(row{Name: "Processor for " + what, Unit: "% of a core"}, processor[:])
 	if checked { // each check is logged, and when the kernel writes that back decides how often its page counts
-		c.compare(row{Name: fmt.Sprintf("Changed in %.0f s for %s, besides their logs", window.Seconds(), what), Unit: "files"}, changed)
+		c.compare(row{Name: fmt.Sprintf("Changed in %.0f s for %s, besides their logs", window.Seconds(), what), Unit: "files"}, changed[:])
 	} else {
-		c.compare(row{Name: fmt.Sprintf("Written to disk in %.0f s for %s", window.Seconds(), what), Unit: "KiB"}, written)
+		c.compare(row{Name: fmt.Sprintf("Written to disk in %.0f s for %s", window.Seconds(), what), Unit: "KiB"}, written[:])
 	}
 	for _, p := range c.peers {
 		p.undeploy(ctx, w)
@@ -325,7 +300,7 @@ func (c *contest) kills(ctx context.Context) {
 		restarted[i] = float64(len(ended))
 		p.undeploy(ctx, w)
 	}
-	c.compare(row{Name: "Tasks restarted by a `kill -9` of the daemon", Unit: fmt.Sprint("of ", w.replicas)}, restarted)
+	c.compare(row{Name: "Tasks restarted by a `kill -9` of the daemon", Unit: fmt.Sprint("of ", w.replicas)}, restarted[:])
 }
 
 // servers returns the PIDs of the demo's servers.

@@ -47,7 +47,7 @@ func (c *contest) powerCuts(ctx context.Context, user *testbed.Host) {
 		seconds[i] = boots.median().Seconds()
 		check(h.Kill())
 	}
-	c.compare(row{Name: fmt.Sprintf("Boot after a power cut until %d tasks serve", len(site)), Unit: "s", Samples: rounds}, seconds)
+	c.compare(row{Name: fmt.Sprintf("Boot after a power cut until %d tasks serve", len(site)), Unit: "s", Samples: rounds}, seconds[:])
 }
 
 // cutPower leaves of a host only its disk.

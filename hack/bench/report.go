@@ -83,7 +83,7 @@ type report struct {
 	Rows    []row     `json:"rows"`
 	Noise   []noise   `json:"noise"`
 	current string
-	table   *table // nil without a comparison of peers
+	tables  []*table // of the comparisons with peers
 }
 
 func newReport(quick bool) *report {
@@ -137,8 +137,8 @@ func (r *report) print(w io.Writer) {
 		fmt.Fprintf(w, " %s %.0f %.0f;", n.Measure, n.Before, n.During)
 	}
 	fmt.Fprintln(w)
-	if r.table != nil {
-		fmt.Fprintf(w, "\n%s", r.table)
+	for _, table := range r.tables {
+		fmt.Fprintf(w, "\n%s", table)
 	}
 }
 

@@ -102,8 +102,16 @@ func TestPeersRunTheChecksOfTheWorkload(t *testing.T) {
 
 func TestWarrenIsFirstOnlyWithLessOrNothing(t *testing.T) {
 	for f, want := range map[figures]bool{{1, 2, 3}: true, {0, 20, 0}: true, {2, 3, 1}: false, {2, 1, 3}: false, {1, 1, 3}: false, {1, 0, 0}: false} {
-		if got := f.isWarrenFirst(); got != want {
+		if got := isWarrenFirst(f[:]); got != want {
 			t.Errorf("%v: %t", f, got)
+		}
+	}
+}
+
+func TestRowsUnderTwiceAreMarked(t *testing.T) {
+	for f, want := range map[figures]string{{1, 2, 3}: "", {0, 0, 0}: "", {2, 9, 3}: " (only 1.5x)", {2, 1, 3}: " (only 0.5x)"} {
+		if got := shortfall(f[:]); got != want {
+			t.Errorf("%v: mark = %q, want %q", f, got, want)
 		}
 	}
 }

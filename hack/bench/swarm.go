@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"strings"
 	"time"
 
 	"warren.io/warren/e2e/testbed"
@@ -26,12 +25,7 @@ func newSwarm(ctx context.Context, h *testbed.Host) swarm {
 	return s
 }
 
-func (s swarm) title(ctx context.Context) string {
-	var engine struct{ Version string }
-	check(s.api.call(ctx, http.MethodGet, "/version", nil, &engine))
-	version, _, _ := strings.Cut(engine.Version, "+") // Debian's suffix
-	return "Docker Swarm " + version
-}
+func (s swarm) title(ctx context.Context) string { return "Docker Swarm " + s.version(ctx) }
 
 func (s swarm) boot(ctx context.Context) {
 	s.startContainerd(ctx)
