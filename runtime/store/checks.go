@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -87,33 +88,33 @@ func (a *admitted) checkCycles(ctx context.Context, ops []Op) error {
 		names, _ := dependencies(op.Object)
 		return len(names) == 0
 	})
-	if len(waiting) == 0 {
-		return nil
-	}
-	var kinds []string
-	for _, k := range a.kinds {
-		switch k.New().SpecOf().(type) {
-		case dependent, meta.Dependent:
-			kinds = append(kinds, k.Name)
-		}
-	}
-	all, _, err := ListRaw(ctx, a.Store, kinds...)
-	if err != nil {
-		return err
-	}
-	names := map[string][]string{}
-	for _, p := range all {
-		if o, err := a.kinds.Decode(p.JSON); err == nil {
-			names[refName(p.Key)], _ = dependencies(o)
+	keys, awaited := map[string]meta.Key{}, map[meta.Key][]string{} // by KIND/NAME; of the objects that are known
+	note := func(key meta.Key, o meta.Object) {
+		all, _ := dependencies(o)
+		keys[refName(key)], awaited[key] = key, []string{}
+		for _, other := range all {
+			keys[refName(other)], awaited[key] = other, append(awaited[key], refName(other))
 		}
 	}
 	for _, op := range ops {
 		if op.Verb != Check {
-			names[refName(op.Key)], _ = dependencies(op.Object)
+			note(op.Key, op.Object)
 		}
 	}
+	var unread error
+	next := func(name string) []string {
+		if key := keys[name]; awaited[key] == nil {
+			o, err := Find(ctx, a.Store, key)
+			unread = cmp.Or(unread, err)
+			note(key, o)
+		}
+		return awaited[keys[name]]
+	}
 	for _, op := range waiting {
-		round := meta.FindCycle(refName(op.Key), func(name string) []string { return names[name] })
+		round := meta.FindCycle(refName(op.Key), next)
+		if unread != nil {
+			return unread
+		}
 		if round == nil {
 			continue
 		}
@@ -130,24 +131,20 @@ func (a *admitted) checkCycles(ctx context.Context, ops []Op) error {
 
 func refName(key meta.Key) string { return strings.ToLower(key.Kind) + "/" + key.Name }
 
-// dependencies returns what an object, which may be nil, waits for, as KIND/NAME.
-func dependencies(o meta.Object) (names []string, at string) {
+// dependencies returns what an object, which may be nil, waits for.
+func dependencies(o meta.Object) (keys []meta.Key, at string) {
 	if o == nil {
 		return nil, ""
 	}
 	switch s := o.SpecOf().(type) {
 	case dependent:
-		keys, at := s.Prerequisites()
-		for _, key := range keys {
-			names = append(names, refName(key))
-		}
-		return names, at
+		return s.Prerequisites()
 	case meta.Dependent:
 		siblings, at := s.Dependencies()
 		for _, name := range siblings {
-			names = append(names, refName(meta.Key{Kind: o.Key().Kind, Name: name}))
+			keys = append(keys, meta.Key{Kind: o.Key().Kind, Name: name})
 		}
-		return names, at
+		return keys, at
 	}
 	return nil, ""
 }

@@ -2,6 +2,7 @@ package store_test
 
 import (
 	"errors"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -71,5 +72,21 @@ func TestNoneWaitsForItself(t *testing.T) {
 	_, err := people.Commit(t.Context(), put(guest), put(after("vpn", "guest")))
 	if err == nil || !strings.Contains(err.Error(), "spec.networkOf: forms a cycle with guest") {
 		t.Errorf("a service that depends on one which shares its network: %v", err)
+	}
+}
+
+// A file of many services is applied in many commits, and none may read all that are there.
+func TestCheckForCyclesCostsNoMoreInALargeCluster(t *testing.T) {
+	cost := func(services int) float64 {
+		people, inner, _ := vault()
+		for i := range services {
+			commit(t, inner, put(service("other-"+strconv.Itoa(i), "a:1")))
+		}
+		web := service("web", "a:1")
+		web.Spec.DependsOn = []v1.Dependency{{Service: "other-0"}}
+		return testing.AllocsPerRun(1, func() { commit(t, people, put(web)) })
+	}
+	if small, large := cost(10), cost(300); large > 2*small {
+		t.Errorf("%.0f allocations beside 10 services, and %.0f beside 300", small, large)
 	}
 }
