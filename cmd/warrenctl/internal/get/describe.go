@@ -65,9 +65,13 @@ func describeKeys(p *ctl.Program, c *cli.Context, s *client.Store, keys []meta.K
 	}
 	p.Pulls = images.FetchPulls(c.Context, s)
 	var missing []error
-	first := true
+	first, d := true, newDescriber(p, related)
 	for _, key := range keys {
-		o, err := s.Get(c.Context, key)
+		o, isListed := d.snapshot().Get(key)
+		var err error
+		if !isListed { // the answer says why
+			o, err = s.Get(c.Context, key)
+		}
 		if key.Kind == v1.ProjectKind.Name && errors.Is(err, store.ErrNotFound) {
 			if state := stateOfProject(p, key.Name, related); state != nil {
 				o, err = state.object, nil
@@ -84,7 +88,7 @@ func describeKeys(p *ctl.Program, c *cli.Context, s *client.Store, keys []meta.K
 		if n, ok := o.(*v1.Node); ok && n.Status.State != v1.NodeDown {
 			p.Peers = fetchPeers(c.Context, s, key.Name)
 		}
-		printDescription(p, o, related, hasHiddenParts(key) && resource.IsLimited(c.Context, s))
+		d.print(o, hasHiddenParts(key) && resource.IsLimited(c.Context, s))
 	}
 	return errors.Join(missing...)
 }
@@ -94,14 +98,14 @@ func hasHiddenParts(key meta.Key) bool {
 	return key.Kind == v1.NodeKind.Name || key.Kind == v1.ProjectKind.Name
 }
 
-// printDescription prints the spec and status of an object, then tables of related objects.
-func printDescription(p *ctl.Program, o meta.Object, related []meta.Object, isPartial bool) {
-	key := o.Key().Unwrap()
+// print prints the spec and status of an object, then tables of related objects.
+func (d describer) print(o meta.Object, isPartial bool) {
+	p, related, key := d.p, d.related, o.Key().Unwrap()
 	p.Printf("%s %s\n", key.Kind, key.Name)
-	printer.Facts(p, "  ", Facts(p, o, related)...)
+	printer.Facts(p, "  ", d.facts(o)...)
 	printConditions(p, resource.ConditionsOf(o))
 	if n, ok := o.(*v1.Node); ok {
-		printNodeResources(p, n, related)
+		d.printNodeResources(n)
 		if isPartial {
 			p.Note("note: the node's settings, and the tasks and reservations of other projects, are hidden from you")
 		} else {
@@ -115,15 +119,19 @@ func printDescription(p *ctl.Program, o meta.Object, related []meta.Object, isPa
 	if key.Kind == v1.ProjectKind.Name {
 		printProject(p, key.Name, related)
 	}
-	printTasks(p, o, related)
-	printRecentEvents(p, o, related)
+	d.printTasks(o)
+	d.printRecentEvents(o)
 }
 
 // Facts returns the names and values with which describe begins. Values may be empty.
 func Facts(p *ctl.Program, o meta.Object, related []meta.Object) [][2]string {
-	lines := commonLines(p, o)
+	return newDescriber(p, related).facts(o)
+}
+
+func (d describer) facts(o meta.Object) [][2]string {
+	lines := commonLines(d.p, o)
 	if facts := DescriptorOf(o.Key().Kind).facts; facts != nil {
-		lines = append(lines, facts(describer{p, related}, o)...)
+		lines = append(lines, facts(d, o)...)
 	}
 	return lines
 }

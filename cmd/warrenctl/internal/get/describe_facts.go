@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -17,12 +18,47 @@ import (
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/explain/why"
 	"warren.io/warren/runtime/policy/health"
+	"warren.io/warren/runtime/store"
 )
 
 // describer has a method for the facts of each kind: its state first, then its owner or what belongs to it.
 type describer struct {
 	p       *ctl.Program
 	related []meta.Object
+	// These are made once for all the objects that a command describes.
+	snapshot func() *control.Snapshot
+	rollouts func() rolloutIndex
+	events   func() map[meta.Key][]*v1.Event // by subjectsOf, the oldest first
+}
+
+func newDescriber(p *ctl.Program, related []meta.Object) describer {
+	return describer{p: p, related: related,
+		snapshot: sync.OnceValue(func() *control.Snapshot { return control.NewSnapshot(v1.Kinds, related, 0) }),
+		rollouts: sync.OnceValue(func() rolloutIndex { return newRolloutIndex(related) }),
+		events: sync.OnceValue(func() map[meta.Key][]*v1.Event {
+			bySubject, services := map[meta.Key][]*v1.Event{}, namesOf(resource.OfKind(v1.ServiceKind, related))
+			for _, e := range resource.Sorted[*v1.Event](v1.EventKind, related) {
+				for _, subject := range subjectsOf(e, services) {
+					bySubject[subject] = append(bySubject[subject], e)
+				}
+			}
+			return bySubject
+		}),
+	}
+}
+
+// tasks returns the related tasks with an entry in an index.
+func (d describer) tasks(entry meta.IndexEntry) (all []meta.Object) {
+	if entry.Index != "" {
+		d.snapshot().Where(v1.TaskKind.Name, entry.Index, entry.Value, func(o meta.Object) { all = append(all, o) })
+	}
+	return all
+}
+
+// find returns a related object, or nil.
+func (d describer) find(kind *meta.Kind, name string) meta.Object {
+	o, _ := d.snapshot().Get(meta.Key{Kind: kind.Name, Name: name})
+	return o
 }
 
 type factsFunc func(describer, meta.Object) [][2]string
@@ -38,24 +74,25 @@ func alone[P meta.Object](facts func(*ctl.Program, P) [][2]string) factsFunc {
 
 // input returns the input for assessments of the related objects and some more.
 func (d describer) input(more ...meta.Object) health.Input {
-	return resource.InputOf(d.p, control.NewSnapshot(v1.Kinds, slices.Concat(d.related, more), 0))
+	changes := ctl.Collect(more, func(o meta.Object) store.Change { return store.Change{Key: o.Key(), Object: o} })
+	return resource.InputOf(d.p, d.snapshot().With(store.Batch{Changes: changes}))
 }
 
 func (d describer) service(s *v1.Service) [][2]string {
-	tasks := resource.All[*v1.Task](resource.SelectIndexed(v1.TaskKind, d.related, meta.IndexEntry{Index: v1.ByService, Value: s.Metadata.Name}))
+	tasks := resource.All[*v1.Task](d.tasks(meta.IndexEntry{Index: v1.ByService, Value: s.Metadata.Name}))
 	own := serviceLines(s)
-	return slices.Concat(own[:1], serviceVIPLines(s.Metadata.Name, d.related), d.reachLines(s),
+	return slices.Concat(own[:1], d.serviceVIPLines(s.Metadata.Name), d.reachLines(s),
 		[][2]string{{"warning", resource.UnmountedWarning(tasks...)}}, own[1:], templateLines(&s.Spec.TaskTemplate),
 		[][2]string{{"task labels", formatLabels(s.Spec.Labels)}, {"placement", formatPlacement(s.Spec.Placement)}})
 }
 
 func (d describer) task(t *v1.Task) [][2]string {
-	owner := [2]string{"service", serviceSummary(t.Spec.Service, d.related)}
+	owner := [2]string{"service", d.serviceSummary(t.Spec.Service)}
 	if t.Spec.Job != "" {
 		owner = [2]string{"job", t.Spec.Job}
 	}
 	own := taskLines(d.p, t)
-	return slices.Concat([][2]string{own[0], owner}, newRolloutIndex(d.related).describe(t),
+	return slices.Concat([][2]string{own[0], owner}, d.rollouts().describe(t),
 		[][2]string{{"node", resource.NodeSummary(t.Spec.Node, d.related)}, {"warning", resource.UnmountedWarning(t)}},
 		own[1:], d.reachLines(t), templateLines(&t.Spec.TaskTemplate), [][2]string{{"pull", images.PullLine(d.p, t)}})
 }

@@ -171,8 +171,8 @@ func formatPlacement(p v1.Placement) string {
 }
 
 // serviceVIPLines returns the address and ports of a service.
-func serviceVIPLines(service string, related []meta.Object) [][2]string {
-	if vip := resource.Find[*v1.VIP](related, service); vip != nil {
+func (d describer) serviceVIPLines(service string) [][2]string {
+	if vip, ok := d.find(v1.VIPKind, service).(*v1.VIP); ok {
 		return vipLines(&vip.Spec)
 	}
 	return nil

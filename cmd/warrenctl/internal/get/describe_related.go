@@ -14,17 +14,17 @@ import (
 	"warren.io/warren/runtime/host"
 )
 
-func serviceSummary(name string, related []meta.Object) string {
-	if s := resource.Find[*v1.Service](related, name); s != nil {
+func (d describer) serviceSummary(name string) string {
+	if s, ok := d.find(v1.ServiceKind, name).(*v1.Service); ok {
 		return fmt.Sprintf("%s: %d of %d ready, %d updated", name, s.Status.Ready, s.Status.Desired, s.Status.Updated)
 	}
 	return name + ": deleted"
 }
 
 // printNodeResources prints the reservations and limits of the tasks on a node.
-func printNodeResources(p *ctl.Program, n *v1.Node, related []meta.Object) {
+func (d describer) printNodeResources(n *v1.Node) {
 	var reserved, limits v1.ResourceList
-	for _, o := range resource.SelectIndexed(v1.TaskKind, related, meta.IndexEntry{Index: v1.ByNode, Value: n.Metadata.Name}) {
+	for _, o := range d.tasks(meta.IndexEntry{Index: v1.ByNode, Value: n.Metadata.Name}) {
 		t := o.(*v1.Task)
 		if !t.Status.Phase.Terminal() {
 			reserved = reserved.Plus(t.Spec.Resources.Reservations)
@@ -43,7 +43,7 @@ func printNodeResources(p *ctl.Program, n *v1.Node, related []meta.Object) {
 		share := func(b meta.Bytes) string { return formatShare(v1.Size(b), int64(b), int64(has.Disk)) }
 		t = append(t, []string{"disk", v1.Size(has.Disk), share(reserved.Disk), share(limits.Disk)})
 	}
-	printer.Section(p, t)
+	printer.Section(d.p, t)
 }
 
 // limitsOf returns limits as a list, with the disk limit that they keep beside it.
@@ -61,15 +61,15 @@ func formatShare(text string, part, whole int64) string {
 }
 
 // printTasks prints the tasks of a service, of a job or on a node, with the reason if any of them do not run.
-func printTasks(p *ctl.Program, o meta.Object, related []meta.Object) {
+func (d describer) printTasks(o meta.Object) {
 	name := o.Meta().Name
 	entry := map[string]meta.IndexEntry{v1.ServiceKind.Name: {Index: v1.ByService, Value: name}, v1.NodeKind.Name: {Index: v1.ByNode, Value: name},
 		v1.JobKind.Name: {Index: v1.ByService, Value: v1.JobService(name)}}[o.Key().Kind]
-	tasks := printer.SortedByKind(v1.TaskKind, resource.SelectIndexed(v1.TaskKind, related, entry))
-	t, rollouts := printer.Table{printer.TableHead(v1.TaskKind, false)}, newRolloutIndex(related)
+	tasks := printer.SortedByKind(v1.TaskKind, d.tasks(entry))
+	t, rollouts := printer.Table{printer.TableHead(v1.TaskKind, false)}, d.rollouts()
 	t[0][0] = "TASK"
 	for _, x := range tasks {
-		t = append(t, rollouts.row(x.(*v1.Task), "", false, p.Now()))
+		t = append(t, rollouts.row(x.(*v1.Task), "", false, d.p.Now()))
 	}
 	addColumn := func(head string, value func(*v1.Task) string) {
 		cells := ctl.Collect(tasks, func(o meta.Object) string { return value(o.(*v1.Task)) })
@@ -93,7 +93,7 @@ func printTasks(p *ctl.Program, o meta.Object, related []meta.Object) {
 		})
 	}
 	addColumn("WHY", v1.TaskProblem)
-	printer.Section(p, t)
+	printer.Section(d.p, t)
 }
 
 // aboutVolumeServer reports whether an event is about the server of a volume. Nodes report those for the tasks that use it.
@@ -109,15 +109,17 @@ func aboutVolumeServer(o meta.Object, e *v1.Event, related []meta.Object) bool {
 }
 
 // printRecentEvents prints the last events about an object, for a service also those about its tasks, including deleted ones.
-func printRecentEvents(p *ctl.Program, o meta.Object, related []meta.Object) {
-	wants := EventsAbout(o.Key(), resource.OfKind(v1.ServiceKind, related))
-	events := slices.DeleteFunc(resource.Sorted[*v1.Event](v1.EventKind, related), func(e *v1.Event) bool {
-		return !wants(e) && !aboutVolumeServer(o, e, related)
-	})
+func (d describer) printRecentEvents(o meta.Object) {
+	events := d.events()[o.Key()]
+	if v, ok := o.(*v1.Volume); ok && v.Spec.Remote() {
+		events = slices.DeleteFunc(resource.Sorted[*v1.Event](v1.EventKind, d.related), func(e *v1.Event) bool {
+			return e.Spec.About != o.Key() && !aboutVolumeServer(o, e, d.related)
+		})
+	}
 	t := printer.Table{{"EVENT", "LAST", "COUNT", "ABOUT", "MESSAGE"}}
 	for _, e := range events[max(0, len(events)-maxEvents):] {
-		t = append(t, []string{e.Spec.Reason, v1.Age(e.Status.Last, p.Now()), strconv.Itoa(e.Status.Count),
+		t = append(t, []string{e.Spec.Reason, v1.Age(e.Status.Last, d.p.Now()), strconv.Itoa(e.Status.Count),
 			ctl.RefName(e.Spec.About.Kind, e.Spec.About.Name), e.Status.Message})
 	}
-	printer.MessageSection(p, t)
+	printer.MessageSection(d.p, t)
 }

@@ -1,12 +1,16 @@
 package get
 
 import (
+	"io"
 	"net/netip"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/runtime/host"
 )
 
@@ -47,5 +51,19 @@ func TestPeerCells(t *testing.T) {
 		if got := PeerCells(c.peer, now); !slices.Equal(got, c.want) {
 			t.Errorf("%s: %q, want %q", c.peer.Name, got, c.want)
 		}
+	}
+}
+
+func TestDescribingAServiceCostsNoMoreAmongMany(t *testing.T) {
+	cost := func(services int) float64 {
+		var all []meta.Object
+		for i := range services {
+			all = append(all, meta.New[v1.Service]("web-"+strconv.Itoa(i)))
+		}
+		d := newDescriber(&ctl.Program{Out: io.Discard, Err: io.Discard, Now: time.Now}, all)
+		return testing.AllocsPerRun(1, func() { d.print(all[0], false) })
+	}
+	if few, many := cost(10), cost(1000); many > 2*few {
+		t.Errorf("%.0f allocations among 10 services, and %.0f among 1,000", few, many)
 	}
 }

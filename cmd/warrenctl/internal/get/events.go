@@ -2,6 +2,7 @@ package get
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -69,32 +70,45 @@ func eventFilter(ctx context.Context, s *client.Store, about meta.Key) (func(met
 
 // EventsAbout selects the events about an object, and about the tasks of a service or job. services are all of the cluster.
 func EventsAbout(about meta.Key, services []meta.Object) func(meta.Object) bool {
-	names := []string{about.Name}
-	for _, s := range services {
-		names = append(names, s.Meta().Name)
+	names := namesOf(services)
+	names[about.Name] = true
+	return func(o meta.Object) bool { return slices.Contains(subjectsOf(o.(*v1.Event), names), about) }
+}
+
+func namesOf(objects []meta.Object) map[string]bool {
+	names := map[string]bool{}
+	for _, o := range objects {
+		names[o.Meta().Name] = true
 	}
-	return func(o meta.Object) bool {
-		key := o.(*v1.Event).Spec.About
-		ofTask := about.Kind == v1.ServiceKind.Name && key.Kind == v1.TaskKind.Name
-		if job, _, isOfJob := strings.Cut(key.Name, "."); isOfJob && about.Kind == v1.JobKind.Name && key.Kind == v1.TaskKind.Name {
-			return job == about.Name
-		}
-		return key == about || ofTask && serviceOfTask(key.Name, names) == about.Name
+	return names
+}
+
+// subjectsOf returns the object of an event, and for a task also its job or service.
+func subjectsOf(e *v1.Event, services map[string]bool) []meta.Key {
+	about := e.Spec.About
+	subjects := []meta.Key{about}
+	if about.Kind != v1.TaskKind.Name {
+		return subjects
 	}
+	if job, _, isOfJob := strings.Cut(about.Name, "."); isOfJob {
+		subjects = append(subjects, meta.Key{Kind: v1.JobKind.Name, Name: job})
+	}
+	if service := serviceOfTask(about.Name, services); service != "" {
+		subjects = append(subjects, meta.Key{Kind: v1.ServiceKind.Name, Name: service})
+	}
+	return subjects
 }
 
 // serviceOfTask returns the service of a task by the task's name, SERVICE-SLOT-COUNT or SERVICE-NODE-COUNT. The longest match
 // wins, since the name of one service can start with that of another.
-func serviceOfTask(task string, services []string) string {
-	best := ""
-	for _, s := range services {
-		rest, ok := strings.CutPrefix(task, s+"-")
-		dash := strings.LastIndexByte(rest, '-')
-		if ok && dash > 0 && len(s) > len(best) && strings.Trim(rest[dash+1:], "0123456789") == "" {
-			best = s
+func serviceOfTask(task string, services map[string]bool) string {
+	name, count, _ := strings.CutLast(task, "-")
+	for isTask := strings.Trim(count, "0123456789") == ""; isTask; {
+		if name, _, isTask = strings.CutLast(name, "-"); isTask && services[name] {
+			return name
 		}
 	}
-	return best
+	return ""
 }
 
 func printEvents(p *ctl.Program, ctx context.Context, s store.Store, wants func(meta.Object) bool, goOn bool) error {
