@@ -117,63 +117,6 @@ func same(a, b *os.File) bool {
 	return errX == nil && errY == nil && os.SameFile(x, y)
 }
 
-// tail returns the files with the last lines, and how many lines to skip in the first of them.
-func tail(files []*os.File, o Options) ([]*os.File, int, error) {
-	count, from, streams := 0, len(files), map[string]bool{}
-	for from > 0 && count < o.Tail {
-		from--
-		n, err := countLines(files[from], o, streams)
-		if err != nil {
-			return files, 0, err
-		}
-		count += n
-	}
-	if o.Tail == 0 && len(files) > 0 { // only new lines
-		from = len(files) - 1
-		n, err := countLines(files[from], o, streams)
-		if err != nil {
-			return files, 0, err
-		}
-		count = n
-	}
-	osfile.CloseAll(files[:from])
-	return files[from:], max(count-o.Tail, 0), nil
-}
-
-// countLines counts the lines that are selected, and leaves f at its start. A preview counts if it is the last record
-// of its stream. later has the streams with records in newer files, and gets those of f.
-func countLines(f *os.File, o Options, later map[string]bool) (int, error) {
-	n, endsInPreview := 0, map[string]bool{}
-	b := bufio.NewReaderSize(f, maxBatch)
-	for {
-		text, err := b.ReadSlice('\n')
-		if err != nil {
-			if !errors.Is(err, io.EOF) && !errors.Is(err, bufio.ErrBufferFull) {
-				return 0, err
-			}
-			if errors.Is(err, bufio.ErrBufferFull) {
-				continue
-			}
-			for stream, counts := range endsInPreview {
-				if counts && !later[stream] {
-					n++
-				}
-				later[stream] = true
-			}
-			_, err = f.Seek(0, io.SeekStart)
-			return n, err
-		}
-		rec, ok := parse(text)
-		if !ok {
-			continue
-		}
-		endsInPreview[rec.stream] = rec.isPreview() && o.has(rec.time)
-		if rec.endsLine() && o.has(rec.time) {
-			n++
-		}
-	}
-}
-
 // reader reads the files and joins records to lines.
 type reader struct {
 	dir     string
