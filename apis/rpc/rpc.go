@@ -19,6 +19,8 @@ const (
 	// ClientWindow is both for what a client has asked for, which costs only that client. The sender of a volume waits at the end of each window
 	// until the other end has run and answered, which takes long on a busy machine or a slow link.
 	ClientWindow = 4 << 20
+	// WriteBuffer is the most that one system call sends. A connection has such a buffer only while it writes.
+	WriteBuffer = 256 << 10
 	// ChunkSize is the size at which lists, large commits and archives are split into several messages. gRPC keeps buffers of up to 32 KiB, and takes
 	// one of 1 MiB for any larger message.
 	ChunkSize = 30 << 10
@@ -27,7 +29,7 @@ const (
 	ExecWindow = 256 << 10
 	// StreamChunk is the size of a message in a stream of bytes.
 	StreamChunk = ChunkSize
-	// VolumeChunk is the same for the data of volumes, where the cost per message matters more than memory. It fits into StreamWindow.
+	// VolumeChunk is the same for the data of volumes and files, where the cost per message matters more than memory. It fits into StreamWindow.
 	VolumeChunk = 240 << 10
 )
 

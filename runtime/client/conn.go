@@ -180,6 +180,7 @@ func (c *Conn) options(network string, dial func(context.Context) (net.Conn, err
 		grpc.WithConnectParams(params),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(rpc.MaxMessage), grpc.MaxCallSendMsgSize(rpc.MaxMessage)),
 		grpc.WithDisableServiceConfig(),
+		grpc.WithWriteBufferSize(rpc.WriteBuffer),
 		grpc.WithStaticStreamWindowSize(rpc.ClientWindow),
 		grpc.WithStaticConnWindowSize(rpc.ClientWindow),
 	}

@@ -65,7 +65,7 @@ func (e *execSession) send(m *rpc.ExecRequest) error {
 
 // input sends what from has, as far as the window allows.
 func (e *execSession) input(from io.Reader) {
-	buf := make([]byte, rpc.StreamChunk)
+	buf := make([]byte, rpc.ExecWindow/2)
 	for {
 		n, err := from.Read(buf)
 		for rest := buf[:n]; len(rest) > 0; {
@@ -261,7 +261,22 @@ func (a address) String() string { return string(a) }
 
 // ReadFiles implements host.TaskExec.
 func (h Host) ReadFiles(ctx context.Context, task, path string, to io.Writer) error {
-	return receive(ctx, h.conn, h.api.ReadFiles, &rpc.ReadFilesRequest{Task: task, Path: path}, writeData[*rpc.ReadFilesResponse](to))
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	in, err := h.api.ReadFiles(ctx, &rpc.ReadFilesRequest{Task: task, Path: path}, grpc.ForceCodecV2(rpc.Codec))
+	if err != nil {
+		return err
+	}
+	for next := rpc.Reuse(&rpc.ReadFilesResponse{}, "data"); ; {
+		if err := in.RecvMsg(next); errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		if _, err := to.Write(next.Data); err != nil {
+			return err
+		}
+	}
 }
 
 // WriteFiles implements host.TaskExec.
@@ -273,7 +288,7 @@ func (h Host) WriteFiles(ctx context.Context, task, path, name string, from io.R
 		return h.conn.explain(ctx, err)
 	}
 	m := &rpc.WriteFilesRequest{Start: &rpc.WriteFilesStart{Task: task, Path: path, Name: name}}
-	buf := make([]byte, rpc.StreamChunk)
+	buf := make([]byte, rpc.VolumeChunk)
 	for sent := out.Send(m); sent == nil; { // Send returns only io.EOF; the answer has the error
 		n, err := io.ReadFull(from, buf)
 		if n > 0 {

@@ -34,6 +34,8 @@ func newGRPC(s *Server) *grpc.Server {
 		grpc.Creds(acceptedCreds{}),
 		grpc.MaxRecvMsgSize(rpc.MaxMessage),
 		grpc.MaxSendMsgSize(rpc.MaxMessage),
+		grpc.ForceServerCodecV2(rpc.Codec),
+		grpc.WriteBufferSize(rpc.WriteBuffer),
 		grpc.MaxConcurrentStreams(maxStreams),
 		grpc.MaxHeaderListSize(maxHeaders),
 		grpc.StaticStreamWindowSize(rpc.StreamWindow),

@@ -2,6 +2,7 @@ package server
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -89,13 +90,13 @@ func (e *execSession) acknowledge(n int) { _ = e.send(&rpc.ExecResponse{Taken: i
 
 // receive passes on input, sizes and signals. It never waits for the command to read, so that signals get through.
 func (e *execSession) receive(ctx context.Context) {
-	for {
-		m, err := e.stream.Recv()
-		if err != nil {
+	m := &rpc.ExecRequest{}
+	for input := rpc.Reuse(m, "stdin"); ; {
+		if err := e.stream.RecvMsg(input); err != nil {
 			e.stdin.close(io.EOF)
 			return
 		}
-		if err := e.stdin.put(m.GetStdin()); err != nil {
+		if err := e.stdin.put(input.Data); err != nil {
 			return
 		}
 		if m.GetEof() {
@@ -116,6 +117,12 @@ type chunkWriter func([]byte) error
 // Write implements io.Writer.
 func (s chunkWriter) Write(b []byte) (int, error) { return sendChunks(b, rpc.StreamChunk, s) }
 
+// bulkWriter is a chunkWriter with larger chunks.
+type bulkWriter func([]byte) error
+
+// Write implements io.Writer.
+func (s bulkWriter) Write(b []byte) (int, error) { return sendChunks(b, rpc.VolumeChunk, s) }
+
 // sendChunks sends b in parts of at most size bytes, and returns how many bytes it has sent.
 func sendChunks(b []byte, size int, send func([]byte) error) (n int, _ error) {
 	for part := range slices.Chunk(b, size) {
@@ -134,8 +141,9 @@ var errWindowExceeded = errors.New("more input than the window allows")
 type inputBuffer struct {
 	mu     sync.Mutex
 	change sync.Cond
-	data   []byte
+	data   bytes.Buffer
 	size   int
+	taken  int   // and not yet told
 	err    error // returned by Read when data is empty
 	took   func(int)
 }
@@ -149,11 +157,11 @@ func newInputBuffer(size int, took func(int)) *inputBuffer {
 func (i *inputBuffer) put(b []byte) error {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if len(i.data)+len(b) > i.size {
+	if i.data.Len()+len(b) > i.size {
 		i.err = errWindowExceeded
 	}
 	if i.err == nil {
-		i.data = append(i.data, b...)
+		i.data.Write(b)
 	}
 	i.change.Broadcast()
 	if errors.Is(i.err, io.EOF) {
@@ -175,17 +183,21 @@ func (i *inputBuffer) close(err error) {
 // Read implements io.Reader.
 func (i *inputBuffer) Read(b []byte) (int, error) {
 	i.mu.Lock()
-	for len(i.data) == 0 && i.err == nil {
+	for i.data.Len() == 0 && i.err == nil {
 		i.change.Wait()
 	}
-	n := copy(b, i.data)
-	i.data = i.data[n:]
-	err := i.err
+	n, _ := i.data.Read(b)
+	err, told := i.err, 0
+	if i.taken += n; i.taken >= i.size/4 { // the sender has room until then
+		told, i.taken = i.taken, 0
+	}
 	i.mu.Unlock()
 	if n == 0 {
 		return 0, err
 	}
-	i.took(n)
+	if told > 0 {
+		i.took(told)
+	}
 	return n, nil
 }
 
@@ -263,7 +275,7 @@ func (s warrenServer) ReadFiles(r *rpc.ReadFilesRequest, out grpc.ServerStreamin
 	if err != nil {
 		return err
 	}
-	to := bufio.NewWriterSize(chunkWriter(func(b []byte) error { return out.Send(&rpc.ReadFilesResponse{Data: b}) }), rpc.StreamChunk)
+	to := bufio.NewWriterSize(bulkWriter(func(b []byte) error { return out.Send(&rpc.ReadFilesResponse{Data: b}) }), rpc.VolumeChunk)
 	ctx, done := s.life.with(out.Context())
 	defer done()
 	if err := h.ReadFiles(ctx, r.GetTask(), r.GetPath(), to); err != nil {
@@ -285,7 +297,14 @@ func (s warrenServer) WriteFiles(in grpc.ClientStreamingServer[rpc.WriteFilesReq
 	}
 	ctx, done := s.life.with(in.Context())
 	defer done()
-	err = h.WriteFiles(ctx, start.GetTask(), start.GetPath(), start.GetName(), newStreamReader(first.GetData(), in.Recv))
+	next := rpc.Reuse(&rpc.WriteFilesRequest{}, "data")
+	archive := &streamReader{rest: first.GetData(), recv: func() ([]byte, error) {
+		if err := in.RecvMsg(next); err != nil {
+			return nil, err
+		}
+		return next.Data, nil
+	}}
+	err = h.WriteFiles(ctx, start.GetTask(), start.GetPath(), start.GetName(), archive)
 	if err != nil {
 		return err
 	}

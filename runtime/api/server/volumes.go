@@ -258,7 +258,7 @@ func (m *movesServer) Fetch(stream grpc.BidiStreamingServer[rpc.FetchRequest, rp
 	}
 	return m.data.SendVolume(ctx, first.GetVolume(), readWriter{
 		newStreamReader(first.GetData(), stream.Recv),
-		volumeWriter{stream},
+		bulkWriter(func(part []byte) error { return stream.Send(&rpc.FetchResponse{Data: part}) }),
 	})
 }
 
@@ -270,16 +270,6 @@ func (m *movesServer) Bring(ctx context.Context, r *rpc.BringRequest) (*rpc.Brin
 	ctx, done := m.life.with(ctx)
 	defer done()
 	return &rpc.BringResponse{}, m.data.PushVolume(ctx, r.GetVolume(), access.CallerOf(ctx).Address, r.GetWord())
-}
-
-// volumeWriter sends data in few messages.
-type volumeWriter struct {
-	to grpc.BidiStreamingServer[rpc.FetchRequest, rpc.FetchResponse]
-}
-
-// Write implements io.Writer.
-func (l volumeWriter) Write(b []byte) (int, error) {
-	return sendChunks(b, rpc.VolumeChunk, func(part []byte) error { return l.to.Send(&rpc.FetchResponse{Data: part}) })
 }
 
 type readWriter struct {

@@ -6,6 +6,7 @@ package treetar
 
 import (
 	"archive/tar"
+	"bufio"
 	"bytes"
 	"context"
 	"errors"
@@ -21,11 +22,12 @@ import (
 
 // Pack writes the file or tree with a name in root.
 func Pack(ctx context.Context, root *os.Root, name string, to io.Writer) error {
-	p := &packer{ctx: ctx, root: root, tar: tar.NewWriter(to)}
+	out := bufio.NewWriterSize(to, bufferSize)
+	p := &packer{ctx: ctx, root: root, tar: tar.NewWriter(out), buf: make([]byte, bufferSize)}
 	if err := p.add(name, "."); err != nil {
 		return err
 	}
-	return p.tar.Close()
+	return errors.Join(p.tar.Close(), out.Flush())
 }
 
 // Stream returns a directory as an archive. Closing it early stops the packing.
@@ -43,10 +45,15 @@ func Stream(ctx context.Context, dir string) (io.ReadCloser, error) {
 }
 
 type packer struct {
-	ctx  context.Context
-	root *os.Root
-	tar  *tar.Writer
+	ctx   context.Context
+	root  *os.Root
+	tar   *tar.Writer
+	begin bytes.Buffer // of the present file
+	buf   []byte
 }
+
+// bufferSize is large, since each write may cost a system call or a message.
+const bufferSize = 256 << 10
 
 // add writes a file or tree. as is its name in the archive.
 func (p *packer) add(name, as string) error {
@@ -144,18 +151,22 @@ func (p *packer) file(name, as string) error {
 	if size == 0 {
 		first = unsized
 	}
-	begin, err := io.ReadAll(&stoppable{p.ctx, io.LimitReader(f, first)})
+	p.begin.Reset()
+	n, err := p.begin.ReadFrom(&stoppable{p.ctx, io.LimitReader(f, first)})
 	if err != nil {
 		return err
 	}
-	if n := int64(len(begin)); n < first || size < n {
+	if n < first || size < n {
 		size = n
 	}
 	if err := p.header(info, as, "", size); err != nil {
 		return err
 	}
-	n, err := io.Copy(p.tar, io.MultiReader(bytes.NewReader(begin), &stoppable{p.ctx, io.LimitReader(f, size-int64(len(begin)))}))
-	if err == nil && n < size {
+	if _, err := p.tar.Write(p.begin.Bytes()); err != nil {
+		return err
+	}
+	rest, err := io.CopyBuffer(p.tar, &stoppable{p.ctx, io.LimitReader(f, size-n)}, p.buf)
+	if err == nil && n+rest < size {
 		err = fmt.Errorf("%s shrank while it was being read", name)
 	}
 	return err

@@ -34,7 +34,7 @@ var ErrTypeMismatch = errors.New("a file and a directory cannot replace each oth
 
 // Unpack unpacks an archive of Pack into root under a name. Existing files are replaced. Existing directories stay, with their other files.
 func Unpack(root *os.Root, name string, from io.Reader, o Options) error {
-	u := &unpacker{root: root, name: name, o: o, names: osfile.WindowsNames{}}
+	u := &unpacker{root: root, name: name, o: o, names: osfile.WindowsNames{}, buf: make([]byte, bufferSize)}
 	defer u.leave()
 	for in := tar.NewReader(from); ; {
 		h, err := in.Next()
@@ -56,6 +56,7 @@ type unpacker struct {
 	o       Options
 	any     bool
 	entered bool
+	buf     []byte
 	folders []folder // mode and time are set when everything in it was made
 
 	names osfile.WindowsNames
@@ -187,7 +188,7 @@ func (u *unpacker) file(name string, mode fs.FileMode, at time.Time, body io.Rea
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(f, body)
+	_, err = io.CopyBuffer(struct{ io.Writer }{f}, body, u.buf) // a file would copy with a new buffer of its own
 	if u.o.Own {
 		err = errors.Join(err, f.Chown(u.o.UID, u.o.GID))
 	}
