@@ -23,7 +23,6 @@ import (
 	"warren.io/warren/runtime/cluster/membership"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/pki"
-	keys "warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
 )
@@ -43,7 +42,7 @@ type boss struct {
 	conns    []net.Conn
 	proxy    net.Listener
 	behind   string // where the proxy connects to
-	desk     *keys.Issuer
+	desk     *pki.Issuer
 	api      *server.Server
 	service  *membership.Service // that keeps the connections to workers, or nil
 }
@@ -131,7 +130,7 @@ func managersOf(t *testing.T, dir string, count int) (all []*boss) {
 	t.Helper()
 	authority := t.TempDir()
 	s := memstore.New()
-	desk, err := keys.OpenIssuer(authority, s, time.Now)
+	desk, err := pki.OpenIssuer(authority, s, time.Now)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -142,8 +141,8 @@ func managersOf(t *testing.T, dir string, count int) (all []*boss) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	token, _ := keys.ParseToken(text)
-	a, err := keys.NewJoinRequest("w1", token.Pin)
+	token, _ := pki.ParseToken(text)
+	a, err := pki.NewJoinRequest("w1", token.Pin)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -177,7 +176,7 @@ func newManager(t *testing.T, authority string, s store.Store) *boss {
 	api := server.New(server.Config{Store: memstore.New(), Kinds: v1.Kinds, Membership: m, SuccessorEpoch: m.epoch.Load, Claim: claim,
 		Nodes: &access.Nodes{Store: aheadStore{s, m}, IsManager: func(string) bool { return false }}, Log: logr.Discard()})
 	m.api = api
-	c, err := keys.ServerConfig(authority, "m", "127.0.0.1")
+	c, err := pki.ServerConfig(authority, "m", "127.0.0.1")
 	if err != nil {
 		t.Fatal(err)
 	}

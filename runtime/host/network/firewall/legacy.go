@@ -9,12 +9,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/host/network/nftables"
-	own "warren.io/warren/runtime/host/network/nftables"
 )
 
 // readLegacy returns the filters of the legacy iptables.
 func readLegacy() ([]*filter, error) {
-	lines, err := own.LegacyRules()
+	lines, err := nftables.LegacyRules()
 	if err != nil {
 		return nil, err
 	}
@@ -41,10 +40,10 @@ func parseLegacy(lines nftables.SavedRules, hooks ...hook) (out []*filter) {
 	}
 	for _, h := range hooks {
 		f := &filter{program: program, name: string(h), hook: h, policyDrop: policies[string(h)] == "DROP",
-			rules: func(chain string) []rule { return chains[chain] }, opened: h != output && own.OpensLegacy(lines, string(h))}
+			rules: func(chain string) []rule { return chains[chain] }, opened: h != output && nftables.OpensLegacy(lines, string(h))}
 		f.place = lines.Place(f.name)
 		for _, line := range lines {
-			if strings.HasPrefix(line, "-A "+f.name+" ") && strings.Contains(line, `"`+own.CommentPrefix) {
+			if strings.HasPrefix(line, "-A "+f.name+" ") && strings.Contains(line, `"`+nftables.CommentPrefix) {
 				f.comments = append(f.comments, line)
 			}
 		}
