@@ -207,10 +207,6 @@ func listen(call func()) []string {
 	heard := &listener{next: log.Formatter}
 	log.SetFormatter(heard)
 	defer log.SetFormatter(heard.next)
-	if level := log.GetLevel(); level < logrus.WarnLevel { // whoever has silenced containerd
-		log.SetLevel(logrus.WarnLevel)
-		defer log.SetLevel(level)
-	}
 	call()
 	return heard.all
 }

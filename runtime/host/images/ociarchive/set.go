@@ -46,7 +46,7 @@ var ErrNoName = errors.New("does not name its image")
 
 // NewImageSet returns a set in an empty directory. It is for programs that are not a node: it silences the warnings of containerd.
 func NewImageSet(dir string) (*ImageSet, error) {
-	_ = log.SetLevel("error")
+	log.L.Logger.SetOutput(io.Discard) // not by its level: package compose reads the warnings of this logger
 	s, err := local.NewStore(dir)
 	return &ImageSet{content: s}, err
 }

@@ -51,7 +51,7 @@ type DeltaCost struct {
 // PublishDeltas pushes deltas to an image into its repository. It adds to those that are there, so it can be repeated.
 // It is for programs that are not a node: it silences the warnings of containerd.
 func (s *Source) PublishDeltas(ctx context.Context, request Publication) error {
-	_ = log.SetLevel("error")
+	log.L.Logger.SetOutput(io.Discard) // not by its level: package compose reads the warnings of this logger
 	named, err := reference.ParseDockerRef(request.Image)
 	if err != nil {
 		return fmt.Errorf("image %q: %w", request.Image, err)
