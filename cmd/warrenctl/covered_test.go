@@ -113,8 +113,8 @@ var proven = map[string]string{
 	"backup extract --backup": byID, "backup extract --output": byID,
 	"volume backup --stop-tasks": withoutRoom, "volume export --stop-tasks": withoutRoom,
 	"volume import": imported, "volume import --node": imported, "volume import --timeout": imported,
-	"volume export -o": imported, "volume export --output": imported,
-	"volume kept -o": keptData, "volume kept --output": keptData,
+	"volume export --output": imported,
+	"volume kept -o":         keptData, "volume kept --output": keptData,
 	"volume adopt --node": keptData,
 	"volume reset":        keptData, "volume reset --node": keptData, "volume reset --timeout": keptData,
 }
